@@ -5,16 +5,21 @@
 //! does one that finds what it stored damaged: it serves no reads, takes no proposals, does not lead, and is given a state
 //! by the leader. Its log and its votes are not in doubt, so it goes on acknowledging and voting for others.
 //!
-//! Where no majority agrees nobody can say who is wrong: then writes stop everywhere, as in etcd.
+//! If no majority agrees, the leader raises the CORRUPT alarm and writes stop everywhere, as in etcd. A running member whose
+//! state cannot be confirmed equal is reported as unverified ([`Verified`]), so a gap in the comparison is never silent.
 
 mod reports;
+mod verified;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use cetera_proto::ceterapb::StateReport;
 use cetera_state::State;
 
 use self::reports::{Reports, Verdict};
+use self::verified::Verified;
+use crate::history::History;
 use crate::limits;
 
 /// What a member knows of its state.
@@ -47,13 +52,20 @@ pub(crate) struct Health {
     /// Compaction, or a rewrite, cannot go on: it needs a record that is damaged.
     met_damage: bool,
     reports: Reports,
+    verified: Verified,
     /// Since when states differ and no majority agrees.
     undecided_since_ms: Option<u64>,
 }
 
 impl Health {
     pub(crate) fn new(trust: Trust) -> Self {
-        Self { trust, met_damage: false, reports: Reports::default(), undecided_since_ms: None }
+        Self {
+            trust,
+            met_damage: false,
+            reports: Reports::default(),
+            verified: Verified::default(),
+            undecided_since_ms: None,
+        }
     }
 
     /// Whether this member serves nobody.
@@ -118,21 +130,27 @@ impl Health {
         self.reports.has_heard()
     }
 
-    /// Looks at what is known. `is_there` says which members were heard of lately, `is_damaged` whether the revision log is
-    /// known to be damaged.
+    /// Evaluates the reports received so far. `is_there` says whether a member was heard from recently.
     pub(crate) fn judge(
         &mut self,
         member_id: u64,
-        voters: &[u64],
-        is_damaged: bool,
+        history: History,
+        state: &State,
         is_there: impl Fn(u64) -> bool,
         now_ms: u64,
     ) -> Finding {
+        let (voters, is_damaged) = (state.conf_state().voters, state.store().log().is_damaged());
         // Another voter must be there that may lead and give this member its state.
         if (self.met_damage || is_damaged) && self.reports.sound().any(|it| voters.contains(&it) && is_there(it)) {
             return Finding::Wrong;
         }
-        match self.reports.compare(member_id, voters) {
+        // Older releases let joiners replay a restored member's log onto an empty state. Those joiners lack the snapshot's
+        // compaction, and are wrong even if they are the majority.
+        let trusts_compaction = history.is_legacy();
+        if trusts_compaction && self.reports.lacks_compaction(state) {
+            return Finding::Wrong;
+        }
+        match self.reports.compare(member_id, &voters, trusts_compaction) {
             Verdict::Equal => self.undecided_since_ms = None,
             Verdict::Wrong => return Finding::Wrong,
             Verdict::Undecided { all_spoke } => {
@@ -143,6 +161,22 @@ impl Health {
             }
         }
         Finding::Sound
+    }
+
+    /// Whether `state` lacks a compaction that another member has reported, and so cannot repair this member.
+    pub(crate) fn lacks_compaction(&self, state: &State) -> bool {
+        self.reports.lacks_compaction(state)
+    }
+
+    /// Updates the list of unverified members. Returns whether it changed.
+    pub(crate) fn verify(&mut self, is_there: impl Fn(u64) -> bool, now_ms: u64) -> bool {
+        let comparable = self.reports.sound().filter(|member| self.trust == Trust::Sound && is_there(*member));
+        self.verified.update(comparable.map(|member| (member, self.reports.confirmation(member))), now_ms)
+    }
+
+    /// Running members whose state could not be confirmed equal for [`limits::UNVERIFIED_MS`].
+    pub(crate) fn unverified(&self) -> Arc<Vec<u64>> {
+        self.verified.overdue()
     }
 
     /// Whether a member said last that it serves nobody.

@@ -14,6 +14,7 @@ pub mod event;
 pub mod evidence;
 mod failover;
 mod health;
+pub mod history;
 pub mod job;
 mod leases;
 pub mod limits;
@@ -35,5 +36,5 @@ mod transfers;
 pub mod watch;
 
 pub use event::{Change, Effects, Event, EventBatch, Fatal, Proposal, Refusal, Reply, Ticket};
-pub use node::{Disk, Node, NodeConfig};
+pub use node::{Node, NodeConfig};
 pub use published::{MemberProgress, Published};

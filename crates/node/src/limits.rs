@@ -75,7 +75,7 @@ pub const FAILOVER_STEP_MS: u64 = 5;
 pub const FAILOVER_ROUND_MS: u64 = 40;
 /// Distances between the indexes of the log at which members compare their states: whatever the pace of writes, members
 /// some seconds apart have one of them in common.
-pub const REPORT_DISTANCES: [u64; 3] = [64, 1 << 10, 1 << 14];
+pub const REPORT_DISTANCES: [u64; 4] = [8, 64, 1 << 10, 1 << 14];
 /// Hashes kept per distance, for members that lag.
 pub const REPORT_HASHES_KEPT: usize = 64;
 /// Hashes sent per distance.
@@ -86,6 +86,10 @@ pub const REPORT_EVERY_MS: u64 = 2_000;
 pub const REPORT_STALE_MS: u64 = 3 * REPORT_EVERY_MS;
 /// Milliseconds that states may differ without a majority before the alarm is raised although some voter is silent.
 pub const UNDECIDED_MS_MAX: u64 = 60_000;
+/// Milliseconds after which a running member counts as unverified if no comparison has confirmed its state.
+pub const UNVERIFIED_MS: u64 = 60_000;
+/// Election timeouts without a leader after which a member that has met another history stops serving.
+pub const ISOLATION_ELECTIONS: u64 = 3;
 /// A read confirmation that did not come is asked for again after this many milliseconds (KV-8).
 pub const READ_RETRY_MS: u64 = 500;
 /// Share of the bytes that the write-ahead log may take in all which may hold what a checkpoint covers, for members that

@@ -19,6 +19,7 @@ mod commit_notice;
 mod compare;
 mod config;
 mod failover;
+mod history;
 mod input;
 mod leases;
 mod propose;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 
 use cetera_mvcc::EventRec;
 use cetera_plant::{Bug, is_planted};
-use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
+use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::raftpb::{self, MessageType};
 use cetera_raft::{Entry, Group, Ready, Role};
 use cetera_state::State;
@@ -44,6 +45,7 @@ use crate::compaction::Compaction;
 use crate::event::{Effects, Event, Fatal};
 use crate::failover::Failover;
 use crate::health::Health;
+use crate::history::Peers;
 use crate::leases::Leases;
 use crate::log_writes::LogWrites;
 use crate::plants;
@@ -55,7 +57,8 @@ use crate::room::Room;
 use crate::snapshot::{IncomingSnapshots, OutgoingSnapshots};
 use crate::transfers::Transfers;
 
-pub use self::config::{Disk, NodeConfig};
+pub(crate) use self::config::Disk;
+pub use self::config::NodeConfig;
 pub use crate::health::Trust;
 
 /// A member.
@@ -64,6 +67,9 @@ pub struct Node {
     group: Group,
     state: State,
     mode: Mode,
+    peers: Peers,
+    /// The term in which this member last proposed an ID for its history.
+    id_term: u64,
 
     /// The clock, when the group was told of it last, and what was applied then.
     now_ms: u64,
@@ -138,7 +144,7 @@ impl Node {
     ///
     /// # Errors
     /// The revision log failed.
-    pub fn new(
+    pub(crate) fn new(
         config: NodeConfig,
         mut group: Group,
         mut state: State,
@@ -147,6 +153,8 @@ impl Node {
         now_ms: u64,
     ) -> Result<Self, Fatal> {
         let health = Health::new(disk.trust);
+        let mut peers = Peers::new(disk.history, disk.history_file);
+        peers.decide_from_log(&state);
         group.bar(health.is_fenced());
         let outlook = Outlook {
             leader: group.leader(),
@@ -154,11 +162,15 @@ impl Node {
             mode: Mode::Running,
             fenced: health.is_fenced(),
             progress: Arc::default(),
+            history: peers.status(),
+            unverified: Arc::default(),
         };
         let published = Arc::new(published_state(&config, &group, &mut state, outlook)?);
         let (member_id, nonce) = (config.member_id, config.nonce);
         Ok(Self {
             mode: Mode::Running,
+            peers,
+            id_term: 0,
             now_ms,
             ticked_ms: None,
             applied_at_tick: 0,
@@ -266,7 +278,7 @@ impl Node {
         if self.tell_before_long(effects) {
             self.order(effects)?;
         }
-        Ok(())
+        self.peers.save().map_err(fatal)
     }
 
     /// The second half: applies what is committed, and does all else. `slices`: also a piece of the background work; its
@@ -278,6 +290,9 @@ impl Node {
         self.advance(effects)?;
         self.stand_as_told();
         self.stand(effects);
+        if self.propose_history_id() {
+            self.advance(effects)?;
+        }
         // What was held, if a leader was found just now.
         self.propose(effects);
         self.advance(effects)?;
@@ -317,6 +332,7 @@ impl Node {
         }
         self.background(effects)?;
         effects.tally.renewed = self.leases.take_renewed();
+        self.settle_history()?;
         self.publish(effects)
     }
 
@@ -388,7 +404,7 @@ impl Node {
             if message.r#type() == MessageType::MsgSnap {
                 self.send_snapshot(message, effects);
             } else {
-                effects.messages.push(PeerMessage::from(message));
+                self.send(message.to, Body::Raft(message), effects);
             }
         }
         for read in ready.reads {
@@ -399,10 +415,6 @@ impl Node {
             None => self.committed = Some(ready.committed),
         }
         Ok(())
-    }
-
-    fn say(&self, to: u64, body: Body, effects: &mut Effects) {
-        effects.messages.push(PeerMessage { from: self.config.member_id, to, body: Some(body) });
     }
 
     /// The log failed and there are others: for them this member is gone, and it leads nobody.

@@ -10,6 +10,8 @@ use cetera_state::StateHash;
 use cetera_state::auth::AuthStore;
 use cetera_state::member::Member;
 
+use crate::history::HistoryStatus;
+
 /// What the leader knows of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct MemberProgress {
@@ -57,6 +59,10 @@ pub struct Published {
     /// This member's state differs from that of a majority: it serves no reads, takes no proposals and does not stand
     /// for election until it has been given a snapshot.
     pub fenced: bool,
+    /// This member's history, and the members that do not share it.
+    pub history: Arc<HistoryStatus>,
+    /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].
+    pub unverified: Arc<Vec<u64>>,
     /// How far the other members are, by id; empty unless this member leads. Renewed with each state that is published, and
     /// by the tick.
     pub progress: Arc<Vec<MemberProgress>>,
@@ -79,6 +85,13 @@ pub struct Published {
     /// What the store counts for against the quota: live keys, the history that is kept, and leases, in pages. There is no
     /// garbage in it, so all of it is in use: there is nothing that a defragmentation would have to free.
     pub db_bytes: u64,
+}
+
+impl Published {
+    /// Whether this member must not serve its keys: its state is wrong, or another history may have replaced it.
+    pub fn withholds_state(&self) -> bool {
+        self.fenced || self.history.isolated
+    }
 }
 
 impl fmt::Debug for Published {

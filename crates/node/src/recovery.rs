@@ -20,6 +20,7 @@
 
 mod alone;
 mod given;
+mod identity;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,7 @@ pub use self::alone::Forced;
 pub use self::given::make;
 use crate::event::Fatal;
 use crate::evidence;
+use crate::history::HistoryFile;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{apply_again, decode, each_logged};
@@ -249,15 +251,24 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
         hard_state = raftpb::HardState { term: restored_term, vote: 0, ..hard_state };
     }
     let reader = wal.reader();
+    let founding = identity::founding_end(&reader).min(hard_state.commit);
+    let mut replayed_bytes = replay(&mut applied_state, &reader, founding, &mut damaged)?;
+    let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
+    let mut history =
+        identity::identify(&history_file, metadata.node_id, &applied_state, &reader, &hard_state, start.nonce)?;
     let mut forced = None;
     if start.force_new_cluster && !first_start {
         let undecided = read_after(&reader, restored.max(hard_state.commit))?;
         forced = Some(alone::commit_all(metadata.node_id, &undecided, &mut hard_state));
     }
     let commit = if is_planted(Bug::UncommittedApplied) { u64::MAX } else { hard_state.commit };
-    let replayed_bytes = replay(&mut applied_state, &reader, commit, &mut damaged)?;
+    replayed_bytes += replay(&mut applied_state, &reader, commit, &mut damaged)?;
     let replayed = applied_state.applied_index() - restored;
     if let Some(forced) = &mut forced {
+        alone::check(metadata.node_id, &applied_state)?;
+        // The new ID must be durable before the log departs from the old history.
+        history = history.decided(start.nonce);
+        history_file.write(history).map_err(storage)?;
         alone::force(metadata.node_id, forced, &mut wal, &mut hard_state, &mut applied_state)?;
     }
     let applied = applied_state.applied_index();
@@ -265,6 +276,8 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let undecided = if forced.is_some() { Vec::new() } else { read_after(&reader, applied)? };
     let last = undecided.last().map_or((applied_state.applied_term(), applied), |entry| (entry.term, entry.index));
     let conf_state = applied_state.conf_state();
+    let offers_all = checkpoint.is_none() || is_planted(Bug::RestoredLogOffered);
+    let first_offered = if offers_all { 1 } else { identity::first_offered(history, &reader) };
     let group = Group::new(
         GroupConfig {
             id: metadata.node_id,
@@ -280,7 +293,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
             applied,
             before: (applied, applied_state.applied_term()),
             entries: undecided,
-            on_disk: reach(&reader).filter(|(first, _)| *first <= applied),
+            on_disk: reach(&reader, first_offered).filter(|(first, _)| *first <= applied),
             keep: start.keep,
         },
     )
@@ -328,7 +341,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let snapshots = SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, next_log);
     let kept = |share| start.laggard_log_bytes.unwrap_or(start.wal.max_bytes / share);
     let (silent_bytes, following_bytes) = (kept(limits::SILENT_LOG_SHARE), kept(limits::FOLLOWING_LOG_SHARE));
-    let disk = Disk { wal: reader, log, trust, replayed_bytes, silent_bytes, following_bytes };
+    let disk = Disk { wal: reader, history, history_file, log, trust, replayed_bytes, silent_bytes, following_bytes };
     let node =
         Node::new(config, group, applied_state, hard_state, disk, start.now_ms).map_err(|Fatal(text)| state(text))?;
     let ids = (metadata.node_id, metadata.cluster_id);
@@ -458,8 +471,9 @@ fn read_after(log: &WalReader, index: u64) -> Result<Vec<Entry>, StartError> {
     entries.into_iter().map(|entry| decode(entry).map_err(StartError::Storage)).collect()
 }
 
-/// The first entry that can be read back from the disk and whose predecessor's term is known, and the terms from there.
-fn reach(reader: &WalReader) -> Option<(u64, Terms)> {
+/// The first entry from `lowest` on that can be read back from the disk and whose predecessor's term is known, and the terms
+/// of the log.
+fn reach(reader: &WalReader, lowest: u64) -> Option<(u64, Terms)> {
     let (first, last) = reader.range();
     let mut terms = reader.terms();
     let known = match terms.first() {
@@ -470,6 +484,7 @@ fn reach(reader: &WalReader) -> Option<(u64, Terms)> {
         }
         _ => first + 1,
     };
+    let known = known.max(lowest);
     (known <= last).then(|| (known, terms.into_iter().collect()))
 }
 

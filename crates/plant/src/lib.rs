@@ -85,6 +85,14 @@ bugs! {
     /// A key whose last change before a checkpoint is its deletion is back after a restart.
     TombstoneLost = "tombstone-lost",
 
+    // Disaster recovery.
+    /// A restored member offers its log from the first entry, so a joiner replays it onto an empty state.
+    RestoredLogOffered = "restored-log-offered",
+    /// Members compare their states only if they have finished the same compaction.
+    ComparedAtEqualCompactionOnly = "compared-at-equal-compaction-only",
+    /// Members accept messages from another history.
+    HistoryIgnored = "history-ignored",
+
     // Leases.
     /// A member that led and does not any more goes on expiring leases, and its revocations reach the leader.
     RevokeByOldLeader = "revoke-by-old-leader",

@@ -13,9 +13,17 @@ pub mod wire;
 pub mod ceterapb {
     include!(concat!(env!("OUT_DIR"), "/ceterapb.rs"));
 
+    impl PeerMessage {
+        /// Wraps a Raft message that came with this stamp.
+        pub fn raft(message: crate::raftpb::Message, history: Option<HistoryStamp>) -> Self {
+            Self { from: message.from, to: message.to, body: Some(peer_message::Body::Raft(message)), history }
+        }
+    }
+
     impl From<crate::raftpb::Message> for PeerMessage {
+        /// Wraps a Raft message without a stamp, as an older release does.
         fn from(message: crate::raftpb::Message) -> Self {
-            Self { from: message.from, to: message.to, body: Some(peer_message::Body::Raft(message)) }
+            Self::raft(message, None)
         }
     }
 }

@@ -157,6 +157,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         "starting local member",
         "local-member-id" = log::Hex(member_id),
         "cluster-id" = log::Hex(cluster_id),
+        "history" = log::Shown(opened.node.published().history.history),
         "joins" = !remotes.is_empty(),
     );
     let mut node = opened.node;

@@ -52,7 +52,8 @@ impl Inquiry {
         Inquiry { member_id, cluster_id, members: members.to_vec(), has_token }
     }
 
-    /// Of a member whose log holds nothing but the founding of its cluster: it never acknowledged anything.
+    /// Of a member whose log holds nothing but the founding of its cluster: it never acknowledged anything. A restored
+    /// member asks nothing: the cluster that it replaces may still be running, and its history keeps the two apart.
     pub(crate) fn of_newborn(node: &Node, has_token: bool) -> Option<Inquiry> {
         let published = node.published();
         let founding = published.members.len() as u64;
@@ -60,7 +61,7 @@ impl Inquiry {
         let (term, vote) = (node.hard_state().term, node.hard_state().vote);
         let was_let_in = term > 1 && vote != published.member_id;
         let newborn = published.applied_index == founding && node.log_entry(founding + 1).is_none() && !was_let_in;
-        (newborn && founding > 1)
+        (newborn && founding > 1 && !published.history.history.is_restored())
             .then(|| Inquiry::new(published.member_id, published.cluster_id, &published.members, has_token))
     }
 

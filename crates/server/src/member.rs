@@ -126,6 +126,10 @@ impl Member {
                 // The node has ended; its own end says why.
                 Ok(Happening::Published(Err(_))) | Err(_) => {}
             }
+            // An isolated member may never become ready, but it must answer health checks and status requests.
+            if self.running.handle.published().history.isolated {
+                self.listen();
+            }
             let (node, peers) = (&self.running.handle, &self.peers_handle);
             if node.has_ended() {
                 return Ok(None);
@@ -157,10 +161,14 @@ impl Member {
 
     /// B-9.
     fn open(&mut self) {
-        if let Some(fronts) = &self.fronts {
+        self.listen();
+        log::info!("ready to serve client requests");
+    }
+
+    fn listen(&mut self) {
+        if let Some(fronts) = self.fronts.as_ref().filter(|_| !self.clients.is_empty()) {
             fronts.listen(std::mem::take(&mut self.clients));
         }
-        log::info!("ready to serve client requests");
     }
 
     /// Nothing that a removed member could answer is of use to its clients: they go to another one at once if their
@@ -202,7 +210,7 @@ impl Member {
     /// Hands leadership to another member, if there is one.
     pub fn hand_over(&self) {
         if !self.running.handle.has_ended() {
-            ending::hand_over(&self.running.handle, |member| self.peers_handle.connected_since_ms(member));
+            ending::hand_over(&self.running.handle, |member| self.running.handle.connected_since_ms(member));
         }
     }
 

@@ -14,6 +14,7 @@
 mod awake;
 mod handle;
 mod log;
+mod notices;
 mod process;
 mod work;
 

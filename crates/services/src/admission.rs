@@ -88,7 +88,7 @@ pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> R
         method.service_id,
         ServiceId::Kv | ServiceId::Watch | ServiceId::Lock | ServiceId::Election | ServiceId::Browse
     );
-    if cx.published.fenced && (of_state || method.id == MethodId::Snapshot) {
+    if (cx.published.withholds_state() && of_state) || (cx.published.fenced && method.id == MethodId::Snapshot) {
         return Err(Error::Unhealthy);
     }
     Ok(())

@@ -125,6 +125,9 @@ fn status<N: NodeAccess>(cx: &Context<N>) -> StatusResponse {
     if published.leader == 0 {
         errors.push(Error::NoLeader.row().1.to_string());
     }
+    if published.history.isolated {
+        errors.push(format!("{}: other members belong to a different cluster history", Error::Unhealthy.row().1));
+    }
     if cx.node.disk_low() {
         errors.push(format!("{}: the disk is nearly full", Error::NoSpace.row().1));
     }

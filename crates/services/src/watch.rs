@@ -196,7 +196,7 @@ impl WatchService {
 
     /// Time has passed.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>, now_ms: u64) {
-        if cx.published.fenced {
+        if cx.published.withholds_state() {
             self.end_all(cx);
         }
         self.hub.tick(now_ms, &mut self.output);

@@ -104,6 +104,7 @@ impl State {
         is_awaited: impl Fn(u64) -> bool,
     ) -> Result<Outcome, Fatal> {
         self.advance(index, term);
+        self.epochs.mark(request);
         let entry = decode(index, request)?;
         let answers = is_awaited(entry.request_id);
         let mut besides = Besides::default();
@@ -151,6 +152,9 @@ impl State {
     fn advance(&mut self, index: u64, term: u64) {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, once each");
         assert!(term >= self.applied_term, "entry {index} of term {term} after term {}", self.applied_term);
+        if term > self.applied_term {
+            self.epochs.begin(term, index);
+        }
         self.applied_index = index;
         self.applied_term = term;
     }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use cetera_mvcc::{ChunkSink, LogError, StoreCheckpoint, StoreRestore, WriteError};
 use cetera_plant::{Bug, is_planted};
+use cetera_proto::ceterapb::Epoch;
 use cetera_proto::etcdserverpb::AlarmMember;
 use cetera_proto::membershippb;
 use cetera_proto::raftpb::ConfState;
@@ -22,6 +23,7 @@ use prost::bytes::{Buf, Bytes};
 
 use crate::alarm::Alarms;
 use crate::auth::{AuthStore, read_records, write_records};
+use crate::epochs::Epochs;
 use crate::error::Fatal;
 use crate::lease::{LeaseSnapshot, LeaseTable};
 use crate::member::{Member, Membership};
@@ -72,6 +74,9 @@ struct Meta {
     /// What [`State::hash`] must give again.
     #[prost(fixed64, tag = "13")]
     hash: u64,
+    /// Older releases ignore these and write none.
+    #[prost(message, repeated, tag = "14")]
+    epochs: Vec<Epoch>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -139,6 +144,7 @@ impl State {
             feature_level: self.versions.feature_level(),
             leases: self.leases.len() as u64,
             hash: self.hash().sum,
+            epochs: self.epochs.0.clone(),
         };
         Ok(StateCheckpoint { store, leases: self.leases.snapshot(), auth: self.auth_view(), meta })
     }
@@ -286,6 +292,7 @@ impl StateRestore {
             auth: Arc::new(read_records(self.auth).map_err(RestoreError::Malformed)?),
             applied_index: meta.applied_index,
             applied_term: meta.applied_term,
+            epochs: Epochs(meta.epochs),
             limits,
         };
         if state.hash().sum != meta.hash && !is_planted(Bug::LeaseKeysForgotten) {

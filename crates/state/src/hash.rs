@@ -19,6 +19,9 @@ pub(crate) enum Kind {
     Auth = 11,
     User = 12,
     Role = 13,
+    Request = 14,
+    Outline = 15,
+    Origin = 16,
 }
 
 const MULTIPLY: u64 = 0x9e37_79b9_7f4a_7c15;

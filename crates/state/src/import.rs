@@ -13,6 +13,7 @@ use cetera_storage::revlog::{Record, RevLog};
 
 use crate::alarm::Alarms;
 use crate::auth::AuthStore;
+use crate::epochs::Epochs;
 use crate::error::Fatal;
 use crate::lease::{LeaseTable, NO_LEASE};
 use crate::member::{Member, Membership};
@@ -112,6 +113,7 @@ impl StateImport {
             auth: Arc::new(facts.auth),
             applied_index,
             applied_term: 1,
+            epochs: Epochs::default(),
             limits,
         })
     }

@@ -13,6 +13,7 @@ mod apply;
 pub mod auth;
 mod authorize;
 pub mod checkpoint;
+mod epochs;
 mod error;
 mod export;
 mod hash;
@@ -33,8 +34,9 @@ mod wire;
 pub use self::{
     apply::{Applied, ConfOutcome, LeaseEffect, Outcome},
     checkpoint::{RestoreError, StateCheckpoint, StateRestore},
+    epochs::Epochs,
     error::{ApplyError, Fatal},
     export::StateExport,
     kv::{ReadError, is_read_only, is_serializable, range_query, read_txn},
-    state::{State, StateHash, StateLimits},
+    state::{EMPTY_ORIGIN, State, StateHash, StateLimits},
 };

@@ -8,11 +8,15 @@ use cetera_proto::raftpb::ConfState;
 
 use crate::alarm::Alarms;
 use crate::auth::AuthStore;
+use crate::epochs::Epochs;
 use crate::hash::{Kind, fingerprint};
 use crate::lease::LeaseTable;
 use crate::member::{Member, Membership};
 use crate::version::{KNOWN_FEATURE_LEVEL, Version};
 use crate::versions::Versions;
+
+/// The [`State::origin`] of a cluster that was bootstrapped without data.
+pub const EMPTY_ORIGIN: u64 = 1;
 
 /// What the configuration says that apply must respect.
 #[derive(Copy, Clone, Debug)]
@@ -42,6 +46,7 @@ pub struct State {
     pub(crate) auth: Arc<AuthStore>,
     pub(crate) applied_index: u64,
     pub(crate) applied_term: u64,
+    pub(crate) epochs: Epochs,
     pub(crate) limits: StateLimits,
 }
 
@@ -66,6 +71,7 @@ impl State {
             auth: Arc::default(),
             applied_index: 0,
             applied_term: 0,
+            epochs: Epochs::default(),
             limits,
         }
     }
@@ -78,6 +84,11 @@ impl State {
     /// Term of the last applied entry.
     pub fn applied_term(&self) -> u64 {
         self.applied_term
+    }
+
+    /// The most recent terms of the applied log.
+    pub fn epochs(&self) -> &Epochs {
+        &self.epochs
     }
 
     /// Current revision of the store.
@@ -161,8 +172,31 @@ impl State {
     /// The hash of everything replicated. Costs a few fingerprints: the large parts are kept summed.
     pub fn hash(&self) -> StateHash {
         let (store_sum, finished) = self.store.hash_sum();
-        let mut sum = store_sum.wrapping_add(self.leases.sum()).wrapping_add(self.members.sum());
-        sum = sum.wrapping_add(self.auth.sum());
+        StateHash { sum: store_sum.wrapping_add(self.members.sum()).wrapping_add(self.tables_sum()), finished }
+    }
+
+    /// A hash of everything replicated except the store's records. Unlike [`State::hash`], it does not depend on how far
+    /// compaction has progressed, so it is comparable at any applied index. Never 0.
+    pub fn outline(&self) -> u64 {
+        let numbers = [self.revision() as u64, self.store.compacted() as u64, self.members.sum(), self.tables_sum()];
+        fingerprint(Kind::Outline, &numbers, b"").max(1)
+    }
+
+    /// A fingerprint of the data that a new cluster starts from. All members restored from one snapshot get the same value.
+    /// Never 0.
+    pub fn origin(&self) -> u64 {
+        if self.revision() == 1 && self.cluster_version().is_none() && self.leases.is_empty() && self.auth.is_pristine()
+        {
+            return EMPTY_ORIGIN;
+        }
+        let (store_sum, _) = self.store.hash_sum();
+        let numbers = [self.revision() as u64, self.store.compacted() as u64, store_sum, self.tables_sum()];
+        fingerprint(Kind::Origin, &numbers, b"").max(EMPTY_ORIGIN + 1)
+    }
+
+    /// The part of the hash that covers leases, users, roles, alarms and versions.
+    fn tables_sum(&self) -> u64 {
+        let mut sum = self.leases.sum().wrapping_add(self.auth.sum());
         let mut add = |kind, numbers: &[u64], bytes: &[u8]| sum = sum.wrapping_add(fingerprint(kind, numbers, bytes));
         for alarm in self.alarms.list().iter() {
             add(Kind::Alarm, &[alarm.alarm as u64, alarm.member_id], b"");
@@ -173,7 +207,7 @@ impl State {
         let downgrade = self.versions.downgrade();
         add(Kind::Downgrade, &[u64::from(downgrade.enabled)], downgrade.target_version.as_bytes());
         add(Kind::FeatureLevel, &[self.versions.feature_level()], b"");
-        StateHash { sum, finished }
+        sum
     }
 
     /// Panics if the state contradicts itself. Linear; for tests and simulation.

@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::{StateAt, StateReport};
 use cetera_state::State;
 
+use super::verified::Confirmation;
 use crate::limits;
 
 /// See the module.
@@ -25,18 +27,18 @@ pub(super) struct Reports {
     reported_ms: u64,
 }
 
-/// What a comparison came to.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+/// The result of a comparison, from best to worst.
+#[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Verdict {
     /// Nothing is known to differ.
     Equal,
-    /// A majority of voters agrees on another state than this member's.
-    Wrong,
     /// States differ, and no majority agrees.
     Undecided {
         /// Whether all voters have spoken.
         all_spoke: bool,
     },
+    /// A majority of voters agrees on another state than this member's.
+    Wrong,
 }
 
 impl Reports {
@@ -114,43 +116,89 @@ impl Reports {
         self.others.retain(|member, _| is_member(*member));
     }
 
-    /// The worst that any index shows at which this member and others have met, since a majority was last seen to agree with
-    /// this one: what differed before that is a matter of those who do not.
-    pub(super) fn compare(&self, member_id: u64, voters: &[u64]) -> Verdict {
-        let majority = voters.len() / 2 + 1;
-        let own = self.own.iter().flatten().chain(&self.resting);
-        let met: Vec<(&StateAt, Vec<u64>)> = own.map(|own| (own, self.sums_at(own, member_id, voters))).collect();
-        let agree = |sums: &[u64], sum: u64| sums.iter().filter(|other| **other == sum).count() >= majority;
-        let at = |own: &StateAt| (own.index, own.finished);
-        let agreed = met.iter().filter(|(own, sums)| agree(sums, own.sum)).map(|(own, _)| at(own)).max();
-        let mut worst = Verdict::Equal;
-        for (own, sums) in met.iter().filter(|(own, _)| agreed.is_none_or(|agreed| at(own) > agreed)) {
-            if sums.iter().any(|sum| agree(sums, *sum)) {
-                return Verdict::Wrong;
-            }
-            if sums.iter().any(|sum| *sum != own.sum) {
-                let all_spoke = sums.len() == voters.len() || worst == Verdict::Undecided { all_spoke: true };
-                worst = Verdict::Undecided { all_spoke };
-            }
-        }
-        worst
+    /// Whether a sound member had compacted further, at or before the applied index of `state`, than `state` has.
+    pub(super) fn lacks_compaction(&self, state: &State) -> bool {
+        let is_ahead = |it: &StateAt| it.index <= state.applied_index() && compaction(it) > state.store().compacted();
+        !is_planted(Bug::ComparedAtEqualCompactionOnly)
+            && self.sound().filter_map(|member| self.others.get(&member)).flat_map(|it| &it.states).any(is_ahead)
     }
 
-    /// What voters were where this member was `own`, itself among them.
-    fn sums_at(&self, own: &StateAt, member_id: u64, voters: &[u64]) -> Vec<u64> {
-        let at_it = |report: &StateReport| {
-            let met = |it: &&StateAt| (it.index, it.finished) == (own.index, own.finished);
-            report.states.iter().find(met).map(|it| it.sum)
-        };
-        let me = voters.contains(&member_id).then_some(own.sum);
-        // What is known to be wrong says nothing.
-        let counts = |id: &u64| voters.contains(id) && !self.fenced.contains(id);
-        let others = self.others.iter().filter(|(id, _)| counts(id));
-        others.filter_map(|(_, report)| at_it(report)).chain(me).collect()
+    /// The most recent proof that `member` has the same state as this member.
+    pub(super) fn confirmation(&self, member: u64) -> Option<Confirmation> {
+        let theirs = &self.others.get(&member)?.states;
+        let is_equal =
+            |own: &StateAt, it: &StateAt| (it.index, it.finished, it.sum) == (own.index, own.finished, own.sum);
+        let equal = self.own_states().filter(|own| theirs.iter().any(|it| is_equal(own, it)));
+        let newest = equal.max_by_key(|own| own.index)?;
+        let is_current =
+            [self.resting.as_ref(), theirs.last()].into_iter().flatten().any(|it| it.index == newest.index);
+        Some(Confirmation { index: newest.index, is_current })
     }
+
+    /// Compares the full hashes where both members had finished the same compaction, and the outlines everywhere. With
+    /// `trusts_compaction`, members that lack one of this member's compactions do not count.
+    pub(super) fn compare(&self, member_id: u64, voters: &[u64], trusts_compaction: bool) -> Verdict {
+        let counts =
+            |own: &StateAt, it: &StateAt| !(trusts_compaction && it.outline != 0 && it.compacted < own.compacted);
+        let sums = self.compare_by(member_id, voters, |own, it| {
+            (it.finished == own.finished && counts(own, it)).then_some(it.sum)
+        });
+        if is_planted(Bug::ComparedAtEqualCompactionOnly) {
+            return sums;
+        }
+        sums.max(
+            self.compare_by(member_id, voters, |own, it| (it.outline != 0 && counts(own, it)).then_some(it.outline)),
+        )
+    }
+
+    /// The worst verdict at any index since a majority last agreed with this member. Earlier differences are for the
+    /// dissenting members to resolve. `hash` gives the hash of the second state if it is comparable with the first.
+    fn compare_by(&self, member_id: u64, voters: &[u64], hash: impl Fn(&StateAt, &StateAt) -> Option<u64>) -> Verdict {
+        let majority = voters.len() / 2 + 1;
+        let agree = |sums: &[u64], sum: u64| sums.iter().filter(|other| **other == sum).count() >= majority;
+        let meet = |own: &StateAt| {
+            let sum = hash(own, own)?;
+            // A member that is known to be wrong has no say.
+            let others = self.others.iter().filter(|(id, _)| voters.contains(id) && !self.fenced.contains(id));
+            let at_own = |report: &StateReport| {
+                report.states.iter().filter(|it| it.index == own.index).find_map(|it| hash(own, it))
+            };
+            let me = voters.contains(&member_id).then_some(sum);
+            let sums: Vec<u64> = others.filter_map(|(_, report)| at_own(report)).chain(me).collect();
+            Some(((own.index, own.finished), sum, sums))
+        };
+        let met: Vec<_> = self.own_states().filter_map(meet).collect();
+        let agreed = met.iter().filter(|(_, own, sums)| agree(sums, *own)).map(|(at, ..)| *at).max();
+        let verdict = |own: u64, sums: &[u64]| {
+            if sums.iter().any(|sum| agree(sums, *sum)) {
+                Verdict::Wrong
+            } else if sums.iter().any(|sum| *sum != own) {
+                Verdict::Undecided { all_spoke: sums.len() == voters.len() }
+            } else {
+                Verdict::Equal
+            }
+        };
+        let open = met.iter().filter(|(at, ..)| agreed.is_none_or(|agreed| *at > agreed));
+        open.map(|(_, own, sums)| verdict(*own, sums)).max().unwrap_or(Verdict::Equal)
+    }
+
+    fn own_states(&self) -> impl Iterator<Item = &StateAt> {
+        self.own.iter().flatten().chain(&self.resting)
+    }
+}
+
+/// The highest revision that a reported state is known to be compacted to.
+fn compaction(state: &StateAt) -> i64 {
+    if state.outline == 0 { state.finished } else { state.compacted }
 }
 
 fn state_now(state: &State) -> StateAt {
     let hash = state.hash();
-    StateAt { index: state.applied_index(), finished: hash.finished, sum: hash.sum }
+    StateAt {
+        index: state.applied_index(),
+        finished: hash.finished,
+        sum: hash.sum,
+        outline: state.outline(),
+        compacted: state.store().compacted(),
+    }
 }

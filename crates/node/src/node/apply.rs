@@ -20,6 +20,7 @@ impl Node {
             self.apply_entry(entry, effects)?;
         }
         self.group.applied(self.state.applied_index());
+        self.peers.decide_from_log(&self.state);
         Ok(())
     }
 

@@ -93,7 +93,8 @@ impl Node {
         effects: &mut Effects,
     ) {
         let known = self.group.progress().iter().find(|it| it.member == message.to).map(|it| it.committed);
-        effects.snapshots.push(self.outgoing.send(files, message, replaces, known, self.now_ms));
+        let history = self.peers.stamp(message.to, &self.state);
+        effects.snapshots.push(self.outgoing.send(files, message, history, replaces, known, self.now_ms));
     }
 
     /// How the sending of one ended.

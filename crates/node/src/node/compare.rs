@@ -25,14 +25,14 @@ impl Node {
             return false;
         }
         self.answer_fenced();
+        let heard_ms = |member| self.heard_ms.get(&member).copied();
+        let is_there = |member| heard_ms(member).is_some_and(|at| self.now_ms < at + limits::REPORT_STALE_MS);
+        self.dirty |= self.health.verify(is_there, self.now_ms);
         if self.health.is_fenced() {
             self.give_up_leadership(effects);
             return false;
         }
-        let (voters, is_damaged) = (self.state.conf_state().voters, self.state.store().log().is_damaged());
-        let heard_ms = |member| self.heard_ms.get(&member).copied();
-        let is_there = |member| heard_ms(member).is_some_and(|at| self.now_ms < at + limits::REPORT_STALE_MS);
-        match self.health.judge(self.config.member_id, &voters, is_damaged, is_there, self.now_ms) {
+        match self.health.judge(self.config.member_id, self.peers.history(), &self.state, is_there, self.now_ms) {
             Finding::Sound => false,
             Finding::Wrong => {
                 self.fence(Trust::Wrong, effects);
@@ -46,9 +46,9 @@ impl Node {
         let report = self.health.report(&self.state, self.now_ms);
         let members = self.state.members();
         for member in members.iter().filter(|member| member.id != self.config.member_id) {
-            self.say(member.id, Body::StateReport(report.clone()), effects);
+            self.send(member.id, Body::StateReport(report.clone()), effects);
         }
-        self.health.retain_members(|id| members.iter().any(|member| member.id == id));
+        self.health.retain_members(|id| members.iter().any(|member| member.id == id) && !self.peers.is_foreign(id));
     }
 
     /// This member's state is not to be trusted. Nothing that depends on it leaves any more.

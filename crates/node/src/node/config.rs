@@ -3,6 +3,7 @@
 use cetera_storage::wal::WalReader;
 
 use crate::health::Trust;
+use crate::history::{History, HistoryFile};
 
 /// What does not change while a member runs.
 #[derive(Clone, Debug)]
@@ -41,17 +42,20 @@ impl NodeConfig {
 }
 
 /// Where the member's durable state lies, as far as the node must know.
-pub struct Disk {
+pub(crate) struct Disk {
     /// Reads the write-ahead log.
-    pub wal: WalReader,
+    pub(crate) wal: WalReader,
+    /// The history that the data belongs to, and the file that records it.
+    pub(crate) history: History,
+    pub(crate) history_file: HistoryFile,
     /// Number of the revision log's directory.
-    pub log: u32,
+    pub(crate) log: u32,
     /// What is known of the state over it.
-    pub trust: Trust,
+    pub(crate) trust: Trust,
     /// What the start applied of the write-ahead log, as the log's bytes are counted: no checkpoint has it.
-    pub replayed_bytes: u64,
+    pub(crate) replayed_bytes: u64,
     /// Bytes of the write-ahead log that a checkpoint covers and that may be kept for members that are not heard of.
-    pub silent_bytes: u64,
+    pub(crate) silent_bytes: u64,
     /// The same for members that catch up, and for the receiver of a snapshot.
-    pub following_bytes: u64,
+    pub(crate) following_bytes: u64,
 }

@@ -5,6 +5,7 @@ use cetera_proto::raftpb::MessageType;
 
 use super::{Mode, Node, was_removed};
 use crate::event::{Effects, Event, Refusal, Renewal, Reply};
+use crate::history::{Conflict, History};
 use crate::limits;
 use crate::read::{LeaseWant, Waiting};
 use crate::replies::refuse_all;
@@ -44,8 +45,12 @@ impl Node {
                 self.receiver_gone(member);
             }
             Event::PeerUnreachable(member) => self.group.report_unreachable(member),
-            Event::Snapshot(snapshot) if self.mode == Mode::Running => self.incoming.arrived(snapshot),
-            Event::Snapshot(_) => {}
+            Event::PeerForeign(member) => self.peers.reject(member, Conflict::Reported, self.now_ms),
+            Event::Snapshot(snapshot) => {
+                if self.mode == Mode::Running && self.admits(snapshot.message().from, snapshot.history()) {
+                    self.incoming.arrived(snapshot);
+                }
+            }
             Event::SnapshotSent { to, id, ok } => self.snapshot_sent(to, id, ok),
             Event::Tick { now_ms } => self.tick(now_ms, effects),
             Event::AdvanceElection(ticks) => self.group.advance_election(ticks),
@@ -95,7 +100,14 @@ impl Node {
 
     /// A message of another member.
     fn hear(&mut self, message: PeerMessage, effects: &mut Effects) {
-        let PeerMessage { from, body, .. } = message;
+        let PeerMessage { from, body, history, .. } = message;
+        if !self.admits(from, history.as_ref()) {
+            // Answer the greeting of a founder without an ID, so that it adopts this history or learns of the conflict.
+            if body.is_none() && self.peers.history().is_decided() && !History::of(history.as_ref()).is_decided() {
+                self.greet(from, effects);
+            }
+            return;
+        }
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
             self.heard_ms.insert(from, self.now_ms);
@@ -168,6 +180,7 @@ impl Node {
             self.applied_at_tick = self.state.applied_index();
             if self.mode == Mode::Running {
                 self.group.tick();
+                self.greet_founders(effects);
             }
             self.look_at_progress();
             self.release_held(effects);

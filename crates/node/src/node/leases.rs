@@ -67,11 +67,11 @@ impl Node {
                 plants::answer_renewals(&mut self.leases, self.state.leases(), &mut effects.replies);
             }
             while let Some(ask) = self.leases.next_ask(self.now_ms) {
-                self.say(leader, Body::LeaseAsk(ask), effects);
+                self.send(leader, Body::LeaseAsk(ask), effects);
             }
         }
         for (member, answer) in self.leases.take_answers() {
-            self.say(member, Body::LeaseAnswer(answer), effects);
+            self.send(member, Body::LeaseAnswer(answer), effects);
         }
     }
 

@@ -16,7 +16,8 @@ impl Node {
     /// Proposes all that waits, if there is a leader to take it: writes as one append, or none of them.
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
-        if self.mode != Mode::Running || self.unsure || !self.group.takes_proposals() || self.leader_is_gone() {
+        let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
+        if !is_ready || self.unsure || !self.group.takes_proposals() || self.leader_is_gone() {
             return;
         }
         for message in self.proposals.take_forwarded() {
@@ -88,7 +89,7 @@ impl Node {
         self.change_refused(id, effects);
         let others = self.state.members();
         for other in others.iter().filter(|member| member.id != self.config.member_id) {
-            self.say(other.id, Body::ChangeRefused(id), effects);
+            self.send(other.id, Body::ChangeRefused(id), effects);
         }
     }
 

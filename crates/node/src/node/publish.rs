@@ -7,6 +7,7 @@ use cetera_state::State;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
 use crate::event::{Effects, EventBatch, Fatal};
+use crate::history::HistoryStatus;
 use crate::published::{MemberProgress, Published};
 use crate::room::db_bytes;
 
@@ -23,6 +24,8 @@ impl Node {
             mode: self.mode,
             fenced: self.health.is_fenced(),
             progress: self.progress.clone(),
+            history: self.peers.status(),
+            unverified: self.health.unverified(),
         };
         self.published = Arc::new(published_state(&self.config, &self.group, &mut self.state, outlook)?);
         effects.publish = Some(self.published.clone());
@@ -47,6 +50,8 @@ pub(super) struct Outlook {
     pub(super) mode: Mode,
     pub(super) fenced: bool,
     pub(super) progress: Arc<Vec<MemberProgress>>,
+    pub(super) history: Arc<HistoryStatus>,
+    pub(super) unverified: Arc<Vec<u64>>,
 }
 
 pub(super) fn published_state(
@@ -55,7 +60,7 @@ pub(super) fn published_state(
     state: &mut State,
     outlook: Outlook,
 ) -> Result<Published, Fatal> {
-    let Outlook { leader, leader_since_ms, mode, fenced, progress } = outlook;
+    let Outlook { leader, leader_since_ms, mode, fenced, progress, history, unverified } = outlook;
     let view = state.view().map_err(fatal)?;
     Ok(Published {
         applied_index: state.applied_index(),
@@ -71,6 +76,8 @@ pub(super) fn published_state(
         is_alone: group.is_alone(),
         fenced,
         progress,
+        history,
+        unverified,
         is_learner: state.membership().get(config.member_id).is_some_and(|me| me.is_learner),
         members: state.members(),
         removed_members: state.membership().removed_list(),

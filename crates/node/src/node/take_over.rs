@@ -49,6 +49,10 @@ impl Node {
         if self.mode != Mode::Running || !self.health.is_fenced() || given.log() <= self.checkpoints.log() || !follows {
             return Ok(());
         }
+        // A leader that still runs an older release may have the same defect as this member.
+        if self.health.lacks_compaction(given.state()) {
+            return Ok(());
+        }
         let (next, applied) = (given.state().applied_index() + 1, self.state.applied_index());
         if next > applied + 1 || self.leads() {
             self.incoming.replacement = Some(given);

@@ -45,6 +45,16 @@ pub(super) fn commit_all(member_id: u64, undecided: &[Entry], hard_state: &mut H
     Forced { removed: Vec::new(), discarded, commit_before, commit: hard_state.commit }
 }
 
+/// Fails if the member cannot continue alone.
+pub(super) fn check(member_id: u64, state: &State) -> Result<(), StartError> {
+    if state.membership().removed().contains(&member_id) {
+        return Err(StartError::State(format!(
+            "--force-new-cluster: member {member_id:x} was removed from its cluster, and its id never returns"
+        )));
+    }
+    Ok(())
+}
+
 /// Leaves `member_id` alone, in the log and in the state.
 pub(super) fn force(
     member_id: u64,
@@ -53,11 +63,6 @@ pub(super) fn force(
     hard_state: &mut HardState,
     state: &mut State,
 ) -> Result<(), StartError> {
-    if state.membership().removed().contains(&member_id) {
-        return Err(StartError::State(format!(
-            "--force-new-cluster: member {member_id:x} was removed from its cluster, and its id never returns"
-        )));
-    }
     hard_state.commit = hard_state.commit.max(state.applied_index());
     hard_state.term = hard_state.term.max(state.applied_term()).max(1);
     let (changes, removed) = changes(member_id, state);

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cetera_proto::ceterapb::HistoryStamp;
 use cetera_proto::raftpb;
 use cetera_raft::Progress;
 use cetera_rng::Rng;
@@ -230,6 +231,7 @@ impl OutgoingSnapshots {
         &mut self,
         files: Arc<SnapshotFiles>,
         message: raftpb::Message,
+        history: HistoryStamp,
         replaces: bool,
         known: Option<u64>,
         now_ms: u64,
@@ -247,7 +249,7 @@ impl OutgoingSnapshots {
             arrived: false,
         };
         self.sending.insert(message.to, sending);
-        SnapshotSend { files, message, resync: replaces, cancelled }
+        SnapshotSend { files, message, resync: replaces, history, cancelled }
     }
 
     pub(crate) fn is_sending(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cetera_proto::ceterapb::{SnapshotFile, SnapshotHeader};
+use cetera_proto::ceterapb::{HistoryStamp, SnapshotFile, SnapshotHeader};
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
 use cetera_state::{Fatal, State, StateRestore};
@@ -26,6 +26,7 @@ pub struct PreparedSnapshot {
     place: Place,
     message: raftpb::Message,
     resync: bool,
+    history: Option<HistoryStamp>,
     /// Applied index of the checkpoint; the state may have gone on.
     index: u64,
     state: State,
@@ -77,7 +78,8 @@ impl ReceivedSnapshot {
         if !whole || here != (metadata.index, metadata.term, metadata.conf_state) {
             return Err(SnapshotError::Nonsense("the message tells of another state than the files hold"));
         }
-        Ok(PreparedSnapshot { place, message, resync: header.resync, index: metadata.index, state, leftovers })
+        let SnapshotHeader { resync, history, .. } = header;
+        Ok(PreparedSnapshot { place, message, resync, history, index: metadata.index, state, leftovers })
     }
 }
 
@@ -110,6 +112,11 @@ impl PreparedSnapshot {
     /// The `MsgSnap` it came with.
     pub fn message(&self) -> &raftpb::Message {
         &self.message
+    }
+
+    /// The sender's history.
+    pub(crate) fn history(&self) -> Option<&HistoryStamp> {
+        self.history.as_ref()
     }
 
     /// Whether it is to replace a state that went wrong, whatever the log holds.

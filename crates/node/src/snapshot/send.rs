@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use cetera_proto::ceterapb::{SnapshotChunk, SnapshotFile, SnapshotHeader, SnapshotPosition};
+use cetera_proto::ceterapb::{HistoryStamp, SnapshotChunk, SnapshotFile, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
 use cetera_storage::vfs::File;
 
@@ -35,6 +35,7 @@ pub struct SnapshotSend {
     pub(crate) files: Arc<SnapshotFiles>,
     pub(crate) message: raftpb::Message,
     pub(crate) resync: bool,
+    pub(crate) history: HistoryStamp,
     pub(crate) cancelled: Arc<AtomicBool>,
 }
 
@@ -56,6 +57,7 @@ impl SnapshotSend {
             message: Some(self.message.clone()),
             files: self.files.files.iter().map(|(file, _)| *file).collect(),
             resync: self.resync,
+            history: Some(self.history),
         }
     }
 

@@ -19,6 +19,8 @@ use crate::seam::CallMetadata;
 const GRACE_MS: u64 = 500;
 /// The reason told by a member whose write-ahead log failed: only a new start can help it.
 const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
+/// The reason given by a member that has no quorum within its history.
+const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
 /// Checks of `/livez`.
 const LIVE: &[&str] = &["serializable_read"];
 /// Checks of `/readyz`.
@@ -98,6 +100,9 @@ impl Asked<'_> {
         if published.log_failed {
             return Err(LOG_FAILED.to_string());
         }
+        if published.history.isolated {
+            return Err(HISTORY_CONFLICT.to_string());
+        }
         for alarm in published.alarms.iter() {
             let kind = AlarmType::try_from(alarm.alarm).map_or("", |kind| kind.as_str_name());
             if !exclude.contains(kind) {
@@ -154,6 +159,9 @@ impl Asked<'_> {
     async fn check(&self, name: &str) -> Result<(), String> {
         let published = (self.published)();
         match name {
+            "serializable_read" | "linearizable_read" if published.history.isolated => {
+                Err(HISTORY_CONFLICT.to_string())
+            }
             "serializable_read" => self.range(true).await,
             "linearizable_read" => self.range(false).await,
             "non_learner" if published.is_learner => Err("not supported for learner".to_string()),

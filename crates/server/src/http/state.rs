@@ -8,9 +8,11 @@ use super::Page;
 /// All of one published state. Members with the same applied index and the same finished compaction must have the same hash.
 pub(super) fn page(published: &Published) -> Page {
     let hash = published.state_hash;
+    let foreign = published.history.conflicts.iter().map(|(member, _)| member);
     let body = format!(
         "{{\"member_id\":\"{:x}\",\"applied_index\":{},\"term\":{},\"revision\":{},\"finished_compaction\":{},\
-         \"state_hash\":\"{:016x}\",\"fenced\":{}}}",
+         \"state_hash\":\"{:016x}\",\"fenced\":{},\"history\":\"{}\",\"isolated\":{},\"foreign_members\":[{}],\
+         \"unverified_members\":[{}]}}",
         published.member_id,
         published.applied_index,
         published.term,
@@ -18,8 +20,16 @@ pub(super) fn page(published: &Published) -> Page {
         hash.finished,
         hash.sum,
         published.fenced,
+        published.history.history,
+        published.history.isolated,
+        ids(foreign),
+        ids(published.unverified.iter()),
     );
     Page::new(StatusCode::OK, "application/json", body)
+}
+
+fn ids<'a>(members: impl Iterator<Item = &'a u64>) -> String {
+    members.map(|member| format!("\"{member:x}\"")).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -27,6 +37,7 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
+    use cetera_node::history::{Conflict, History, HistoryStatus};
     use cetera_node::recovery::{self, Start};
     use cetera_state::StateHash;
     use cetera_storage::vfs::{MemoryVfs, Vfs};
@@ -45,12 +56,15 @@ mod tests {
         published.member_id = 0xab;
         (published.applied_index, published.term, published.fenced) = (17, 3, true);
         published.state_hash = StateHash { sum: 0xfeed, finished: -1 };
+        let (history, conflicts) = (History { origin: 1, id: 0xabc }, vec![(0xcd, Conflict::Id), (0xef, Conflict::Id)]);
+        published.history = Arc::new(HistoryStatus { history, conflicts, isolated: true });
         let page = page(&published);
         assert_eq!((page.status, page.content_type), (StatusCode::OK, "application/json"));
         let told: serde_json::Value = serde_json::from_str(&page.body).expect("JSON");
         let expected = serde_json::json!({
             "member_id": "ab", "applied_index": 17, "term": 3, "revision": 1, "finished_compaction": -1,
-            "state_hash": "000000000000feed", "fenced": true,
+            "state_hash": "000000000000feed", "fenced": true, "history": "0000000000000001-0000000000000abc",
+            "isolated": true, "foreign_members": ["cd", "ef"], "unverified_members": [],
         });
         assert_eq!(told, expected);
     }

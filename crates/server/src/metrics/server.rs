@@ -39,6 +39,16 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
             u64::from(published.fenced),
         ),
         (
+            "cetera_server_foreign_members",
+            "The number of running members that belong to a different cluster history.",
+            published.history.conflicts.len() as u64,
+        ),
+        (
+            "cetera_server_unverified_members",
+            "The number of running members whose state could not be confirmed equal to this member's for a minute.",
+            published.unverified.len() as u64,
+        ),
+        (
             "cetera_server_disk_low",
             "Whether the disk is nearly full, and what grows the store is refused. 1 if so, 0 otherwise.",
             u64::from(metrics.disk_low.load(Ordering::Relaxed)),

@@ -227,7 +227,9 @@ impl NodeHandle {
 
     /// Since when there are connections to and from `member`, by [`crate::clock::now_ms`].
     pub fn connected_since_ms(&self, member: u64) -> Option<u64> {
-        self.0.peers.connected_since_ms(member)
+        // A member of another history holds connections but does not count toward a quorum.
+        let is_foreign = self.published().history.conflicts.iter().any(|(other, _)| *other == member);
+        self.0.peers.connected_since_ms(member).filter(|_| !is_foreign)
     }
 
     /// Whether the node thread has ended: nothing will be answered any more.

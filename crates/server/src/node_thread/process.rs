@@ -15,9 +15,9 @@ use cetera_proto::ceterapb::PeerMessage;
 use cetera_state::auth::TokenEffect;
 use cetera_storage::vfs::Vfs;
 
-use super::ShellJob;
 use super::handle::{MailBox, NodeHandle};
 use super::log::Log;
+use super::{ShellJob, notices};
 use crate::clock;
 use crate::log;
 use crate::metrics::METRICS;
@@ -96,7 +96,7 @@ impl Outside for Process {
 
     fn publish(&mut self, published: Arc<Published>) -> Arc<Published> {
         METRICS.published(&published);
-        tell_fence(&self.handle.published(), &published);
+        notices::log_changes(&self.handle.published(), &published);
         self.handle.publish(published)
     }
 
@@ -126,22 +126,5 @@ impl Outside for Process {
 
     fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
         self.log.write_inline(writes.into())
-    }
-}
-
-/// Says it loudly when this member's state turns out to be wrong, and when it is mended.
-fn tell_fence(before: &Published, now: &Published) {
-    match (before.fenced, now.fenced) {
-        (false, true) => log::error!(
-            "the state of this member is damaged or not what a majority has; it serves nobody until it has been given theirs",
-            "applied-index" = now.applied_index,
-            "revision" = now.view.revision()
-        ),
-        (true, false) => log::warning!(
-            "the state of this member was replaced by the leader's; it serves again",
-            "applied-index" = now.applied_index,
-            "revision" = now.view.revision()
-        ),
-        _ => {}
     }
 }

@@ -13,6 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cetera_node::history::History;
 use http::header::{ALLOW, CONNECTION, HeaderMap, HeaderName, HeaderValue, UPGRADE};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
@@ -23,7 +24,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use super::dial::{KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
+use super::dial::{HISTORY_HEADER, KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
 use super::http::{BODY_BYTES_MAX, json, text};
 use super::link::{End, Kind};
 use super::net::Net;
@@ -221,6 +222,9 @@ fn introduced(
         Err((StatusCode::GONE, _)) => {
             let mut gone = Response::new(Bytes::new());
             *gone.status_mut() = StatusCode::GONE;
+            if let Ok(history) = HeaderValue::try_from(net.history().to_string()) {
+                gone.headers_mut().insert(HISTORY_HEADER, history);
+            }
             return gone;
         }
         Err((status, why)) => return text(status, why),
@@ -255,6 +259,21 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     }
     let Ok(from) = from else { return Err((StatusCode::NOT_FOUND, "invalid from\n")) };
     let (removed, is_peer) = net.knows(from);
+    let is_for_me = value("x-raft-to") == format!("{:x}", net.member_id());
+    if is_for_me && !is_peer && !removed {
+        net.called_by_stranger();
+    }
+    // The node checks the history of each peer's messages. Any other caller must not learn that it was removed, or become
+    // a peer, unless it shares this history.
+    let history = History::parse(value(HISTORY_HEADER)).unwrap_or(History::LEGACY);
+    if let Some(conflict) = net.history().conflict_with(history).filter(|_| removed || !is_peer) {
+        log::warning!(
+            "rejected stream from a member of a different cluster history; stop that member",
+            "remote-peer-id-from" = log::Hex(from),
+            "reason" = log::Shown(conflict)
+        );
+        return Err((StatusCode::CONFLICT, "cluster history mismatch\n"));
+    }
     if removed {
         log::warning!(
             "rejected stream from remote peer because it was removed",
@@ -263,11 +282,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
         return Err((StatusCode::GONE, ""));
     }
     let urls: Vec<String> = value("x-peerurls").split(',').filter(|url| !url.is_empty()).map(str::to_owned).collect();
-    let is_for_me = value("x-raft-to") == format!("{:x}", net.member_id());
     if !is_peer {
-        if is_for_me {
-            net.called_by_stranger();
-        }
         if !urls.is_empty() {
             net.learn(from, urls);
         }

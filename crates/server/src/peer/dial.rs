@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cetera_node::history::History;
 use cetera_tls::Tls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -19,6 +20,8 @@ pub(super) const PATH: &str = "/cetera/peer";
 pub(super) const PROTOCOL: &str = "cetera-peer/1";
 /// Which connection of a peer it is.
 pub(super) const KIND_HEADER: &str = "x-cetera-stream";
+/// The sender's history, in requests and responses. Older releases send none.
+pub(super) const HISTORY_HEADER: &str = "x-cetera-history";
 /// Oldest version this one talks to (etcd's `MinClusterVersion`).
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
 /// Longest answer to an introduction.
@@ -47,6 +50,8 @@ pub(super) enum DialError {
     Refused,
     /// The group has removed this member.
     Removed,
+    /// The peer belongs to another history and does not count this member as one of its own.
+    Foreign,
     /// Answered, and not with an upgrade.
     Rejected(u16, String),
     /// Anything else on the way.
@@ -67,6 +72,7 @@ impl std::fmt::Display for DialError {
         match self {
             Self::Refused => f.write_str("connection refused"),
             Self::Removed => f.write_str("the member has been permanently removed from the cluster"),
+            Self::Foreign => f.write_str("the peer belongs to a different cluster history"),
             Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
             Self::Failed(error) => error.fmt(f),
         }
@@ -74,21 +80,22 @@ impl std::fmt::Display for DialError {
 }
 
 /// Connects to `url` and introduces itself.
-pub(super) async fn in_time(url: &Url, hello: &Hello) -> Result<PeerStream, DialError> {
+pub(super) async fn in_time(url: &Url, hello: &Hello, history: History) -> Result<PeerStream, DialError> {
     let addresses = look_up(url).await?;
     let late = |_| Err(DialError::Failed(io::ErrorKind::TimedOut.into()));
-    within(hello.dial_timeout, dial(url, &addresses, hello)).await.unwrap_or_else(late)
+    within(hello.dial_timeout, dial(url, &addresses, hello, history)).await.unwrap_or_else(late)
 }
 
-async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello) -> Result<PeerStream, DialError> {
+async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: History) -> Result<PeerStream, DialError> {
     let Hello { tls, dial_timeout, write_timeout, .. } = hello;
     let mut stream = PeerStream::connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
-    stream.write_all(introduction(url, hello).as_bytes()).await?;
+    stream.write_all(introduction(url, hello, history).as_bytes()).await?;
     stream.flush().await?;
     let (head, body) = answer(&mut stream).await?;
     match status(&head) {
         Some(101) if body.is_empty() => Ok(stream),
-        Some(410) => Err(DialError::Removed),
+        Some(410) if history.accepts_removal_by(history_in(&head)) => Err(DialError::Removed),
+        Some(409 | 410) => Err(DialError::Foreign),
         Some(code) => {
             Err(DialError::Rejected(code, String::from_utf8_lossy(&body).lines().next().unwrap_or("").to_owned()))
         }
@@ -96,13 +103,13 @@ async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello) -> Result<Peer
     }
 }
 
-fn introduction(url: &Url, hello: &Hello) -> String {
+fn introduction(url: &Url, hello: &Hello, history: History) -> String {
     let mut text = format!("GET {PATH} HTTP/1.1\r\nHost: {}\r\n", url.authority());
     let _ = write!(
         text,
         "Connection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n{KIND_HEADER}: {}\r\nX-Server-From: {:x}\r\n\
          X-Server-Version: {VERSION}\r\nX-Min-Cluster-Version: {MIN_CLUSTER_VERSION}\r\nX-Etcd-Cluster-ID: {:x}\r\n\
-         X-Raft-To: {:x}\r\nX-PeerURLs: {}\r\n\r\n",
+         X-Raft-To: {:x}\r\nX-PeerURLs: {}\r\n{HISTORY_HEADER}: {history}\r\n\r\n",
         hello.kind.name(),
         hello.from,
         hello.cluster_id,
@@ -127,6 +134,13 @@ async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
+}
+
+/// The history that the head of a response names.
+fn history_in(head: &[u8]) -> History {
+    let head = String::from_utf8_lossy(head);
+    let value = head.lines().filter_map(|line| line.split_once(':')).find(|(name, _)| *name == HISTORY_HEADER);
+    value.and_then(|(_, value)| History::parse(value.trim())).unwrap_or(History::LEGACY)
 }
 
 fn status(head: &[u8]) -> Option<u16> {

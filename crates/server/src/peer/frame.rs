@@ -7,7 +7,7 @@
 use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
+use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_storage::crc::{crc32c, crc32c_append};
 use prost::Message as _;
 use prost::encoding::{encode_varint, encoded_len_varint};
@@ -29,6 +29,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 const FROM: u8 = 1 << 3;
 const TO: u8 = 2 << 3;
 const RAFT: u8 = 3 << 3 | 2;
+const HISTORY: u8 = 8 << 3 | 2;
 const ENTRIES: u8 = 7 << 3 | 2;
 const DATA: u8 = 4 << 3 | 2;
 
@@ -63,7 +64,7 @@ impl Encoder {
     /// Gathers one message. False, and nothing gathered, if it is longer than any frame.
     pub(crate) fn push(&mut self, message: PeerMessage) -> bool {
         match message.body {
-            Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, raft),
+            Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, message.history, raft),
             _ => {
                 let len = message.encoded_len();
                 self.frame(len, |arena, _| message.encode_raw(arena))
@@ -71,17 +72,30 @@ impl Encoder {
         }
     }
 
-    fn push_raft(&mut self, from: u64, to: u64, mut raft: cetera_proto::raftpb::Message) -> bool {
+    fn push_raft(
+        &mut self,
+        from: u64,
+        to: u64,
+        history: Option<HistoryStamp>,
+        mut raft: cetera_proto::raftpb::Message,
+    ) -> bool {
         let entries = std::mem::take(&mut raft.entries);
         let lengths: Vec<usize> = entries.iter().map(prost::Message::encoded_len).collect();
         let of_entries: usize = lengths.iter().map(|len| field_len(*len)).sum();
         let raft_len = raft.encoded_len() + of_entries;
-        let len = 2 + encoded_len_varint(from) + encoded_len_varint(to) + field_len(raft_len);
+        let history = history.map(|stamp| (stamp, stamp.encoded_len()));
+        let history_len = history.map_or(0, |(_, len)| field_len(len));
+        let len = 2 + encoded_len_varint(from) + encoded_len_varint(to) + history_len + field_len(raft_len);
         self.frame(len, move |arena, cuts| {
             arena.put_u8(FROM);
             encode_varint(from, arena);
             arena.put_u8(TO);
             encode_varint(to, arena);
+            if let Some((stamp, len)) = history {
+                arena.put_u8(HISTORY);
+                encode_varint(len as u64, arena);
+                stamp.encode_raw(arena);
+            }
             arena.put_u8(RAFT);
             encode_varint(raft_len as u64, arena);
             raft.encode_raw(arena);

@@ -148,7 +148,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
             urls.get(at % urls.len().max(1)).cloned()
         };
         let dialled = match &url {
-            Some(url) => dial::in_time(url, &hello).await,
+            Some(url) => dial::in_time(url, &hello, net.history()).await,
             None => Err(DialError::Failed(io::Error::new(io::ErrorKind::NotFound, "no URL is known"))),
         };
         backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
@@ -182,7 +182,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                 net.dial_failed(peer, kind, &error, link.clear());
                 // One that does not take part yet soon does.
                 if !matches!(error, DialError::Rejected(503, _))
-                    && matches!(error, DialError::Removed | DialError::Rejected(..))
+                    && matches!(error, DialError::Removed | DialError::Foreign | DialError::Rejected(..))
                 {
                     pause = BACKOFF_REJECTED;
                 }

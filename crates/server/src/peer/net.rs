@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use cetera_node::event::Event;
+use cetera_node::history::History;
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::{self, MessageType};
 use cetera_state::member::Member;
@@ -376,7 +377,7 @@ impl Net {
         let hello = self.hello(to, Kind::Snapshot);
         let mut last = io::Error::new(io::ErrorKind::NotFound, "no URL is known");
         for url in urls {
-            match dial::in_time(&url, &hello).await {
+            match dial::in_time(&url, &hello, self.history()).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => last = io::Error::other(error.to_string()),
             }
@@ -468,6 +469,7 @@ impl Net {
         match error {
             // Somebody who is heard from is there, whatever the port says.
             DialError::Refused if !lock(&self.shared.0.facts).is_heard(peer) => self.node.send(Event::PeerGone(peer)),
+            DialError::Foreign => self.node.send(Event::PeerForeign(peer)),
             DialError::Removed => {
                 let me = self.options.member_id;
                 let roster = self.roster.borrow();
@@ -505,7 +507,8 @@ impl Net {
     /// next to nothing, it has founded a second cluster of the same name in an empty directory: what it takes is lost.
     pub(super) fn called_by_stranger(&self) {
         let published = self.node.published();
-        if self.is_alone() && published.removed_members.is_empty() && published.applied_index < YOUNG_ENTRIES_MAX {
+        let is_young = published.applied_index < YOUNG_ENTRIES_MAX && !published.history.history.is_restored();
+        if self.is_alone() && published.removed_members.is_empty() && is_young {
             lock(&self.shared.0.facts).refused = Some(already_bootstrapped(self.options.member_id));
         }
     }
@@ -554,6 +557,10 @@ impl Net {
 
     pub(super) fn tell(&self, event: Event) {
         self.node.send(event);
+    }
+
+    pub(super) fn history(&self) -> History {
+        self.node.published().history.history
     }
 
     pub(super) fn cluster_id(&self) -> u64 {
@@ -609,11 +616,12 @@ pub(super) fn kind_of(message: &PeerMessage) -> Kind {
 /// A large batch of proposals as several messages; everything else as it is.
 fn split(message: PeerMessage) -> impl Iterator<Item = PeerMessage> {
     let (first, rest) = match message {
-        PeerMessage { from, to, body: Some(Body::Raft(raft)) } if raft.r#type() == MessageType::MsgProp => {
+        PeerMessage { from, to, body: Some(Body::Raft(raft)), history } if raft.r#type() == MessageType::MsgProp => {
             let mut messages = split_proposal(raft).into_iter().map(move |raft| PeerMessage {
                 from,
                 to,
                 body: Some(Body::Raft(raft)),
+                history,
             });
             (messages.next(), Some(messages))
         }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use cetera_node::event::Event;
 use cetera_node::snapshot::{ReceivedSnapshot, SnapshotReceiver, SnapshotSend};
-use cetera_proto::ceterapb::{SnapshotChunk, SnapshotHeader, SnapshotPosition};
+use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -139,7 +139,7 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
     }
     if let Some(message) = old_news(&header, net) {
         // The sender learns from the answer how far this member is.
-        net.node().send(Event::Peer(vec![message.into()]));
+        net.node().send(Event::Peer(vec![PeerMessage::raft(message, header.history)]));
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, "what the snapshot holds is here already"));
     }
     let (id, files) = (header.id, header.files.len());

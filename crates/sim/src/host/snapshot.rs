@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetera_node::event::Event;
 use cetera_node::snapshot::{ReceivedSnapshot, SnapshotReceiver, SnapshotSend};
-use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition, peer_message::Body};
+use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
 use cetera_services::NodeAccess as _;
 
@@ -169,7 +169,7 @@ impl Host {
             && let Some(message) = header.message.clone().filter(|message| index(message) <= committed)
         {
             // It says nothing new; its sender learns how far this member is.
-            let message = PeerMessage { from: message.from, to: message.to, body: Some(Body::Raft(message)) };
+            let message = PeerMessage::raft(message, header.history);
             self.send(Event::Peer(vec![message]), core);
             return core.send_wire(line, ends.to, ends.from, Wire::Took(false));
         }

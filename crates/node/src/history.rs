@@ -1,0 +1,185 @@
+//! Identifies the history of a cluster, so that members of different histories never work together.
+//!
+//! Member and cluster IDs are derived from flags, so they repeat when an operator bootstraps again, restores a snapshot or
+//! forces a new cluster. Raft would treat the unrelated logs as one. A [`History`] tells them apart. Every message between
+//! members carries the sender's history, and [`Peers`] decides whether the receiver may act on it.
+//!
+//! A history gets its ID in one of three ways:
+//!
+//! - A sole founder, or a member started with `--force-new-cluster`, picks a random ID at startup.
+//! - Among several founders, the first leader commits a random request, whose fingerprint becomes the ID.
+//! - A member without an ID (a joiner or a late founder) adopts the ID of the first compatible member that contacts it.
+//!
+//! Invariants: the ID is durable before any message that carries it leaves, and a member proposes nothing before it has an
+//! ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data directory.
+
+mod file;
+mod peers;
+
+use std::fmt;
+
+use cetera_proto::ceterapb::HistoryStamp;
+use cetera_state::EMPTY_ORIGIN;
+
+pub(crate) use self::file::HistoryFile;
+pub(crate) use self::peers::{Admission, Peers};
+
+/// The identity of a cluster's history.
+#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
+pub struct History {
+    /// Fingerprint of the state that the log starts from (see [`cetera_state::State::origin`]), or 0 if it is not known.
+    pub origin: u64,
+    /// Distinguishes histories with the same origin. 0 until it is decided.
+    pub id: u64,
+}
+
+impl History {
+    /// The history of a member that runs an older release, which sends none.
+    pub const LEGACY: History = History { origin: 0, id: 1 };
+
+    /// The history of the member that sent a message with this stamp.
+    pub fn of(stamp: Option<&HistoryStamp>) -> History {
+        stamp.map_or(Self::LEGACY, |stamp| History { origin: stamp.origin, id: stamp.id })
+    }
+
+    /// This origin with a new ID made from `random`.
+    pub(crate) fn decided(self, random: u64) -> History {
+        History { id: random.max(Self::LEGACY.id + 1), ..self }
+    }
+
+    /// Whether it has an ID.
+    pub fn is_decided(self) -> bool {
+        self.id != 0
+    }
+
+    /// Whether an older release started the cluster. All such clusters have the same ID.
+    pub fn is_legacy(self) -> bool {
+        self.id == Self::LEGACY.id
+    }
+
+    /// Whether the log starts from a restored snapshot.
+    pub fn is_restored(self) -> bool {
+        self.origin != 0 && self.origin != EMPTY_ORIGIN
+    }
+
+    /// Why the two cannot be the same history, if they cannot.
+    pub fn conflict_with(self, other: History) -> Option<Conflict> {
+        // A cluster of unknown origin may be the one that the restore is meant to replace.
+        let cannot_verify = |one: History, other: History| {
+            one.is_restored() && !one.is_decided() && other.is_legacy() && other.origin == 0
+        };
+        if self.origin != other.origin && self.origin != 0 && other.origin != 0 {
+            Some(Conflict::Origin)
+        } else if cannot_verify(self, other) || cannot_verify(other, self) {
+            Some(Conflict::OlderRelease)
+        } else if self.id == other.id || !self.is_decided() || !other.is_decided() {
+            None
+        } else if self.is_legacy() || other.is_legacy() {
+            Some(Conflict::OlderRelease)
+        } else {
+            Some(Conflict::Id)
+        }
+    }
+
+    /// Whether a removal recorded in `other` applies to a member of this history. A restored member that has not joined
+    /// yet may share its ID with a member that an earlier cluster removed.
+    pub fn accepts_removal_by(self, other: History) -> bool {
+        self.conflict_with(other).is_none() && (self.is_decided() || !self.is_restored())
+    }
+
+    /// Parses the text that [`fmt::Display`] produces.
+    pub fn parse(text: &str) -> Option<History> {
+        let (origin, id) = text.split_once('-')?;
+        Some(History { origin: u64::from_str_radix(origin, 16).ok()?, id: u64::from_str_radix(id, 16).ok()? })
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}-{:016x}", self.origin, self.id)
+    }
+}
+
+/// Why another member does not belong to this member's history.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Conflict {
+    /// The logs start from different states.
+    Origin,
+    /// The logs start from the same state, but were started separately.
+    Id,
+    /// Only one of the histories was started by an older release.
+    OlderRelease,
+    /// The other member remembers this one with data that is not in its directory.
+    DataLost,
+    /// The members have applied different entries at the same index.
+    Forked,
+    /// The other member detected the conflict.
+    Reported,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Origin => "the members were restored from different snapshots, or only one of them was restored",
+            Self::Id => "the members were bootstrapped, restored or started with --force-new-cluster separately",
+            Self::OlderRelease => {
+                "one member runs an older release or has data from before an upgrade, and the other was bootstrapped, \
+                 restored or started with --force-new-cluster since"
+            }
+            Self::DataLost => "this member's data directory was emptied or restored, but the other member's was not",
+            Self::Forked => {
+                "the logs have forked, because members were started on old copies of their data directories"
+            }
+            Self::Reported => "the other member rejects this member's history; its log gives the reason",
+        })
+    }
+}
+
+/// What a member publishes about its history.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct HistoryStatus {
+    /// The member's own history.
+    pub history: History,
+    /// Running members that belong to another history, by ID.
+    pub conflicts: Vec<(u64, Conflict)>,
+    /// The member met another history and has had no leader since. It refuses requests, because its data may be obsolete.
+    pub isolated: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FRESH: History = History { origin: EMPTY_ORIGIN, id: 0 };
+    const RESTORED: History = History { origin: 0xabc, id: 0 };
+    const JOINER: History = History { origin: 0, id: 0 };
+
+    #[test]
+    fn conflicts_are_symmetric() {
+        let upgraded = |history| History { id: History::LEGACY.id, ..history };
+        for (one, other, conflict) in [
+            (FRESH, FRESH.decided(7), None),
+            (FRESH, History::LEGACY, None),
+            (JOINER, RESTORED.decided(7), None),
+            (JOINER, History::LEGACY, None),
+            (RESTORED, upgraded(RESTORED), None),
+            (upgraded(RESTORED), History::LEGACY, None),
+            (FRESH, RESTORED, Some(Conflict::Origin)),
+            (RESTORED, History { origin: 0xdef, id: 0 }, Some(Conflict::Origin)),
+            (upgraded(FRESH), upgraded(RESTORED), Some(Conflict::Origin)),
+            (RESTORED.decided(7), RESTORED.decided(8), Some(Conflict::Id)),
+            (RESTORED, History::LEGACY, Some(Conflict::OlderRelease)),
+            (FRESH.decided(1), History::LEGACY, Some(Conflict::OlderRelease)),
+        ] {
+            assert_eq!((one.conflict_with(other), other.conflict_with(one)), (conflict, conflict), "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn only_the_own_history_removes_a_member() {
+        assert!(FRESH.accepts_removal_by(FRESH.decided(7)));
+        assert!(RESTORED.decided(7).accepts_removal_by(RESTORED.decided(7)));
+        assert!(!RESTORED.accepts_removal_by(RESTORED.decided(7)));
+        assert!(!FRESH.decided(7).accepts_removal_by(FRESH.decided(8)));
+    }
+}

@@ -1,0 +1,155 @@
+//! Tracks which members share this member's history, and stamps outgoing messages so that the others can do the same.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use cetera_plant::{Bug, is_planted};
+use cetera_proto::ceterapb::HistoryStamp;
+use cetera_state::State;
+
+use super::{Conflict, History, HistoryFile, HistoryStatus};
+use crate::limits;
+
+/// Conflicts that are tracked at most. Only a sender that is not a member can exceed it.
+const CONFLICTS_MAX: usize = 64;
+
+/// What to do with a message from another member.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Admission {
+    /// The sender shares this history.
+    Accept,
+    /// The sender belongs to another history, or has not shown yet that it belongs to this one.
+    Ignore,
+}
+
+/// See the module.
+pub(crate) struct Peers {
+    history: History,
+    file: HistoryFile,
+    /// The history changed and the file does not say so yet.
+    unsaved: bool,
+    /// Members of other histories, and when each last showed it.
+    conflicts: BTreeMap<u64, (Conflict, u64)>,
+    isolated: bool,
+    status: Arc<HistoryStatus>,
+}
+
+impl Peers {
+    /// `file` already holds `history`.
+    pub(crate) fn new(history: History, file: HistoryFile) -> Self {
+        let status = Arc::new(HistoryStatus { history, ..HistoryStatus::default() });
+        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), isolated: false, status }
+    }
+
+    pub(crate) fn history(&self) -> History {
+        self.history
+    }
+
+    /// Whether `member` belongs to another history.
+    pub(crate) fn is_foreign(&self, member: u64) -> bool {
+        self.conflicts.contains_key(&member)
+    }
+
+    /// The stamp for a message to `member`.
+    pub(crate) fn stamp(&self, member: u64, state: &State) -> HistoryStamp {
+        // Only one of the two members can detect these, so it must tell the other.
+        let one_sided = matches!(self.conflicts.get(&member), Some((Conflict::DataLost | Conflict::Forked, _)));
+        HistoryStamp {
+            origin: self.history.origin,
+            id: self.history.id,
+            epoch: state.epochs().current(),
+            applied_index: state.applied_index(),
+            receiver_started: state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
+            receiver_rejected: one_sided,
+        }
+    }
+
+    /// Checks the stamp of a message from `member`. A member without an ID adopts the ID of a compatible sender.
+    pub(crate) fn admit(&mut self, member: u64, stamp: Option<&HistoryStamp>, state: &State, now_ms: u64) -> Admission {
+        if let Some(conflict) = self.conflict(stamp, state) {
+            self.reject(member, conflict, now_ms);
+            return Admission::Ignore;
+        }
+        self.conflicts.remove(&member);
+        let theirs = History::of(stamp);
+        match (self.history.is_decided(), theirs.is_decided()) {
+            (true, true) => Admission::Accept,
+            (true, false) => Admission::Ignore,
+            (false, true) => {
+                let origin = if self.history.origin == 0 { theirs.origin } else { self.history.origin };
+                self.decide(History { origin, id: theirs.id });
+                Admission::Accept
+            }
+            (false, false) if self.may_bootstrap() => Admission::Accept,
+            (false, false) => Admission::Ignore,
+        }
+    }
+
+    /// Whether this member may help to start a new history. Empty founders must not outvote a founder that has data, and a
+    /// joiner waits for the cluster that added it.
+    fn may_bootstrap(&self) -> bool {
+        self.history.is_restored() || (self.history.origin != 0 && self.conflicts.is_empty())
+    }
+
+    fn conflict(&self, stamp: Option<&HistoryStamp>, state: &State) -> Option<Conflict> {
+        if is_planted(Bug::HistoryIgnored) {
+            return None;
+        }
+        let conflict = self.history.conflict_with(History::of(stamp));
+        let Some(stamp) = stamp.filter(|_| conflict.is_none()) else { return conflict };
+        let contradicts = |epoch| state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index);
+        if stamp.receiver_started && !self.history.is_decided() {
+            Some(Conflict::DataLost)
+        } else if stamp.epoch.is_some_and(contradicts) {
+            Some(Conflict::Forked)
+        } else {
+            stamp.receiver_rejected.then_some(Conflict::Reported)
+        }
+    }
+
+    /// Records that `member` belongs to another history.
+    pub(crate) fn reject(&mut self, member: u64, conflict: Conflict, now_ms: u64) {
+        if self.conflicts.len() < CONFLICTS_MAX || self.is_foreign(member) {
+            self.conflicts.insert(member, (conflict, now_ms));
+        }
+    }
+
+    /// Takes the ID from the first request in the log, once that is applied.
+    pub(crate) fn decide_from_log(&mut self, state: &State) {
+        if !self.history.is_decided()
+            && let Some(mark) = state.epochs().first_mark()
+        {
+            self.decide(self.history.decided(mark));
+        }
+    }
+
+    fn decide(&mut self, history: History) {
+        self.history = history;
+        self.unsaved = true;
+    }
+
+    /// Makes a newly decided ID durable. This happens once in the lifetime of a data directory.
+    pub(crate) fn save(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.unsaved) { self.file.write(self.history) } else { Ok(()) }
+    }
+
+    /// Forgets members that have gone silent and updates the published status. Returns whether the status changed.
+    ///
+    /// `is_stranded`: this member has had no leader for a while. `is_current`: it has a leader and has caught up with it.
+    pub(crate) fn review(&mut self, is_stranded: bool, is_current: bool, now_ms: u64) -> bool {
+        self.conflicts.retain(|_, (_, seen_ms)| now_ms < *seen_ms + limits::REPORT_STALE_MS);
+        self.isolated = !is_current && (self.isolated || (is_stranded && !self.conflicts.is_empty()));
+        let conflicts = self.conflicts.iter().map(|(member, (conflict, _))| (*member, *conflict)).collect();
+        let status = HistoryStatus { history: self.history, conflicts, isolated: self.isolated };
+        let changed = *self.status != status;
+        if changed {
+            self.status = Arc::new(status);
+        }
+        changed
+    }
+
+    pub(crate) fn status(&self) -> Arc<HistoryStatus> {
+        self.status.clone()
+    }
+}

@@ -1,0 +1,70 @@
+//! Connects the loop to [`crate::history`]: filters and stamps messages, and has the first leader commit the history's ID.
+
+use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
+use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+
+use super::{Mode, Node, fatal};
+use crate::event::{Effects, Fatal};
+use crate::history::Admission;
+use crate::limits;
+
+impl Node {
+    /// Whether this member may act on a message or a snapshot with this stamp.
+    pub(super) fn admits(&mut self, from: u64, stamp: Option<&HistoryStamp>) -> bool {
+        self.peers.admit(from, stamp, &self.state, self.now_ms) == Admission::Accept
+    }
+
+    /// Sends a message. A member of another history gets an empty message in place of each state report, and nothing else.
+    pub(super) fn send(&self, to: u64, body: Body, effects: &mut Effects) {
+        match body {
+            body if !self.peers.is_foreign(to) => effects.messages.push(self.message(to, Some(body))),
+            Body::StateReport(_) => self.greet(to, effects),
+            _ => {}
+        }
+    }
+
+    /// Sends a message that carries only the stamp.
+    pub(super) fn greet(&self, to: u64, effects: &mut Effects) {
+        effects.messages.push(self.message(to, None));
+    }
+
+    fn message(&self, to: u64, body: Option<Body>) -> PeerMessage {
+        PeerMessage { from: self.config.member_id, to, body, history: Some(self.peers.stamp(to, &self.state)) }
+    }
+
+    /// A founder without an ID greets the others on every tick, so that conflicts surface before the first election.
+    pub(super) fn greet_founders(&self, effects: &mut Effects) {
+        if !self.peers.history().is_decided() {
+            for member in self.state.members().iter().filter(|member| member.id != self.config.member_id) {
+                self.greet(member.id, effects);
+            }
+        }
+    }
+
+    /// Proposes a random request if this member leads a history without an ID. Returns whether it did.
+    pub(super) fn propose_history_id(&mut self) -> bool {
+        let term = self.group.term();
+        if self.peers.history().is_decided() || self.mode != Mode::Running || !self.leads() || self.id_term == term {
+            return false;
+        }
+        // Listing alarms changes nothing, and older releases can apply it.
+        let alarm = pb::AlarmRequest { action: AlarmAction::Get as i32, member_id: self.config.nonce, alarm: 0 };
+        let request = pb::InternalRaftRequest { alarm: Some(Box::new(alarm)), ..Default::default() };
+        let (_, request) = self.proposals.own_request(request);
+        let proposed = self.group.propose([request]).is_ok();
+        if proposed {
+            self.id_term = term;
+        }
+        proposed
+    }
+
+    /// Saves a newly decided ID and updates the published status. Must run before the effects of a step are carried out.
+    pub(super) fn settle_history(&mut self) -> Result<(), Fatal> {
+        self.peers.save().map_err(fatal)?;
+        let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
+        let is_stranded = self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms;
+        let is_current = self.leader() != 0 && self.state.applied_term() == self.group.term();
+        self.dirty |= self.peers.review(is_stranded, is_current, self.now_ms);
+        Ok(())
+    }
+}

@@ -1,0 +1,68 @@
+//! Logs changes in the published state that need an operator's attention.
+
+use cetera_node::Published;
+
+use crate::log;
+
+/// What to do about a history conflict.
+const HISTORY_REMEDY: &str = "decide which data to keep; stop each member that has other data and move its data directory \
+    aside; then either restore the same snapshot on every member, or replace those members: member remove, member add, and \
+    start with --initial-cluster-state=existing on an empty data directory";
+
+/// Logs what changed between two published states.
+pub(super) fn log_changes(before: &Published, now: &Published) {
+    log_fence(before, now);
+    if before.history != now.history {
+        log_history(before, now);
+    }
+    for member in now.unverified.iter().filter(|member| !before.unverified.contains(member)) {
+        log::error!(
+            "cannot confirm that another member has the same state; compare /cetera/state on both members, and take a \
+             snapshot of each before you replace either",
+            "remote-peer-id" = log::Hex(*member),
+            "applied-index" = now.applied_index
+        );
+    }
+}
+
+fn log_fence(before: &Published, now: &Published) {
+    match (before.fenced, now.fenced) {
+        (false, true) => log::error!(
+            "the state of this member is damaged or not what a majority has; it serves nobody until it has been given theirs",
+            "applied-index" = now.applied_index,
+            "revision" = now.view.revision()
+        ),
+        (true, false) => log::warning!(
+            "the state of this member was replaced by the leader's; it serves again",
+            "applied-index" = now.applied_index,
+            "revision" = now.view.revision()
+        ),
+        _ => {}
+    }
+}
+
+fn log_history(before: &Published, now: &Published) {
+    let (before, now) = (&before.history, &now.history);
+    if before.history != now.history {
+        log::info!("cluster history decided", "history" = log::Shown(now.history));
+    }
+    let is_new = |member: u64| before.conflicts.iter().all(|(known, _)| *known != member);
+    for (member, conflict) in now.conflicts.iter().filter(|(member, _)| is_new(*member)) {
+        log::error!(
+            "another member belongs to a different cluster history and is ignored; no data was changed",
+            "remote-peer-id" = log::Hex(*member),
+            "history" = log::Shown(now.history),
+            "reason" = log::Shown(conflict),
+            "remedy" = HISTORY_REMEDY
+        );
+    }
+    match (before.isolated, now.isolated) {
+        (false, true) => log::error!(
+            "this member has no quorum within its cluster history; it keeps its data and rejects requests",
+            "history" = log::Shown(now.history),
+            "remedy" = HISTORY_REMEDY
+        ),
+        (true, false) => log::info!("this member has a quorum within its cluster history and accepts requests"),
+        _ => {}
+    }
+}

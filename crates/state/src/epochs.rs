@@ -1,0 +1,118 @@
+//! Summarizes the most recent terms of the applied log, so that two members can tell whether their logs have forked.
+//!
+//! Raft never commits two different entries at one index, provided that no member forgets what it wrote. If a majority is
+//! rolled back to old copies of its data directories, it commits new entries at indexes that another member has already
+//! applied, often in a term with the same number. Comparing epochs detects that.
+//!
+//! Epochs are not part of the state hash, because older releases neither compute nor keep them.
+
+use cetera_proto::ceterapb::Epoch;
+
+use crate::hash::{Kind, fingerprint};
+
+/// Number of terms to remember. A member that missed more leader changes than this cannot be checked.
+const EPOCHS_MAX: usize = 64;
+
+/// The most recent terms that have an applied entry, oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct Epochs(pub(crate) Vec<Epoch>);
+
+impl Epochs {
+    /// Records the first applied entry of a term.
+    pub(crate) fn begin(&mut self, term: u64, first_index: u64) {
+        if self.0.len() >= EPOCHS_MAX {
+            self.0.remove(0);
+        }
+        self.0.push(Epoch { term, first_index, mark: 0 });
+    }
+
+    /// Records a request of the current term. The first one marks the epoch: requests have unique IDs.
+    pub(crate) fn mark(&mut self, request: &[u8]) {
+        if let Some(epoch) = self.0.last_mut().filter(|epoch| epoch.mark == 0) {
+            epoch.mark = fingerprint(Kind::Request, &[], request).max(1);
+        }
+    }
+
+    /// The epoch of the last applied entry, unless the term began before an older release wrote the checkpoint.
+    pub fn current(&self) -> Option<Epoch> {
+        self.0.last().copied()
+    }
+
+    /// The fingerprint of the oldest request that marks an epoch.
+    pub fn first_mark(&self) -> Option<u64> {
+        self.0.iter().map(|epoch| epoch.mark).find(|mark| *mark != 0)
+    }
+
+    /// Whether this log, applied through `applied`, contradicts one whose epoch `theirs` runs through `their_applied`.
+    pub fn contradict(&self, applied: u64, theirs: &Epoch, their_applied: u64) -> bool {
+        let mut last_index = applied;
+        for own in self.0.iter().rev() {
+            if own.term < theirs.term {
+                return last_index >= theirs.first_index;
+            }
+            if own.term == theirs.term {
+                let marks_differ = own.mark != theirs.mark && own.mark != 0 && theirs.mark != 0;
+                return marks_differ || own.first_index != theirs.first_index;
+            }
+            if own.first_index <= their_applied {
+                return true;
+            }
+            last_index = own.first_index - 1;
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Term 2 runs from index 4 to 9, term 5 from 10 to 20.
+    fn epochs() -> Epochs {
+        let mut epochs = Epochs::default();
+        for (term, first_index) in [(2, 4), (5, 10)] {
+            epochs.begin(term, first_index);
+            epochs.mark(&[term as u8]);
+            epochs.mark(b"a later request");
+        }
+        epochs
+    }
+
+    #[test]
+    fn a_prefix_or_a_continuation_is_the_same_log() {
+        let epochs = epochs();
+        let (older, current) = (epochs.0[0], epochs.0[1]);
+        for (theirs, applied) in [
+            (Epoch { term: 1, first_index: 1, mark: 0 }, 3),
+            (Epoch { mark: 0, ..older }, 4),
+            (older, 9),
+            (current, 15),
+            (current, 99),
+            (Epoch { term: 6, first_index: 21, mark: 7 }, 30),
+        ] {
+            assert!(!epochs.contradict(20, &theirs, applied), "{theirs:?} through {applied}");
+        }
+    }
+
+    #[test]
+    fn other_entries_at_an_applied_index_are_a_fork() {
+        let epochs = epochs();
+        let (older, current) = (epochs.0[0], epochs.0[1]);
+        for (theirs, applied) in [
+            (older, 10),
+            (Epoch { term: 3, first_index: 8, mark: 7 }, 9),
+            (Epoch { mark: 7, ..current }, 15),
+            (Epoch { first_index: 11, ..current }, 15),
+            (Epoch { term: 6, first_index: 20, mark: 7 }, 30),
+        ] {
+            assert!(epochs.contradict(20, &theirs, applied), "{theirs:?} through {applied}");
+        }
+    }
+
+    #[test]
+    fn only_recent_terms_are_kept() {
+        let mut epochs = Epochs::default();
+        (1..=1_000).for_each(|term| epochs.begin(term, term));
+        assert_eq!((epochs.0.len(), epochs.current().map(|epoch| epoch.term)), (EPOCHS_MAX, Some(1_000)));
+    }
+}
