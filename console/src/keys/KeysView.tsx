@@ -1,4 +1,4 @@
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { mayEdit } from "../api/server";
 import { go, route } from "../route";
 import { size } from "../text";
@@ -23,7 +23,8 @@ export function KeysView() {
   const search = current.value;
 
   useEffect(follow, []);
-  useEffect(() => {
+  // A deferred effect would undo an arrow key pressed before the next paint.
+  useLayoutEffect(() => {
     cursor.value = key;
     if (key !== undefined) void reveal(key);
   }, [key]);

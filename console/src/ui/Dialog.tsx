@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useRef } from "preact/hooks";
+import { useId, useLayoutEffect, useRef } from "preact/hooks";
 import { words } from "../words";
 import { Icon } from "./Icon";
 
@@ -7,13 +7,14 @@ import { Icon } from "./Icon";
 export function Dialog(props: { title: string; onClose: () => void; wide?: boolean; children: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const title = useId();
-  useEffect(() => {
+  // Focus must move in the same task that adds or removes the dialog. `useEffect` and its cleanup run only after the next
+  // paint, and keys pressed until then would go to the wrong element.
+  useLayoutEffect(() => {
     const element = dialog.current;
     const before = document.activeElement;
     element?.showModal();
     return () => {
       element?.close();
-      // The browser does so only for a dialog that is still in the page.
       if (before instanceof HTMLElement) before.focus({ preventScroll: true });
     };
   }, []);
