@@ -90,6 +90,23 @@ describe("a folder is deleted", () => {
   });
 });
 
+test("a closing dialog returns the focus before another key can be pressed", async () => {
+  await server.put("/config/x", "");
+  const page = await open(browser, `${server.url}/ui/#/keys//config/x`);
+  await page.getByRole("button", { name: "Delete", exact: true }).waitFor();
+  await page.getByRole("tree").press("Delete");
+  await dialog(page).waitFor();
+  const seen = await page.evaluateHandle(() => ({
+    focused: new Promise((resolve) => {
+      new MutationObserver(() => {
+        if (!document.querySelector("dialog")) resolve(document.activeElement?.role);
+      }).observe(document.body, { childList: true, subtree: true });
+    }),
+  }));
+  await page.keyboard.press("Escape");
+  expect(await seen.evaluate(({ focused }) => focused)).toBe("tree");
+});
+
 test("long values that are not text are replaced by a file", async () => {
   const [before, after] = [Buffer.alloc(1_000_000, 0xfe), Buffer.from([0, 1, 0xff])];
   await server.put("/binary", before);
@@ -151,6 +168,8 @@ test("what was typed outlives the login, for who typed it", async () => {
     await endLogin("ann", "newer");
     await dialog(page).getByRole("button", { name: "Save" }).click();
     await logIn("bob");
+    await row(page, "/team/").click();
+    await row(page, "plan").click();
     await page.getByRole("region", { name: "Value" }).getByText("a long text").waitFor();
     expect(await dialog(page).count()).toBe(0);
 

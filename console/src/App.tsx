@@ -1,7 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { connected, loginWanted, session } from "./api/http";
+import { connected } from "./api/http";
 import { askSettings, askStatus } from "./api/server";
+import { loginWanted, session } from "./api/session";
 import { KeysView } from "./keys/KeysView";
 import { LiveView } from "./live/LiveView";
 import { ClusterView } from "./cluster/ClusterView";
@@ -20,7 +21,6 @@ const VIEWS: Record<Name, () => ComponentChildren> = { keys: KeysView, live: Liv
 
 export function App() {
   const [isHelping, setHelping] = useState(false);
-  const user = session.value?.user;
 
   useEffect(() => {
     void askSettings().catch(() => (connected.value = false));
@@ -37,7 +37,7 @@ export function App() {
       clearInterval(timer);
       document.removeEventListener("visibilitychange", ask);
     };
-  }, [user]);
+  }, []);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (event.ctrlKey || event.metaKey || event.altKey) return;
@@ -52,7 +52,8 @@ export function App() {
 
   const { help, views: names } = words.value;
   const { view, key } = route.value;
-  const title = key === undefined ? names[view] : plain(key);
+  // The browser's history menu keeps titles after a logout, so they name a key only while authentication is off.
+  const title = key === undefined || session.value || loginWanted.value ? names[view] : plain(key);
   useEffect(() => {
     document.title = `${title} – Cetera`;
   }, [title]);
@@ -61,7 +62,7 @@ export function App() {
     <>
       <Top onHelp={() => setHelping(true)} />
       {loginWanted.value ? <Login /> : <View />}
-      <Notices />
+      {!loginWanted.value && <Notices />}
       {isHelping && (
         <Dialog title={help.title} onClose={() => setHelping(false)}>
           <dl class="shortcuts">

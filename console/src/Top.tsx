@@ -1,5 +1,6 @@
-import { connected, enter, session } from "./api/http";
+import { connected } from "./api/http";
 import { hasLeader, mayEdit, status } from "./api/server";
+import { logOut, session } from "./api/session";
 import { go, route, views } from "./route";
 import { switchTheme, theme } from "./theme";
 import { Icon } from "./ui/Icon";
@@ -53,7 +54,7 @@ export function Top({ onHelp }: { onHelp: () => void }) {
       </div>
       <div class="tools">
         {session.value && (
-          <button type="button" class="quiet" title={text.login.leave} onClick={() => enter(undefined)}>
+          <button type="button" class="quiet" title={text.login.leave} onClick={logOut}>
             <Icon name="user" /> {session.value.user}
           </button>
         )}

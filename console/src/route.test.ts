@@ -1,6 +1,8 @@
 import { expect, test, vi } from "vitest";
 
 vi.stubGlobal("location", { hash: "" });
+vi.stubGlobal("history", { state: null });
+vi.stubGlobal("sessionStorage", { getItem: () => null });
 vi.stubGlobal("addEventListener", () => undefined);
 const { read, write } = await import("./route");
 

@@ -1,5 +1,6 @@
 /** Where the reader is, kept in the address, so that back, reload and bookmarks work. */
-import { signal } from "@preact/signals";
+import { computed, effect, signal } from "@preact/signals";
+import { loginWanted, session } from "./api/session";
 import type { Bytes } from "./bytes";
 
 export const views = ["keys", "live", "cluster"] as const;
@@ -24,13 +25,39 @@ export function write({ view, key }: Route): string {
   return key === undefined ? `#/${view}` : `#/${view}/${key.replace(/[^\w./:@=+-]/g, escape)}`;
 }
 
-export const route = signal<Route>(read(location.hash));
+/** The ID of the session in use; `undefined` without a session and while its token is expired. */
+const activeId = computed(() => (loginWanted.value ? undefined : session.value?.id));
+
+/**
+ * Returns the route of the current history entry and marks the entry as the active session's. A page cannot delete history
+ * entries, so an entry that another session marked loses its key here instead.
+ */
+function claimEntry(): Route {
+  const found = read(location.hash);
+  const owner: unknown = history.state;
+  const id = activeId.peek() ?? null;
+  if (owner === id) return found;
+  const allowed = owner === null ? found : { ...found, key: undefined };
+  history.replaceState(id, "", write(allowed));
+  return allowed;
+}
+
+export const route = signal<Route>(claimEntry());
 
 addEventListener("hashchange", () => {
-  route.value = read(location.hash);
+  route.value = claimEntry();
+});
+
+// The key leaves the address when the session ends or its token expires, and returns if the same user logs in again.
+effect(() => {
+  if (activeId.value === undefined) claimEntry();
+  else history.replaceState(activeId.value, "", write(route.peek()));
 });
 
 export function go(to: Route): void {
+  // A request that completes after the session has ended must not put its key in the address.
+  if (loginWanted.value && to.key !== undefined) return;
   location.hash = write(to);
   route.value = to;
+  claimEntry();
 }

@@ -1,5 +1,6 @@
 /** Calls to the server, as JSON: one answer, or many lines of them. */
 import { signal } from "@preact/signals";
+import { loginWanted, session } from "./session";
 
 /** Why the server did not do what it was asked. */
 export class Refused extends Error {
@@ -29,37 +30,14 @@ export class Lost extends Error {
   }
 }
 
-const SESSION = "cetera.session";
-
-/** Who is logged in. The token stays in this tab. */
-export interface Session {
-  user: string;
-  token: string;
-}
-
 /** Whether the server answered when it was asked last. */
 export const connected = signal(true);
 /** How often it answered again after it had not. */
 export const returns = signal(0);
-export const session = signal<Session | undefined>(stored());
-/** The server wants to know who asks. */
-export const loginWanted = signal(false);
-
-function stored(): Session | undefined {
-  const text = sessionStorage.getItem(SESSION);
-  return text ? (JSON.parse(text) as Session) : undefined;
-}
-
-export function enter(next: Session | undefined): void {
-  session.value = next;
-  if (next) sessionStorage.setItem(SESSION, JSON.stringify(next));
-  else sessionStorage.removeItem(SESSION);
-  loginWanted.value = false;
-}
 
 /** One request, one answer. */
 export async function call<Answer>(path: string, body: object, abort?: AbortSignal): Promise<Answer> {
-  const response = await send(path, body, abort);
+  const response = await send(path, body, session.value?.token, abort);
   const answer = (await response.json().catch(() => {
     throw new Lost();
   })) as Answer;
@@ -68,7 +46,8 @@ export async function call<Answer>(path: string, body: object, abort?: AbortSign
 
 /** One request, answers as they come. Ends when the server ends it; `abort` ends it at the server too. */
 export async function* lines<Answer>(path: string, body: object, abort: AbortSignal): AsyncGenerator<Answer> {
-  const response = await send(path, body, abort);
+  const token = session.value?.token;
+  const response = await send(path, body, token, abort);
   if (!response.body) return;
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -81,7 +60,7 @@ export async function* lines<Answer>(path: string, body: object, abort: AbortSig
       for (const line of whole) {
         if (line === "") continue;
         const { result, error } = JSON.parse(line) as { result?: Answer; error?: { code: number; message: string } };
-        if (error) throw refused(error);
+        if (error) throw refused(error, token);
         if (result) yield result;
       }
     }
@@ -93,9 +72,14 @@ export async function* lines<Answer>(path: string, body: object, abort: AbortSig
   }
 }
 
-async function send(path: string, body: object, abort?: AbortSignal): Promise<Response> {
+interface Failure {
+  code?: number;
+  message?: string;
+}
+
+async function send(path: string, body: object, token: string | undefined, abort?: AbortSignal): Promise<Response> {
   const headers: Record<string, string> = { "content-type": "application/json" };
-  if (session.value) headers["authorization"] = session.value.token;
+  if (token !== undefined) headers["authorization"] = token;
   let response: Response;
   try {
     response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal: abort ?? null });
@@ -107,12 +91,15 @@ async function send(path: string, body: object, abort?: AbortSignal): Promise<Re
   if (!connected.value) returns.value++;
   connected.value = true;
   if (response.ok) return response;
-  const said = (await response.json().catch(() => ({}))) as { code?: number; message?: string };
-  throw refused({ code: said.code ?? 2, message: said.message ?? `HTTP ${response.status}` });
+  const failure = (await response.json().catch(() => ({}))) as Failure & { error?: Failure | string };
+  // Streaming routes nest the status in `error`.
+  const said = typeof failure.error === "object" ? failure.error : failure;
+  throw refused({ code: said.code ?? 2, message: said.message ?? `HTTP ${response.status}` }, token);
 }
 
-function refused({ code, message }: { code: number; message: string }): Refused {
+function refused({ code, message }: { code: number; message: string }, token: string | undefined): Refused {
   const error = new Refused(code, message);
-  if (error.isLogin) loginWanted.value = true;
+  // A late response to a request with an expired token says nothing about the token that replaced it.
+  if (error.isLogin && token === session.value?.token) loginWanted.value = true;
   return error;
 }

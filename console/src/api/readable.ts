@@ -1,7 +1,8 @@
 /** What a user may read who may not read all keys. */
 import { encode, fromBase64, prefixEnd, type Bytes } from "../bytes";
-import { call, Refused, session, type Session } from "./http";
+import { call, Refused } from "./http";
 import { children, type Child, type Children } from "./keys";
+import { session, type Session } from "./session";
 
 export interface Readable {
   prefixes: Bytes[];

@@ -1,7 +1,8 @@
 /** What the server says of itself, and who may use it. */
 import { computed, signal } from "@preact/signals";
-import { call, enter, returns } from "./http";
+import { call, returns } from "./http";
 import type { Header } from "./keys";
+import { startSession } from "./session";
 
 export interface Status {
   version: string;
@@ -58,5 +59,5 @@ export async function askSettings(): Promise<void> {
 
 export async function logIn(user: string, password: string): Promise<void> {
   const { token } = await call<{ token?: string }>("/v3/auth/authenticate", { name: user, password });
-  enter({ user, token: token ?? "" });
+  startSession(user, token ?? "");
 }

@@ -1,6 +1,5 @@
-/** The key that is being written. It is kept here, and not in a view, so that it outlives them: when a login ends, say. */
-import { effect, signal } from "@preact/signals";
-import { session } from "../api/http";
+/** Holds the unsaved edit outside the views, so that it survives while its author replaces an expired token. */
+import { signal } from "@preact/signals";
 import type { Pair } from "../api/keys";
 import { decode, encode, type Bytes } from "../bytes";
 import * as hex from "../value/hex";
@@ -12,8 +11,6 @@ const HEX_MAX = 16 << 10;
 export type Lifetime = "keep" | "none" | "new";
 
 export interface Draft {
-  /** Who writes it. */
-  user: string | undefined;
   /** The key that is changed; `undefined`: a new one. */
   pair: Pair | undefined;
   /** What the new value is to replace: the key as the writer saw it last. */
@@ -30,22 +27,15 @@ export interface Draft {
 
 export const editing = signal<Draft | undefined>(undefined);
 
-// What one user wrote is not for the next.
-effect(() => {
-  const user = session.value?.user;
-  const writer = editing.peek()?.user;
-  if (writer !== undefined && writer !== user) editing.value = undefined;
-});
-
 const NEW = { pair: undefined, base: undefined, name: "", text: "", file: undefined, seconds: 60 };
 
 export function create(folder: Bytes): void {
-  editing.value = { ...NEW, user: session.value?.user, name: decode(folder) ?? "", lifetime: "none" };
+  editing.value = { ...NEW, name: decode(folder) ?? "", lifetime: "none" };
 }
 
 export function edit(pair: Pair): void {
   const lifetime = pair.lease === "0" ? "none" : "keep";
-  editing.value = { ...NEW, user: session.value?.user, pair, lifetime, ...from(pair) };
+  editing.value = { ...NEW, pair, lifetime, ...from(pair) };
 }
 
 export function change(part: Partial<Draft>): void {

@@ -3,7 +3,6 @@
  * the server lists one level at a time, however many keys there are below.
  */
 import { computed, effect, signal } from "@preact/signals";
-import { session } from "../api/http";
 import type { Child } from "../api/keys";
 import { level } from "../api/readable";
 import { moment } from "../api/server";
@@ -68,9 +67,9 @@ function load(prefix: Bytes, next: boolean): Promise<void> {
   const known = folders.value.get(prefix);
   const after = next ? known?.children.at(-1) : undefined;
   const limit = next ? PAGE : Math.max(PAGE, Math.min(known?.children.length ?? 0, RENEWED_MAX));
-  const [separator, asks] = [delimiter.value, session.value];
+  const separator = delimiter.value;
   const answer = level({ prefix, delimiter: separator, after: after?.name ?? "", limit }).then((page) => {
-    if (delimiter.value !== separator || session.value !== asks) return;
+    if (delimiter.value !== separator) return;
     const before = next ? (known?.children ?? []) : [];
     const folder = { ...page, children: [...before, ...page.children] };
     const isFirst = !folders.value.has(prefix);
@@ -136,18 +135,11 @@ export function separate(by: string): void {
   void loadTop();
 }
 
-/** Follows the store, and begins anew with another user. */
+/** Reloads the visible folders whenever the store changes. */
 export function follow(): () => void {
-  let user = session.value?.user;
   let seen: string | undefined;
   return effect(() => {
     const now = moment.value;
-    if (session.value?.user !== user) {
-      user = session.value?.user;
-      folders.value = new Map();
-      loading.clear();
-      seen = undefined;
-    }
     if (now === undefined || now === seen) return;
     seen = now;
     void renew();
