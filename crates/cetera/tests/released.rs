@@ -1,9 +1,10 @@
-//! Data directories that commit 7e0cdb9 wrote open whole, and go on. `released/make` made them, and wrote down what their
-//! servers said.
+//! Data directories written by released commits open completely and keep working. `released/make` (7e0cdb9) and
+//! `released/make-15e4bcb` generated them and recorded the old servers' responses.
 
 use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use cetera_testbed::process::Guarded;
 
@@ -15,26 +16,72 @@ const PATIENCE: &str = "--command-timeout=60s";
 struct Member {
     _process: Guarded,
     endpoint: String,
+    /// Flags that every command needs.
+    login: &'static [&'static str],
 }
 
 impl Member {
     /// Listens at `address`, as it did when the directory was made: the other members know it by that.
     fn start(directory: &Path, name: &str, address: &str) -> Member {
+        Member::start_with(directory, name, address, &[&format!("--initial-cluster={name}=http://{address}:24380")])
+    }
+
+    fn start_with(directory: &Path, name: &str, address: &str, flags: &[&str]) -> Member {
         let [client, peer] = [24_379, 24_380].map(|port| format!("http://{address}:{port}"));
         let endpoint = format!("{address}:24379");
         let mut command = Command::new(CETERA);
         command.args(["--name", name, "--log-level=error", "--data-dir"]).arg(directory.join(name));
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args(["--initial-cluster", &format!("{name}={peer}")]).stdin(Stdio::null());
-        Member { _process: Guarded(command.spawn().expect("the binary runs")), endpoint }
+        command.args(flags).stdin(Stdio::null());
+        Member { _process: Guarded(command.spawn().expect("the binary runs")), endpoint, login: &[] }
+    }
+
+    fn with_login(self, login: &'static [&'static str]) -> Member {
+        Member { login, ..self }
+    }
+
+    fn run(&self, arguments: &[&str]) -> Output {
+        let mut command = Command::new(CETERA);
+        command.args(["ctl", PATIENCE, "--endpoints", &self.endpoint]).args(self.login).args(arguments);
+        command.stdin(Stdio::null()).output().expect("the binary runs")
+    }
+
+    /// Repeats a command until it succeeds and its output contains `wanted`.
+    fn until(&self, arguments: &[&str], wanted: &str) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        loop {
+            let output = self.run(arguments);
+            if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(wanted) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{arguments:?}: {output:?}");
+        }
+    }
+
+    /// Adds two members to the sole member `name` at 127.0.77.1, and checks that all three have the same data.
+    fn grow(self, directory: &Path, name: &str) -> Vec<Member> {
+        let mut cluster = format!("--initial-cluster={name}=http://127.0.77.1:24380");
+        let mut members = vec![self];
+        for n in [2, 3] {
+            let (name, address) = (format!("new{n}"), format!("127.0.77.{n}"));
+            members[0].until(&["member", "add", &name, &format!("--peer-urls=http://{address}:24380")], "added");
+            cluster += &format!(",{name}=http://{address}:24380");
+            let flags = [&cluster, "--initial-cluster-state=existing"];
+            let joiner = Member::start_with(directory, &name, &address, &flags).with_login(members[0].login);
+            joiner.until(&["put", "joined", &name], "OK");
+            members.push(joiner);
+        }
+        assert_equal(&members);
+        for name in [name, "new2", "new3"] {
+            assert!(!directory.join(name).join("member/wrong-state").exists(), "{name} was repaired");
+        }
+        members
     }
 
     /// What a command prints that succeeds.
     fn ctl(&self, arguments: &[&str]) -> String {
-        let mut command = Command::new(CETERA);
-        command.args(["ctl", PATIENCE, "--endpoints", &self.endpoint]).args(arguments).stdin(Stdio::null());
-        let output = command.output().expect("the binary runs");
+        let output = self.run(arguments);
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("text")
     }
@@ -65,6 +112,13 @@ impl Member {
     }
 }
 
+fn assert_equal(members: &[Member]) {
+    let data: Vec<_> = members.iter().map(|member| without(&ANSWERER, &member.everything())).collect();
+    assert!(data.iter().all(|other| *other == data[0]), "{data:#?}");
+}
+
+/// Auth is enabled in the directories of 15e4bcb.
+const ROOT: &[&str] = &["--user=root:secret"];
 /// What any start changes: terms, and the time that leases have left.
 const PASSING: [&str; 2] = ["raft_term", "ttl"];
 /// Who answered.
@@ -101,7 +155,9 @@ fn a_member_opens_whole_and_goes_on() {
     member.ctl(&["alarm", "disarm"]);
     let written = member.write();
     drop(member);
-    assert_eq!(start().everything(), written);
+    let member = start();
+    assert_eq!(member.everything(), written);
+    member.grow(folder.path(), "one");
 }
 
 #[test]
@@ -116,4 +172,31 @@ fn a_group_opens_whole_and_goes_on() {
     for member in &members {
         assert_eq!(without(&ANSWERER, &member.everything()), without(&ANSWERER, &written));
     }
+}
+
+/// The responses recorded in `restored.txt` are the same on every member.
+fn assert_has_restored_data(members: &[Member]) {
+    members.iter().for_each(|member| member.assert_says(include_str!("released/restored.txt")));
+}
+
+#[test]
+fn a_restored_member_grows_to_three() {
+    for name in ["unstarted", "started"] {
+        let (_lock, folder) = unpack("restored");
+        let member = Member::start(folder.path(), name, "127.0.77.1").with_login(ROOT);
+        assert_has_restored_data(&member.grow(folder.path(), name));
+    }
+}
+
+/// Only m1 has the restored data: the old release let m2 and m3 join without it.
+#[test]
+fn members_that_joined_without_the_restored_data_are_repaired() {
+    let (_lock, folder) = unpack("diverged");
+    let start = |n| Member::start(folder.path(), &format!("m{n}"), &format!("127.0.77.{n}")).with_login(ROOT);
+    let members = [1, 2, 3].map(start);
+    members.iter().for_each(|member| member.until(&["get", "app/1"], "round 3"));
+    assert_has_restored_data(&members);
+    members[2].until(&["get", "later"], "after the members joined");
+    assert_equal(&members);
+    assert!(!folder.path().join("m1/member/wrong-state").exists());
 }

@@ -6,9 +6,11 @@
 //!
 //! A history gets its ID in one of three ways:
 //!
-//! - A sole founder, or a member started with `--force-new-cluster`, picks a random ID at startup.
+//! - A sole founder picks a random ID at startup.
 //! - Among several founders, the first leader commits a random request, whose fingerprint becomes the ID.
 //! - A member without an ID (a joiner or a late founder) adopts the ID of the first compatible member that contacts it.
+//!
+//! `--force-new-cluster` keeps the ID and starts a new branch, which is a different history.
 //!
 //! Invariants: the ID is durable before any message that carries it leaves, and a member proposes nothing before it has an
 //! ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data directory.
@@ -31,20 +33,28 @@ pub struct History {
     pub origin: u64,
     /// Distinguishes histories with the same origin. 0 until it is decided.
     pub id: u64,
+    /// 0 at first. Each `--force-new-cluster` raises it by a random amount.
+    pub branch: u64,
 }
 
 impl History {
     /// The history of a member that runs an older release, which sends none.
-    pub const LEGACY: History = History { origin: 0, id: 1 };
+    pub const LEGACY: History = History { origin: 0, id: 1, branch: 0 };
 
     /// The history of the member that sent a message with this stamp.
     pub fn of(stamp: Option<&HistoryStamp>) -> History {
-        stamp.map_or(Self::LEGACY, |stamp| History { origin: stamp.origin, id: stamp.id })
+        stamp.map_or(Self::LEGACY, |stamp| History { origin: stamp.origin, id: stamp.id, branch: stamp.branch })
     }
 
     /// This origin with a new ID made from `random`.
     pub(crate) fn decided(self, random: u64) -> History {
         History { id: random.max(Self::LEGACY.id + 1), ..self }
+    }
+
+    /// The history that `--force-new-cluster` starts from this one.
+    pub(crate) fn branched(self, random: u64) -> History {
+        let parent = if self.is_decided() { self } else { self.decided(random) };
+        History { branch: parent.branch.wrapping_add(1 + random % (1 << 40)), ..parent }
     }
 
     /// Whether it has an ID.
@@ -72,8 +82,10 @@ impl History {
             Some(Conflict::Origin)
         } else if cannot_verify(self, other) || cannot_verify(other, self) {
             Some(Conflict::OlderRelease)
-        } else if self.id == other.id || !self.is_decided() || !other.is_decided() {
+        } else if !self.is_decided() || !other.is_decided() {
             None
+        } else if self.id == other.id {
+            (self.branch != other.branch).then_some(Conflict::Branch)
         } else if self.is_legacy() || other.is_legacy() {
             Some(Conflict::OlderRelease)
         } else {
@@ -81,22 +93,27 @@ impl History {
         }
     }
 
-    /// Whether a removal recorded in `other` applies to a member of this history. A restored member that has not joined
-    /// yet may share its ID with a member that an earlier cluster removed.
+    /// Whether a removal recorded in `other` applies to a member of this history.
     pub fn accepts_removal_by(self, other: History) -> bool {
-        self.conflict_with(other).is_none() && (self.is_decided() || !self.is_restored())
+        match self.conflict_with(other) {
+            // A restored member may have the ID of a member that an earlier cluster removed.
+            None => self.is_decided() || !self.is_restored(),
+            // The members that a forced member gave up must stop, or two clusters would accept writes.
+            Some(Conflict::Branch) => other.branch > self.branch,
+            Some(_) => false,
+        }
     }
 
     /// Parses the text that [`fmt::Display`] produces.
     pub fn parse(text: &str) -> Option<History> {
-        let (origin, id) = text.split_once('-')?;
-        Some(History { origin: u64::from_str_radix(origin, 16).ok()?, id: u64::from_str_radix(id, 16).ok()? })
+        let mut parts = text.splitn(3, '-').map(|part| u64::from_str_radix(part, 16).ok());
+        Some(History { origin: parts.next()??, id: parts.next()??, branch: parts.next()?? })
     }
 }
 
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{:016x}", self.origin, self.id)
+        write!(f, "{:x}-{:x}-{:x}", self.origin, self.id, self.branch)
     }
 }
 
@@ -107,6 +124,8 @@ pub enum Conflict {
     Origin,
     /// The logs start from the same state, but were started separately.
     Id,
+    /// One history was branched from the other with `--force-new-cluster`.
+    Branch,
     /// Only one of the histories was started by an older release.
     OlderRelease,
     /// The other member remembers this one with data that is not in its directory.
@@ -121,10 +140,11 @@ impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Origin => "the members were restored from different snapshots, or only one of them was restored",
-            Self::Id => "the members were bootstrapped, restored or started with --force-new-cluster separately",
+            Self::Id => "the members were bootstrapped or restored separately",
+            Self::Branch => "one of the members, or a member of its cluster, was started with --force-new-cluster",
             Self::OlderRelease => {
-                "one member runs an older release or has data from before an upgrade, and the other was bootstrapped, \
-                 restored or started with --force-new-cluster since"
+                "one member runs an older release or has data from before an upgrade, and the other was bootstrapped or \
+                 restored since"
             }
             Self::DataLost => "this member's data directory was emptied or restored, but the other member's was not",
             Self::Forked => {
@@ -150,9 +170,9 @@ pub struct HistoryStatus {
 mod tests {
     use super::*;
 
-    const FRESH: History = History { origin: EMPTY_ORIGIN, id: 0 };
-    const RESTORED: History = History { origin: 0xabc, id: 0 };
-    const JOINER: History = History { origin: 0, id: 0 };
+    const FRESH: History = History { origin: EMPTY_ORIGIN, ..JOINER };
+    const RESTORED: History = History { origin: 0xabc, ..JOINER };
+    const JOINER: History = History { origin: 0, id: 0, branch: 0 };
 
     #[test]
     fn conflicts_are_symmetric() {
@@ -165,9 +185,11 @@ mod tests {
             (RESTORED, upgraded(RESTORED), None),
             (upgraded(RESTORED), History::LEGACY, None),
             (FRESH, RESTORED, Some(Conflict::Origin)),
-            (RESTORED, History { origin: 0xdef, id: 0 }, Some(Conflict::Origin)),
+            (RESTORED, History { origin: 0xdef, ..JOINER }, Some(Conflict::Origin)),
             (upgraded(FRESH), upgraded(RESTORED), Some(Conflict::Origin)),
             (RESTORED.decided(7), RESTORED.decided(8), Some(Conflict::Id)),
+            (FRESH.decided(7), FRESH.decided(7).branched(0), Some(Conflict::Branch)),
+            (History::LEGACY.branched(1), History::LEGACY.branched(2), Some(Conflict::Branch)),
             (RESTORED, History::LEGACY, Some(Conflict::OlderRelease)),
             (FRESH.decided(1), History::LEGACY, Some(Conflict::OlderRelease)),
         ] {
@@ -176,7 +198,10 @@ mod tests {
     }
 
     #[test]
-    fn only_the_own_history_removes_a_member() {
+    fn only_the_own_history_or_a_branch_of_it_removes_a_member() {
+        let forced = FRESH.decided(7).branched(5);
+        assert!(FRESH.decided(7).accepts_removal_by(forced.branched(6)));
+        assert!(!forced.accepts_removal_by(FRESH.decided(7)));
         assert!(FRESH.accepts_removal_by(FRESH.decided(7)));
         assert!(RESTORED.decided(7).accepts_removal_by(RESTORED.decided(7)));
         assert!(!RESTORED.accepts_removal_by(RESTORED.decided(7)));

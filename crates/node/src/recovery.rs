@@ -266,8 +266,8 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let replayed = applied_state.applied_index() - restored;
     if let Some(forced) = &mut forced {
         alone::check(metadata.node_id, &applied_state)?;
-        // The new ID must be durable before the log departs from the old history.
-        history = history.decided(start.nonce);
+        // The new branch must be durable before the log departs from the old history.
+        history = history.branched(start.nonce);
         history_file.write(history).map_err(storage)?;
         alone::force(metadata.node_id, forced, &mut wal, &mut hard_state, &mut applied_state)?;
     }

@@ -4,6 +4,7 @@
 
 mod audit;
 mod discovery;
+mod history;
 mod member;
 mod metrics;
 #[cfg(feature = "fault-hooks")]

@@ -77,7 +77,7 @@ mod tests {
         vfs.create_dir_all(Path::new("/member")).unwrap();
         let file = HistoryFile::new(vfs.clone(), Path::new("/member"));
         assert_eq!(file.read().unwrap(), None);
-        for history in [History { origin: 5, id: 0 }, History { origin: 5, id: u64::MAX }] {
+        for history in [History::default(), History { origin: u64::MAX, id: u64::MAX, branch: u64::MAX }] {
             file.write(history).unwrap();
             assert_eq!(file.read().unwrap(), Some(history));
         }

@@ -58,6 +58,7 @@ impl Peers {
         HistoryStamp {
             origin: self.history.origin,
             id: self.history.id,
+            branch: self.history.branch,
             epoch: state.epochs().current(),
             applied_index: state.applied_index(),
             receiver_started: state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
@@ -78,7 +79,7 @@ impl Peers {
             (true, false) => Admission::Ignore,
             (false, true) => {
                 let origin = if self.history.origin == 0 { theirs.origin } else { self.history.origin };
-                self.decide(History { origin, id: theirs.id });
+                self.decide(History { origin, ..theirs });
                 Admission::Accept
             }
             (false, false) if self.may_bootstrap() => Admission::Accept,

@@ -35,7 +35,7 @@ pub(super) fn identify(
         return Ok(history);
     }
     let is_founder = state.applied_term() == FOUNDING_TERM && state.membership().get(member_id).is_some();
-    let undecided = History { origin: if is_founder { state.origin() } else { 0 }, id: 0 };
+    let undecided = History { origin: if is_founder { state.origin() } else { 0 }, ..History::default() };
     let history = if has_taken_part(member_id, state, log, hard_state) {
         History { id: History::LEGACY.id, ..undecided }
     } else if is_founder && state.members().len() == 1 {

@@ -8,16 +8,19 @@ use bytes::Bytes;
 use cetera_node::event::{Change, Effects, Event, EventBatch, Proposal, Renewal, Reply, Ticket};
 use cetera_node::job::Job;
 use cetera_node::limits;
-use cetera_node::recovery::{self, Opened, Report, Start};
+use cetera_node::recovery::{self, Opened, Report, Start, StartError};
 use cetera_node::snapshot::{SnapshotError, SnapshotReceiver, SnapshotSend};
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::etcdserverpb as pb;
+use cetera_proto::mvccpb::KeyValue;
 use cetera_proto::raftpb::{ConfChange, ConfChangeType, MessageType};
 use cetera_raft::log::Keep;
+use cetera_state::import::{Facts, StateImport};
 use cetera_state::member::{Member, write_member, write_promotion};
 use cetera_storage::datadir::DataDir;
-use cetera_storage::revlog::RevLogOptions;
+use cetera_storage::revision::Revision;
+use cetera_storage::revlog::{Record, RevLogOptions};
 use cetera_storage::vfs::{MemoryVfs, Vfs};
 use cetera_storage::wal::{Wal, WalOptions};
 use prost::Message as _;
@@ -67,6 +70,10 @@ pub(crate) struct Cluster {
     pub(crate) cut: BTreeSet<(usize, usize)>,
     /// What is written over in the entries that reach a member: (member, these bytes, those).
     pub(crate) tamper: Option<(usize, &'static [u8], &'static [u8])>,
+    /// This member receives no state reports.
+    pub(crate) misses_reports: Option<usize>,
+    /// Messages to and from this member lose the fields that an older release does not know.
+    pub(crate) older_release: Option<usize>,
     /// Whether all that one member has for another comes in one step, as over a connection.
     pub(crate) in_batches: bool,
     /// Snapshots under way, by sender.
@@ -89,6 +96,7 @@ pub(crate) struct Cluster {
     pub(crate) pre_vote: bool,
     pub(crate) yields_on_stall: bool,
     pub(crate) room_below: Option<u64>,
+    pub(crate) force_new_cluster: bool,
     nonce: u64,
     next_id: u64,
     checkpoint_log_bytes: u64,
@@ -140,6 +148,8 @@ impl Cluster {
             queue: VecDeque::new(),
             cut: BTreeSet::new(),
             tamper: None,
+            misses_reports: None,
+            older_release: None,
             in_batches: false,
             transfers: VecDeque::new(),
             lose_snapshots: false,
@@ -152,6 +162,7 @@ impl Cluster {
             pre_vote: true,
             yields_on_stall: true,
             room_below: None,
+            force_new_cluster: false,
             nonce: 0,
             next_id: 0,
             checkpoint_log_bytes,
@@ -171,9 +182,19 @@ impl Cluster {
     }
 
     pub(crate) fn try_start(&mut self, at: usize) -> Result<(), String> {
-        self.nonce += 1;
         let vfs: Arc<dyn Vfs> = Arc::new(self.hosts[at].vfs.clone());
-        let start = Start {
+        let opened = recovery::open(&vfs, Path::new(DIR), self.flags(at)).map_err(|error| error.to_string())?;
+        let Opened { node, wal, checkpoints, snapshots, data_dir, report, .. } = opened;
+        let host = &mut self.hosts[at];
+        host.report = report;
+        let jobs = VecDeque::new();
+        host.life = Some(Life { node, wal, checkpoints, jobs, snapshots, unsynced: None, _data_dir: data_dir });
+        Ok(())
+    }
+
+    fn flags(&mut self, at: usize) -> Start {
+        self.nonce += 1;
+        Start {
             // One that joins founds nothing: it is told who belongs to the group.
             founders: if at < self.founders { founders(self.founders) } else { Vec::new() },
             member_id: at as u64 + 1,
@@ -190,15 +211,40 @@ impl Cluster {
             keep: self.keep,
             laggard_log_bytes: self.laggard_log_bytes,
             log: RevLogOptions { segment_bytes: 64 << 10 },
+            force_new_cluster: self.force_new_cluster,
             ..Start::default()
+        }
+    }
+
+    /// Stops a member and gives it an empty disk.
+    pub(crate) fn wipe(&mut self, at: usize) {
+        self.hosts[at] = host();
+    }
+
+    /// Stops a founder and restores a snapshot in which `key` has the value `restored` at revision 5, compacted there.
+    pub(crate) fn restore(&mut self, at: usize, key: &str) {
+        self.wipe(at);
+        let vfs: Arc<dyn Vfs> = Arc::new(self.hosts[at].vfs.clone());
+        let start = self.flags(at);
+        let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from_static(b"restored"));
+        let pair = KeyValue { key, value, create_revision: 5, mod_revision: 5, version: 1, lease: 0 }.encode_to_vec();
+        let compacted = Some(5);
+        let members = start.founders.clone();
+        let facts = Facts { members, finished_compact: compacted, scheduled_compact: compacted, ..Facts::default() };
+        let fill = |log| {
+            let mut import = StateImport::new(log, []).expect("no leases");
+            import
+                .record(&Record { revision: Revision::new(5, 0), tombstone: false, payload: &pair })
+                .expect("a record");
+            Ok::<_, StartError>(import.finish(facts, start.limits).expect("a state"))
         };
-        let opened = recovery::open(&vfs, Path::new(DIR), start).map_err(|error| error.to_string())?;
-        let Opened { node, wal, checkpoints, snapshots, data_dir, report, .. } = opened;
-        let host = &mut self.hosts[at];
-        host.report = report;
-        let jobs = VecDeque::new();
-        host.life = Some(Life { node, wal, checkpoints, jobs, snapshots, unsynced: None, _data_dir: data_dir });
-        Ok(())
+        recovery::make(&vfs, Path::new(DIR), &start, fill).expect("the snapshot is restored");
+    }
+
+    /// Stops a member and removes what an older release does not write.
+    pub(crate) fn forget_history(&mut self, at: usize) {
+        self.crash(at);
+        self.hosts[at].vfs.remove(&Path::new(DIR).join("member/history")).expect("a history file");
     }
 
     /// Stops every member and starts it again.
@@ -324,7 +370,7 @@ impl Cluster {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         let index = metadata.expect("it is a snapshot's").index;
         if !header.resync && index <= life.node.published().committed_index {
-            self.step(to, vec![Event::Peer(vec![message.into()])]);
+            self.step(to, vec![Event::Peer(vec![PeerMessage::raft(message, header.history)])]);
             return None;
         }
         let receiver = &mut life.snapshots;
@@ -402,6 +448,12 @@ impl Cluster {
             write_over(&mut message, from, to);
         }
         let (from, to) = (message.from as usize - 1, message.to as usize - 1);
+        if self.misses_reports == Some(to) && matches!(message.body, Some(Body::StateReport(_))) {
+            return true;
+        }
+        if self.older_release.is_some_and(|at| at == from || at == to) {
+            downgrade(&mut message);
+        }
         let mut messages = vec![message];
         if self.in_batches {
             let (same, rest) =
@@ -590,7 +642,7 @@ impl Cluster {
     /// The value of a key as a member has it.
     pub(crate) fn value(&self, at: usize, key: &str) -> Option<Vec<u8>> {
         let kv = self.published(at).view.kv(key.as_bytes(), 0).expect("the log can be read")?;
-        Some(cetera_proto::mvccpb::KeyValue::decode(kv).expect("a pair").value.to_vec())
+        Some(KeyValue::decode(kv).expect("a pair").value.to_vec())
     }
 
     /// All members that run hold the same.
@@ -651,6 +703,13 @@ fn write_over(message: &mut PeerMessage, from: &[u8], to: &[u8]) {
             data[at..at + to.len()].copy_from_slice(to);
             entry.data = data.into();
         }
+    }
+}
+
+fn downgrade(message: &mut PeerMessage) {
+    message.history = None;
+    if let Some(Body::StateReport(report)) = &mut message.body {
+        report.states.iter_mut().for_each(|state| (state.outline, state.compacted) = (0, 0));
     }
 }
 

@@ -8,6 +8,7 @@ mod failure;
 mod forward;
 mod halves;
 mod harness;
+mod history;
 mod lease_ask;
 mod leases;
 mod report;

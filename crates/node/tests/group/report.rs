@@ -6,7 +6,7 @@ use cetera_node::event::{Refusal, Reply};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType};
 use cetera_state::{ApplyError, StateHash};
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, seconds};
 
 const REPORTS: usize = 45;
 
@@ -165,6 +165,66 @@ fn a_difference_under_steady_writes_is_found_too() {
     assert_eq!(fenced(&cluster), [wrong]);
 }
 
+/// The leader compacts at revision 2. For the `lacking` members the request names a future revision, so they refuse it.
+fn compact_without(cluster: &mut Cluster, leader: usize, lacking: &[usize]) {
+    cluster.put(leader, "a", "1");
+    cluster.settle();
+    lacking.iter().for_each(|at| cluster.isolate(*at, true));
+    compact(cluster, leader, 2);
+    for &at in lacking {
+        cluster.tamper = Some((at, &[0x3a, 2, 8, 2], &[0x3a, 2, 8, 99]));
+        cluster.link(leader, at, true);
+        cluster.link(at, leader, true);
+        cluster.tick(3);
+        assert_eq!(cluster.published(at).applied_index, cluster.published(leader).applied_index);
+        assert_eq!(cluster.published(at).state_hash.finished, -1);
+    }
+    cluster.tamper = None;
+    cluster.cut.clear();
+}
+
+#[test]
+fn members_that_disagree_about_compaction_are_compared() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect(None);
+    cluster.lose_snapshots = true;
+    compact_without(&mut cluster, leader, &[(leader + 1) % 3]);
+    cluster.tick(REPORTS);
+    assert_eq!(fenced(&cluster), [(leader + 1) % 3]);
+}
+
+/// An older release produced this by letting members join a restored cluster without its snapshot.
+#[test]
+fn after_an_upgrade_a_majority_that_lacks_a_compaction_is_repaired() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(None);
+    (0..3).for_each(|at| cluster.forget_history(at));
+    (0..3).for_each(|at| cluster.start(at));
+    let leader = cluster.elect(None);
+    compact_without(&mut cluster, leader, &[(leader + 1) % 3, (leader + 2) % 3]);
+    for _ in 0..4 * REPORTS {
+        cluster.tick(1);
+        assert!(!cluster.published(leader).fenced);
+    }
+    assert!(fenced(&cluster).is_empty() && (0..3).all(|at| cluster.published(at).state_hash.finished == 2));
+}
+
+#[test]
+fn a_member_that_cannot_be_confirmed_equal_is_reported() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect(None);
+    let wrong = (leader + 1) % 3;
+    cluster.misses_reports = Some(wrong);
+    compact_without(&mut cluster, leader, &[wrong]);
+    cluster.tick(seconds(50));
+    assert!(cluster.published(leader).unverified.is_empty());
+    cluster.tick(seconds(20));
+    assert_eq!(*cluster.published(leader).unverified, [wrong as u64 + 1]);
+    cluster.misses_reports = None;
+    cluster.tick(4 * REPORTS);
+    assert!(cluster.published(leader).unverified.is_empty() && fenced(&cluster).is_empty());
+}
+
 #[test]
 fn of_two_that_differ_nobody_is_right_and_writes_stop() {
     let mut cluster = Cluster::new(2);
@@ -250,6 +310,7 @@ fn equal_members_find_nothing_whatever_they_are_at() {
     cluster.tick(REPORTS);
     assert!(fenced(&cluster).is_empty());
     assert!(cluster.published(leader).alarms.is_empty());
+    assert!((0..3).all(|at| cluster.published(at).unverified.is_empty()));
 }
 
 /// With `--features plants`: entries that one member passes over.

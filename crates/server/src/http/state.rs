@@ -56,14 +56,15 @@ mod tests {
         published.member_id = 0xab;
         (published.applied_index, published.term, published.fenced) = (17, 3, true);
         published.state_hash = StateHash { sum: 0xfeed, finished: -1 };
-        let (history, conflicts) = (History { origin: 1, id: 0xabc }, vec![(0xcd, Conflict::Id), (0xef, Conflict::Id)]);
+        let (history, conflicts) =
+            (History { origin: 1, id: 0xabc, branch: 0 }, vec![(0xcd, Conflict::Id), (0xef, Conflict::Id)]);
         published.history = Arc::new(HistoryStatus { history, conflicts, isolated: true });
         let page = page(&published);
         assert_eq!((page.status, page.content_type), (StatusCode::OK, "application/json"));
         let told: serde_json::Value = serde_json::from_str(&page.body).expect("JSON");
         let expected = serde_json::json!({
             "member_id": "ab", "applied_index": 17, "term": 3, "revision": 1, "finished_compaction": -1,
-            "state_hash": "000000000000feed", "fenced": true, "history": "0000000000000001-0000000000000abc",
+            "state_hash": "000000000000feed", "fenced": true, "history": "1-abc-0",
             "isolated": true, "foreign_members": ["cd", "ef"], "unverified_members": [],
         });
         assert_eq!(told, expected);

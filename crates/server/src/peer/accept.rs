@@ -263,10 +263,11 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     if is_for_me && !is_peer && !removed {
         net.called_by_stranger();
     }
-    // The node checks the history of each peer's messages. Any other caller must not learn that it was removed, or become
-    // a peer, unless it shares this history.
+    // The node checks the history of each peer's messages. Any other caller from another history must not become
+    // a peer, or be told of a removal that does not apply to it.
     let history = History::parse(value(HISTORY_HEADER)).unwrap_or(History::LEGACY);
-    if let Some(conflict) = net.history().conflict_with(history).filter(|_| removed || !is_peer) {
+    let is_refused = if removed { !history.accepts_removal_by(net.history()) } else { !is_peer };
+    if let Some(conflict) = net.history().conflict_with(history).filter(|_| is_refused) {
         log::warning!(
             "rejected stream from a member of a different cluster history; stop that member",
             "remote-peer-id-from" = log::Hex(from),

@@ -49,7 +49,10 @@ pub(super) enum DialError {
     /// Nobody listens there: the process is gone.
     Refused,
     /// The group has removed this member.
-    Removed,
+    Removed {
+        /// The peer's history was branched from this member's with `--force-new-cluster`.
+        by_force: bool,
+    },
     /// The peer belongs to another history and does not count this member as one of its own.
     Foreign,
     /// Answered, and not with an upgrade.
@@ -71,7 +74,12 @@ impl std::fmt::Display for DialError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Refused => f.write_str("connection refused"),
-            Self::Removed => f.write_str("the member has been permanently removed from the cluster"),
+            Self::Removed { by_force: true } => f.write_str(
+                "the peer belongs to a different cluster history, started with --force-new-cluster, which has removed this \
+                 member; this member keeps its data: add it to that cluster on an empty data directory, or, if the flag was \
+                 a mistake, stop the peer and restart this member",
+            ),
+            Self::Removed { by_force: false } => f.write_str("the member has been permanently removed from the cluster"),
             Self::Foreign => f.write_str("the peer belongs to a different cluster history"),
             Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
             Self::Failed(error) => error.fmt(f),
@@ -92,9 +100,12 @@ async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: Histo
     stream.write_all(introduction(url, hello, history).as_bytes()).await?;
     stream.flush().await?;
     let (head, body) = answer(&mut stream).await?;
+    let theirs = history_in(&head);
     match status(&head) {
         Some(101) if body.is_empty() => Ok(stream),
-        Some(410) if history.accepts_removal_by(history_in(&head)) => Err(DialError::Removed),
+        Some(410) if history.accepts_removal_by(theirs) => {
+            Err(DialError::Removed { by_force: history.conflict_with(theirs).is_some() })
+        }
         Some(409 | 410) => Err(DialError::Foreign),
         Some(code) => {
             Err(DialError::Rejected(code, String::from_utf8_lossy(&body).lines().next().unwrap_or("").to_owned()))

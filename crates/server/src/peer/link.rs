@@ -182,7 +182,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                 net.dial_failed(peer, kind, &error, link.clear());
                 // One that does not take part yet soon does.
                 if !matches!(error, DialError::Rejected(503, _))
-                    && matches!(error, DialError::Removed | DialError::Foreign | DialError::Rejected(..))
+                    && matches!(error, DialError::Removed { .. } | DialError::Foreign | DialError::Rejected(..))
                 {
                     pause = BACKOFF_REJECTED;
                 }

@@ -1,0 +1,218 @@
+//! Members of different histories keep their data and stay apart; members of one history always get its whole state.
+
+use cetera_node::history::Conflict;
+use cetera_proto::etcdserverpb as pb;
+use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
+use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode};
+use cetera_storage::vfs::MemoryVfs;
+
+use crate::harness::{Cluster, seconds};
+
+/// Has each of these members publish itself, as a server does at startup, and writes `key`.
+fn serve(cluster: &mut Cluster, members: &[usize], key: &str) {
+    let leader = cluster.elect(None);
+    for &at in members {
+        let attributes = Attributes { name: format!("m{at}"), client_urls: vec![format!("http://m{at}")] };
+        let request = ClusterMemberAttrSetRequest { member_id: at as u64 + 1, member_attributes: Some(attributes) };
+        cluster.propose(
+            at,
+            pb::InternalRaftRequest { cluster_member_attr_set: Some(request.into()), ..Default::default() },
+        );
+    }
+    cluster.put(leader, key, "written");
+    cluster.tick(3);
+    assert!(members.iter().all(|at| cluster.value(*at, key).is_some()), "{key} reaches {members:?}");
+}
+
+fn restored(keys: &[&str]) -> Cluster {
+    let mut cluster = Cluster::new(keys.len());
+    for (at, key) in keys.iter().enumerate() {
+        cluster.restore(at, key);
+        cluster.start(at);
+    }
+    cluster
+}
+
+/// Lets several rounds of state reports pass, during which no running member may be fenced.
+fn run_unfenced(cluster: &mut Cluster) {
+    for _ in 0..seconds(10) {
+        cluster.tick(1);
+        assert!((0..cluster.hosts.len()).all(|at| !cluster.is_up(at) || !cluster.published(at).fenced));
+    }
+}
+
+fn keys(cluster: &Cluster, at: usize) -> Vec<&'static str> {
+    ["a", "b", "old", "new"].into_iter().filter(|key| cluster.value(at, key).is_some()).collect()
+}
+
+fn isolated(cluster: &Cluster) -> Vec<usize> {
+    (0..cluster.hosts.len()).filter(|at| cluster.published(*at).history.isolated).collect()
+}
+
+fn conflicts(cluster: &Cluster, at: usize) -> Vec<(u64, Conflict)> {
+    cluster.published(at).history.conflicts.clone()
+}
+
+#[test]
+fn founders_agree_on_one_history_and_keep_it() {
+    let mut cluster = Cluster::new(3);
+    cluster.crash(2);
+    serve(&mut cluster, &[0, 1], "a");
+    cluster.start(2);
+    serve(&mut cluster, &[2], "b");
+    let history = cluster.published(0).history.history;
+    assert!(history.is_decided() && !history.is_legacy());
+    cluster.restart();
+    assert!((0..3).all(|at| cluster.published(at).history.history == history));
+}
+
+#[test]
+fn joiners_receive_the_restored_state() {
+    for upgraded in [false, true] {
+        let mut cluster = restored(&["a"]);
+        serve(&mut cluster, &[0], "b");
+        if upgraded {
+            cluster.forget_history(0);
+            cluster.start(0);
+        }
+        for kind in [ConfChangeAddNode, ConfChangeAddLearnerNode] {
+            let leader = cluster.elect(None);
+            cluster.change(leader, kind, cluster.hosts.len(), false);
+            cluster.tick(2);
+            let joiner = cluster.join();
+            run_unfenced(&mut cluster);
+            assert_eq!(keys(&cluster, joiner), ["a", "b"]);
+            assert_eq!(cluster.published(joiner).history.history.is_legacy(), upgraded);
+        }
+        cluster.assert_equal();
+    }
+}
+
+#[test]
+fn empty_founders_do_not_outvote_a_restored_one() {
+    let mut cluster = Cluster::new(3);
+    cluster.restore(0, "a");
+    cluster.start(0);
+    run_unfenced(&mut cluster);
+    assert_eq!((cluster.leader(), isolated(&cluster), keys(&cluster, 0)), (None, vec![0, 1, 2], vec!["a"]));
+
+    for at in [1, 2] {
+        cluster.restore(at, "a");
+        cluster.start(at);
+    }
+    serve(&mut cluster, &[0, 1, 2], "b");
+    assert_eq!((isolated(&cluster), conflicts(&cluster, 0)), (vec![], vec![]));
+}
+
+#[test]
+fn a_member_restored_from_another_snapshot_stays_apart() {
+    let mut cluster = restored(&["a", "a", "b"]);
+    serve(&mut cluster, &[0, 1], "new");
+    run_unfenced(&mut cluster);
+    assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], vec!["b"]));
+    assert_eq!((isolated(&cluster), conflicts(&cluster, 0)), (vec![2], vec![(3, Conflict::Origin)]));
+}
+
+/// The old member may be running all along or return later, and may come from the same snapshot or an older release.
+#[test]
+fn an_old_member_does_not_undo_a_restore() {
+    for (same_snapshot, returns_later, upgraded) in (0..8).map(|n| (n & 1 != 0, n & 2 != 0, n & 4 != 0)) {
+        let mut cluster = if same_snapshot { restored(&["a"; 3]) } else { Cluster::new(3) };
+        serve(&mut cluster, &[0, 1, 2], "old");
+        let before = keys(&cluster, 2);
+        if upgraded {
+            cluster.forget_history(2)
+        } else {
+            cluster.crash(2)
+        }
+        if !returns_later {
+            cluster.start(2);
+        }
+        for at in [0, 1] {
+            cluster.restore(at, "a");
+            cluster.start(at);
+        }
+        serve(&mut cluster, &[0, 1], "new");
+        if returns_later {
+            cluster.start(2);
+        }
+        run_unfenced(&mut cluster);
+        assert_eq!((keys(&cluster, 0), keys(&cluster, 2), isolated(&cluster)), (vec!["a", "new"], before, vec![2]));
+    }
+}
+
+#[test]
+fn two_wiped_members_do_not_overwrite_the_survivor() {
+    for returns_later in [false, true] {
+        let mut cluster = Cluster::new(3);
+        serve(&mut cluster, &[0, 1, 2], "old");
+        cluster.crash(2);
+        for at in [0, 1] {
+            cluster.wipe(at);
+            cluster.start(at);
+        }
+        if returns_later {
+            serve(&mut cluster, &[0, 1], "new");
+        }
+        cluster.start(2);
+        run_unfenced(&mut cluster);
+        assert_eq!(keys(&cluster, 2), ["old"]);
+        let (expected, conflict) =
+            if returns_later { (vec![2], Conflict::Id) } else { (vec![0, 1, 2], Conflict::DataLost) };
+        assert_eq!((isolated(&cluster), conflicts(&cluster, 0)), (expected, vec![(3, conflict)]));
+    }
+}
+
+#[test]
+fn a_forced_member_ignores_the_members_it_gave_up() {
+    let mut cluster = Cluster::new(3);
+    serve(&mut cluster, &[0, 1, 2], "a");
+    (0..3).for_each(|at| cluster.crash(at));
+    cluster.force_new_cluster = true;
+    cluster.start(0);
+    cluster.force_new_cluster = false;
+    serve(&mut cluster, &[0], "new");
+    (1..3).for_each(|at| cluster.start(at));
+    run_unfenced(&mut cluster);
+    assert_eq!(conflicts(&cluster, 0), [(2, Conflict::Branch), (3, Conflict::Branch)]);
+    assert_eq!((keys(&cluster, 0), keys(&cluster, 1)), (vec!["a", "new"], vec!["a"]));
+}
+
+/// After a cold backup, both sides of the fork usually continue in a term with the same number.
+#[test]
+fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
+    for writes in [0, 20] {
+        let mut cluster = Cluster::new(3);
+        serve(&mut cluster, &[0, 1, 2], "a");
+        (0..3).for_each(|at| cluster.crash(at));
+        let copies: Vec<MemoryVfs> = cluster.hosts.iter().take(2).map(|host| host.vfs.crash(0)).collect();
+        cluster.restart();
+        serve(&mut cluster, &[0, 1, 2], "old");
+        (0..3).for_each(|at| cluster.crash(at));
+        for (at, copy) in copies.into_iter().enumerate() {
+            cluster.hosts[at].vfs = copy;
+            cluster.start(at);
+        }
+        serve(&mut cluster, &[0, 1], "new");
+        for _ in 0..writes {
+            cluster.put(0, "new", "again");
+            cluster.settle();
+        }
+        cluster.start(2);
+        run_unfenced(&mut cluster);
+        assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], vec!["a", "old"]));
+        assert_eq!(isolated(&cluster), [2]);
+    }
+}
+
+#[test]
+fn upgraded_members_stay_one_cluster_with_an_older_release() {
+    let mut cluster = Cluster::new(3);
+    serve(&mut cluster, &[0, 1, 2], "a");
+    (0..3).for_each(|at| cluster.forget_history(at));
+    cluster.older_release = Some(2);
+    (0..3).for_each(|at| cluster.start(at));
+    serve(&mut cluster, &[0, 1, 2], "b");
+    run_unfenced(&mut cluster);
+    assert!((0..3).all(|at| cluster.published(at).history.history.is_legacy() && conflicts(&cluster, at).is_empty()));
+}
