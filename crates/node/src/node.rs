@@ -153,7 +153,8 @@ impl Node {
         now_ms: u64,
     ) -> Result<Self, Fatal> {
         let health = Health::new(disk.trust);
-        let mut peers = Peers::new(disk.history, disk.history_file);
+        let unapplied = (state.applied_index() + 1..=group.last_index()).filter_map(|index| group.entry(index));
+        let mut peers = Peers::new(disk.history, disk.history_file, unapplied);
         peers.decide_from_log(&state);
         group.bar(health.is_fenced());
         let outlook = Outlook {

@@ -1,12 +1,15 @@
 //! Tracks which members share this member's history, and stamps outgoing messages so that the others can do the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::HistoryStamp;
+use cetera_proto::etcdserverpb::InternalRaftRequest;
+use cetera_raft::{Entry, EntryKind};
 use cetera_state::State;
+use prost::Message as _;
 
 use super::{Conflict, History, HistoryFile, HistoryStatus};
 use crate::limits;
@@ -31,15 +34,23 @@ pub(crate) struct Peers {
     unsaved: bool,
     /// Members of other histories, and when each last showed it.
     conflicts: BTreeMap<u64, (Conflict, u64)>,
+    /// Members that published their attributes in an entry that was not yet applied at startup.
+    started: BTreeSet<u64>,
     isolated: bool,
     status: Arc<HistoryStatus>,
 }
 
 impl Peers {
-    /// `file` already holds `history`.
-    pub(crate) fn new(history: History, file: HistoryFile) -> Self {
+    /// `file` already holds `history`. The `unapplied` entries also show which members have started, because a power loss
+    /// can take the commit index back behind their attributes.
+    pub(crate) fn new(history: History, file: HistoryFile, unapplied: impl Iterator<Item = Entry>) -> Self {
+        let started = unapplied
+            .filter(|entry| entry.kind == EntryKind::Normal)
+            .filter_map(|entry| InternalRaftRequest::decode(entry.data).ok()?.cluster_member_attr_set)
+            .map(|request| request.member_id)
+            .collect();
         let status = Arc::new(HistoryStatus { history, ..HistoryStatus::default() });
-        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), isolated: false, status }
+        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), started, isolated: false, status }
     }
 
     pub(crate) fn history(&self) -> History {
@@ -61,7 +72,8 @@ impl Peers {
             branch: self.history.branch,
             epoch: state.epochs().current(),
             applied_index: state.applied_index(),
-            receiver_started: state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
+            receiver_started: self.started.contains(&member)
+                || state.membership().get(member).is_some_and(|it| !it.client_urls.is_empty()),
             receiver_rejected: one_sided,
         }
     }
