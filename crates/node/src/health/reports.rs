@@ -25,6 +25,8 @@ pub(super) struct Reports {
     /// One of them is new.
     heard: bool,
     reported_ms: u64,
+    /// The term of the entry that was applied last.
+    applied_term: u64,
 }
 
 /// The result of a comparison, from best to worst.
@@ -45,6 +47,9 @@ impl Reports {
     /// Keeps the hash of the state if it is at an agreed index.
     pub(super) fn note(&mut self, state: &State) {
         let index = state.applied_index();
+        if std::mem::replace(&mut self.applied_term, state.applied_term()) != state.applied_term() {
+            self.forget_from(index);
+        }
         if !index.is_multiple_of(limits::REPORT_DISTANCES[0]) {
             return;
         }
@@ -56,6 +61,14 @@ impl Reports {
                 }
                 own.push_back(now);
             }
+        }
+    }
+
+    /// Discards the reports that reach `index`, where a new term begins. If this member was rolled back to an old copy, its log
+    /// forks there, and earlier reports describe the other fork. Members of the same history soon report again.
+    fn forget_from(&mut self, index: u64) {
+        for report in self.others.values_mut().filter(|it| it.states.iter().any(|state| state.index >= index)) {
+            report.states.clear();
         }
     }
 
