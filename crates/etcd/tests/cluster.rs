@@ -42,6 +42,30 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
 }
 
 #[tokio::test]
+async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
+    let Some(mut etcd) = Etcd::start_with(1, &["--bcrypt-cost=4"]).await else { return };
+    let (client, voter) = (etcd.client(), etcd.endpoints[0].clone());
+    let peer = free_ports(1)[0];
+    let url = format!("http://127.0.0.1:{peer}");
+    let cluster = format!("m0={},m1={url}", client.members().await.expect("members")[0].peer_urls[0]);
+    client.add_learner(&url).await.expect("a learner");
+    let learner = etcd.join("m1", peer, &cluster);
+    let direct = Client::new(&learner).expect("an address");
+    until("the learner serves", || async { direct.get("key").serializable().await.is_ok() }).await;
+    let auth = client.auth();
+    auth.add_user("root", "secret").await.expect("a user");
+    auth.add_role("root").await.expect("a role");
+    auth.grant_role("root", "root").await.expect("granted");
+    auth.enable().await.expect("enabled");
+
+    let endpoints = [learner, voter];
+    for _ in 0..10 {
+        let root = Client::builder(&endpoints[..]).user("root", "secret").build().expect("a client");
+        root.put("key", "value").await.expect("the voter checks the password");
+    }
+}
+
+#[tokio::test]
 async fn what_is_no_url_is_refused_by_name() {
     let Some(etcd) = Etcd::start(1).await else { return };
     assert_eq!(etcd.client().add_member("no url").await, Err(Error::MemberBadUrls));

@@ -129,7 +129,7 @@ pub enum Event {
     PeerGone(u64),
     /// Messages to this member were lost: what was sent to it ahead of its answers is sent again.
     PeerUnreachable(u64),
-    /// This member refused a connection, or claimed to have removed the local member, but belongs to another history.
+    /// A connection to or from this member was refused because it belongs to another history.
     PeerForeign(u64),
     /// A snapshot that was received is ready to be this member's state, if the group takes it.
     Snapshot(Box<PreparedSnapshot>),

@@ -132,7 +132,7 @@ pub enum Conflict {
     DataLost,
     /// The members have applied different entries at the same index.
     Forked,
-    /// The other member detected the conflict.
+    /// The other member, or the connection handshake, detected the conflict.
     Reported,
 }
 
@@ -150,7 +150,7 @@ impl fmt::Display for Conflict {
             Self::Forked => {
                 "the logs have forked, because members were started on old copies of their data directories"
             }
-            Self::Reported => "the other member rejects this member's history; its log gives the reason",
+            Self::Reported => "the members reject each other's history; the log of one of them gives the reason",
         })
     }
 }

@@ -153,8 +153,9 @@ impl Node {
         now_ms: u64,
     ) -> Result<Self, Fatal> {
         let health = Health::new(disk.trust);
-        let unapplied = (state.applied_index() + 1..=group.last_index()).filter_map(|index| group.entry(index));
-        let mut peers = Peers::new(disk.history, disk.history_file, unapplied);
+        let unapplied: Vec<_> =
+            (state.applied_index() + 1..=group.last_index()).filter_map(|index| group.entry(index)).collect();
+        let mut peers = Peers::new(disk.history, disk.history_file, &state, &unapplied);
         peers.decide_from_log(&state);
         group.bar(health.is_fenced());
         let outlook = Outlook {

@@ -33,6 +33,33 @@ impl Epochs {
         }
     }
 
+    /// Returns a copy that also covers entries that follow the applied log, whose last term is `applied_term`. Each entry is
+    /// given as its index, its term and its request, if it has one.
+    pub fn extended<'a>(
+        &self,
+        applied_term: u64,
+        entries: impl Iterator<Item = (u64, u64, Option<&'a [u8]>)>,
+    ) -> Epochs {
+        let (mut epochs, mut last_term) = (self.clone(), applied_term);
+        for (index, term, request) in entries {
+            if std::mem::replace(&mut last_term, term) < term {
+                epochs.begin(term, index);
+            }
+            request.into_iter().for_each(|request| epochs.mark(request));
+        }
+        epochs
+    }
+
+    /// Whether `theirs` has the term of one of these epochs but other entries. A term has one leader, so this also holds
+    /// for entries that are not committed.
+    pub fn dispute_term(&self, theirs: &Epoch) -> bool {
+        self.0
+            .iter()
+            .rev()
+            .take_while(|own| own.term >= theirs.term)
+            .any(|own| own.term == theirs.term && differ(own, theirs))
+    }
+
     /// The epoch of the last applied entry, unless the term began before an older release wrote the checkpoint.
     pub fn current(&self) -> Option<Epoch> {
         self.0.last().copied()
@@ -51,8 +78,7 @@ impl Epochs {
                 return last_index >= theirs.first_index;
             }
             if own.term == theirs.term {
-                let marks_differ = own.mark != theirs.mark && own.mark != 0 && theirs.mark != 0;
-                return marks_differ || own.first_index != theirs.first_index;
+                return differ(own, theirs);
             }
             if own.first_index <= their_applied {
                 return true;
@@ -61,6 +87,11 @@ impl Epochs {
         }
         false
     }
+}
+
+/// Whether two epochs of the same term have different entries.
+fn differ(one: &Epoch, other: &Epoch) -> bool {
+    one.first_index != other.first_index || (one.mark != other.mark && one.mark != 0 && other.mark != 0)
 }
 
 #[cfg(test)]

@@ -20,9 +20,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{Instrument, debug, debug_span};
 
 /// Attempts of one call (clientv3 `defaultUnaryMaxRetries`).
-const MAX_ATTEMPTS: u32 = 100;
+pub(super) const MAX_ATTEMPTS: u32 = 100;
 /// Pause before another attempt once every endpoint had its turn (clientv3 `defaultBackoffWaitBetween`).
-const PAUSE: Duration = Duration::from_millis(25);
+pub(super) const PAUSE: Duration = Duration::from_millis(25);
 
 /// A server watches the time of a call too, and may end it a little before our own timer does.
 const TIMER_SLACK: Duration = Duration::from_millis(20);
@@ -163,7 +163,7 @@ impl Client {
                 match answer {
                     Ok(Some(answer)) => return Ok((answer, answers)),
                     Err(e) if e.wants_new_token() && self.renew_token(&token, &mut choice).await? => {}
-                    Err(e) if !e.is_transient() => return Err(e),
+                    Err(e) if !e.is_transient() && !self.asked_wrong_member(&e) => return Err(e),
                     Ok(None) | Err(_) => sleep(PAUSE).await,
                 }
             }
@@ -203,7 +203,7 @@ impl Client {
 
     /// True if a member refused what another endpoint may do: a learner, or one that is asked to hand on the leadership and
     /// does not lead. It did nothing, so a write may be repeated too.
-    fn asked_wrong_member(&self, status: &Status) -> bool {
+    pub(super) fn asked_wrong_member(&self, status: &Status) -> bool {
         let refused = ["etcdserver: rpc not supported for learner", "etcdserver: not leader"];
         self.core.balancer.len() > 1 && refused.contains(&status.message.as_str())
     }

@@ -2,6 +2,7 @@
 //! longer knows it.
 
 use super::Client;
+use super::call::{MAX_ATTEMPTS, PAUSE};
 use crate::transport::balancer::{Choice, lock};
 use crate::{Code, Config, Status};
 use cetera_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
@@ -10,7 +11,7 @@ use http::HeaderValue;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Attempts to log in at endpoints that do not answer, before the call that needs it fails.
 const ATTEMPTS: usize = 5;
@@ -76,7 +77,7 @@ impl Client {
     /// earned here; a login that fails for now, while there is no leader for example, is tried again after the next stream.
     pub(crate) async fn may_open_again(&self, status: &Status, used: &Token, choice: &mut Choice) -> bool {
         if !status.wants_new_token() {
-            return status.is_transient();
+            return status.is_transient() || self.asked_wrong_member(status);
         }
         match self.renew_token(used, choice).await {
             Ok(is_newer) => is_newer,
@@ -126,7 +127,16 @@ impl Client {
         let Some((name, password)) = self.core.config.user.clone() else { return Ok((Choice::Any, None)) };
         let request = AuthenticateRequest { name, password };
         // Asked without a token: an old one would be refused.
-        let answer = self.once(choice, MethodId::Authenticate, &Token::default(), &request).await;
+        let none = Token::default();
+        let mut answer = self.once(choice, MethodId::Authenticate, &none, &request).await;
+        // A learner cannot check passwords, and may be the only endpoint that is connected so far.
+        for _ in 0..MAX_ATTEMPTS {
+            if !answer.as_ref().is_err_and(|status| self.asked_wrong_member(status)) {
+                break;
+            }
+            sleep(PAUSE).await;
+            answer = self.once(Choice::Any, MethodId::Authenticate, &none, &request).await;
+        }
         match answer {
             Ok((id, AuthenticateResponse { token, .. })) => Ok((Choice::This(id), header(&token))),
             Err(e) if e.message == "etcdserver: authentication is not enabled" => Ok((Choice::Any, None)),

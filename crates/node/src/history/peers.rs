@@ -8,7 +8,7 @@ use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::HistoryStamp;
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 use cetera_raft::{Entry, EntryKind};
-use cetera_state::State;
+use cetera_state::{Epochs, State};
 use prost::Message as _;
 
 use super::{Conflict, History, HistoryFile, HistoryStatus};
@@ -36,21 +36,23 @@ pub(crate) struct Peers {
     conflicts: BTreeMap<u64, (Conflict, u64)>,
     /// Members that published their attributes in an entry that was not yet applied at startup.
     started: BTreeSet<u64>,
+    /// The epochs of the whole log at startup, applied or not.
+    logged: Epochs,
     isolated: bool,
     status: Arc<HistoryStatus>,
 }
 
 impl Peers {
-    /// `file` already holds `history`. The `unapplied` entries also show which members have started, because a power loss
-    /// can take the commit index back behind their attributes.
-    pub(crate) fn new(history: History, file: HistoryFile, unapplied: impl Iterator<Item = Entry>) -> Self {
-        let started = unapplied
-            .filter(|entry| entry.kind == EntryKind::Normal)
-            .filter_map(|entry| InternalRaftRequest::decode(entry.data).ok()?.cluster_member_attr_set)
-            .map(|request| request.member_id)
-            .collect();
+    /// `file` already holds `history`. The `unapplied` entries count as evidence too, because a power loss can take the commit
+    /// index back behind entries that were committed.
+    pub(crate) fn new(history: History, file: HistoryFile, state: &State, unapplied: &[Entry]) -> Self {
+        let requests = unapplied.iter().filter_map(request);
+        let attributes = requests.filter_map(|data| InternalRaftRequest::decode(data).ok()?.cluster_member_attr_set);
+        let started = attributes.map(|request| request.member_id).collect();
+        let entries = unapplied.iter().map(|entry| (entry.index, entry.term, request(entry)));
+        let logged = state.epochs().extended(state.applied_term(), entries);
         let status = Arc::new(HistoryStatus { history, ..HistoryStatus::default() });
-        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), started, isolated: false, status }
+        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), started, logged, isolated: false, status }
     }
 
     pub(crate) fn history(&self) -> History {
@@ -111,7 +113,10 @@ impl Peers {
         }
         let conflict = self.history.conflict_with(History::of(stamp));
         let Some(stamp) = stamp.filter(|_| conflict.is_none()) else { return conflict };
-        let contradicts = |epoch| state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index);
+        let contradicts = |epoch| {
+            state.epochs().contradict(state.applied_index(), &epoch, stamp.applied_index)
+                || self.logged.dispute_term(&epoch)
+        };
         if stamp.receiver_started && !self.history.is_decided() {
             Some(Conflict::DataLost)
         } else if stamp.epoch.is_some_and(contradicts) {
@@ -165,4 +170,8 @@ impl Peers {
     pub(crate) fn status(&self) -> Arc<HistoryStatus> {
         self.status.clone()
     }
+}
+
+fn request(entry: &Entry) -> Option<&[u8]> {
+    (entry.kind == EntryKind::Normal && !entry.data.is_empty()).then_some(&entry.data)
 }

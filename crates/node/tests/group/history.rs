@@ -21,6 +21,9 @@ fn serve(cluster: &mut Cluster, members: &[usize], key: &str) {
     }
     cluster.put(leader, key, "written");
     cluster.tick(3);
+    // The commit index becomes durable with the next entry.
+    cluster.put(leader, "next", "written");
+    cluster.tick(3);
     assert!(members.iter().all(|at| cluster.value(*at, key).is_some()), "{key} reaches {members:?}");
 }
 
@@ -181,13 +184,19 @@ fn a_forced_member_ignores_the_members_it_gave_up() {
 /// After a cold backup, both sides of the fork usually continue in a term with the same number.
 #[test]
 fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
-    for writes in [0, 20] {
+    for (writes, knows_commit) in [(0, true), (20, true), (0, false)] {
         let mut cluster = Cluster::new(3);
         serve(&mut cluster, &[0, 1, 2], "a");
         (0..3).for_each(|at| cluster.crash(at));
         let copies: Vec<MemoryVfs> = cluster.hosts.iter().take(2).map(|host| host.vfs.crash(0)).collect();
         cluster.restart();
-        serve(&mut cluster, &[0, 1, 2], "old");
+        if knows_commit {
+            serve(&mut cluster, &[0, 1, 2], "old");
+        } else {
+            let leader = cluster.elect(None);
+            cluster.put(leader, "old", "written");
+            cluster.settle();
+        }
         (0..3).for_each(|at| cluster.crash(at));
         for (at, copy) in copies.into_iter().enumerate() {
             cluster.hosts[at].vfs = copy;
@@ -199,8 +208,10 @@ fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
             cluster.settle();
         }
         cluster.start(2);
+        let before = keys(&cluster, 2);
+        assert_eq!(before.contains(&"old"), knows_commit);
         run_unfenced(&mut cluster);
-        assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], vec!["a", "old"]));
+        assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], before));
         assert_eq!(isolated(&cluster), [2]);
     }
 }

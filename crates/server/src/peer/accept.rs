@@ -13,6 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cetera_node::event::Event;
 use cetera_node::history::History;
 use http::header::{ALLOW, CONNECTION, HeaderMap, HeaderName, HeaderValue, UPGRADE};
 use http::{Method, Request, Response, StatusCode};
@@ -273,6 +274,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
             "remote-peer-id-from" = log::Hex(from),
             "reason" = log::Shown(conflict)
         );
+        net.tell(Event::PeerForeign(from));
         return Err((StatusCode::CONFLICT, "cluster history mismatch\n"));
     }
     if removed {
