@@ -118,10 +118,9 @@ impl StoreImport {
     /// one was asked for. What is left of that is done by the store's passes.
     pub fn finish(mut self, finished: Option<i64>, scheduled: Option<i64>) -> Store {
         let finished = finished.filter(|revision| (0..=MAIN_MAX).contains(revision)).unwrap_or(-1);
-        let current = self.store.current.max(self.last.main).max(finished);
-        // etcd refuses one that lies in the future, and goes on.
-        let watermark = scheduled.filter(|revision| *revision <= current).unwrap_or(-1).max(finished);
-        self.store.current = current;
+        let watermark = scheduled.filter(|revision| (0..=MAIN_MAX).contains(revision)).unwrap_or(-1).max(finished);
+        // A compaction may have dropped the last records, even before it finished. The store had reached its revision.
+        self.store.current = self.store.current.max(self.last.main).max(watermark);
         self.store.compaction = Compaction { watermark, finished, ..Compaction::default() };
         self.store
     }

@@ -61,13 +61,12 @@ impl State {
 }
 
 impl StateExport {
-    /// Every lease as etcd stores it. The order means nothing.
+    /// Every lease as etcd stores it, in no particular order.
+    ///
+    /// The remaining TTL is left out. Unless lease checkpointing is enabled, etcd never clears that field, and renews the
+    /// lease for the remaining TTL while it reports the full one.
     pub fn leases(&self) -> impl Iterator<Item = leasepb::Lease> {
-        let stored = |(id, lease): (i64, &crate::lease::Lease)| leasepb::Lease {
-            id,
-            ttl: lease.ttl,
-            remaining_ttl: lease.remaining_ttl,
-        };
+        let stored = |(id, lease): (i64, &crate::lease::Lease)| leasepb::Lease { id, ttl: lease.ttl, remaining_ttl: 0 };
         self.leases.iter().map(stored)
     }
 }

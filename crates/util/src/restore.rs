@@ -139,10 +139,10 @@ fn read(
     bump: u64,
 ) -> Result<State, Failed> {
     let mut import = StateImport::new(log, tables.leases)?;
-    let (mut records, mut last) = (Records::new(snapshot)?, 0);
+    let (mut records, mut last) = (Records::new(snapshot)?, tables.meta.compacted().unwrap_or(0));
     while let Some(record) = records.next()? {
         import.record(&record)?;
-        last = record.revision.main;
+        last = last.max(record.revision.main);
     }
     let mut scheduled_compact = tables.meta.scheduled_compact;
     if bump > 0 {

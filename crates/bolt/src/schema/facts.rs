@@ -30,6 +30,11 @@ pub struct Meta {
 impl Meta {
     pub(super) const BUCKET: &'static str = "meta";
 
+    /// The revision of the last compaction, finished or not. The store had reached it, even if no record of it is left.
+    pub fn compacted(&self) -> Option<i64> {
+        self.scheduled_compact.max(self.finished_compact)
+    }
+
     pub(super) fn words(&self) -> Words {
         let number = |number: u64| (number != 0).then(|| number.to_be_bytes().to_vec());
         let revision = |main: i64| record_key(Revision::new(main, 0), false);

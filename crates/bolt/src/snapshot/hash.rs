@@ -36,11 +36,10 @@ impl HashKv {
     /// The hash at `revision`, 0 for the last one. The inner error is what a server answers that has no such revision.
     pub fn read<S: ReadAt>(database: &Database<S>, revision: i64) -> Result<Result<Self, MvccError>, ReadError> {
         let meta = Tables::read(database)?.meta;
-        let finished = meta.finished_compact.unwrap_or(-1);
-        let mut last = finished.max(1);
+        // A server resumes an unfinished compaction when it starts.
+        let compacted = meta.compacted().unwrap_or(-1);
+        let mut last = compacted.max(1);
         each(database, |record, _| last = last.max(record.revision.main))?;
-        // A server does on its start what is left of a compaction.
-        let compacted = meta.scheduled_compact.filter(|at| *at <= last).unwrap_or(-1).max(finished);
         if revision > 0 && revision < compacted {
             return Ok(Err(MvccError::Compacted));
         }
