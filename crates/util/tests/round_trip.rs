@@ -2,6 +2,8 @@
 
 #[path = "../../etcd/tests/common/mod.rs"]
 mod common;
+#[path = "round_trip/meaning.rs"]
+mod meaning;
 #[path = "../../bolt/tests/store/mod.rs"]
 mod store;
 
