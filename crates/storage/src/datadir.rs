@@ -14,14 +14,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::vfs::{Lock, Vfs};
+use crate::vfs::{Lock, Vfs, replace_file};
 use crate::wal::SEGMENT_MAGIC;
 
 /// The format this version writes.
 pub const FORMAT: u32 = 1;
 const FORMAT_FILE: &str = "format";
 const FORMAT_FILE_NEW: &str = "format.tmp";
-const LOCK_FILE: &str = "lock";
+/// Name of the lock file, in `member` and in the directory of the write-ahead log.
+pub const LOCK_FILE: &str = "lock";
 const WAL: &str = "wal";
 const LOG: &str = "log";
 const CHECKPOINT: &str = "checkpoint";
@@ -81,6 +82,7 @@ fn io_error(path: &Path) -> impl FnOnce(io::Error) -> DataDirError + '_ {
 pub struct DataDir {
     member: PathBuf,
     _lock: Box<dyn Lock>,
+    wal_lock: Option<Box<dyn Lock>>,
 }
 
 impl fmt::Debug for DataDir {
@@ -113,7 +115,16 @@ impl DataDir {
             vfs.sync_dir(path).map_err(io_error(path))?;
         }
         sync_ancestors(vfs.as_ref(), dir)?;
-        Ok(Self { member, _lock: lock })
+        Ok(Self { member, _lock: lock, wal_lock: None })
+    }
+
+    /// Also locks the directory of the write-ahead log, which several data directories may link to.
+    ///
+    /// # Errors
+    /// `WouldBlock` if another process holds that lock.
+    pub fn lock_wal(&mut self, vfs: &dyn Vfs) -> io::Result<()> {
+        self.wal_lock = Some(vfs.lock(&self.wal_dir().join(LOCK_FILE))?);
+        Ok(())
     }
 
     /// Where the write-ahead log lies.
@@ -266,17 +277,9 @@ fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
 }
 
 fn write_format(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {
-    let (from, to) = (member.join(FORMAT_FILE_NEW), member.join(FORMAT_FILE));
-    match vfs.remove(&from) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(&from)(error)),
-        _ => {}
-    }
-    let file = vfs.create(&from).map_err(io_error(&from))?;
-    file.write_at(&[format!("cetera {FORMAT}\n").as_bytes()], 0).map_err(io_error(&from))?;
-    file.sync_data().map_err(io_error(&from))?;
-    vfs.rename(&from, &to).map_err(io_error(&to))?;
-    // Before anything stands beside it: without it that would be somebody else's.
-    vfs.sync_dir(member).map_err(io_error(member))
+    // Durable before any other file exists: without it, the directory would look foreign.
+    replace_file(vfs, member, FORMAT_FILE, format!("cetera {FORMAT}\n").as_bytes())
+        .map_err(io_error(&member.join(FORMAT_FILE)))
 }
 
 #[cfg(test)]

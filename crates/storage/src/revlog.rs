@@ -28,6 +28,7 @@ mod reader;
 mod record;
 mod relocation;
 mod rewrite;
+mod salvage;
 mod segment;
 mod sync;
 mod table;
@@ -49,6 +50,7 @@ pub use self::{
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
     rewrite::{IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RewriteDone, RewritePlan},
+    salvage::scan_segment,
     sync::SyncJob,
 };
 use self::{
@@ -72,6 +74,11 @@ pub const MAX_PENDING_BYTES: usize = 8 << 20;
 /// Name of the file of segment `id`.
 pub fn segment_name(id: u32) -> String {
     segment::file_name(id)
+}
+
+/// Whether `name` is the name of a segment file.
+pub fn is_segment_name(name: &str) -> bool {
+    segment::parse_name(name).is_some()
 }
 
 /// How a log is laid out. May differ from one open to the next.

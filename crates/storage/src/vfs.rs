@@ -6,12 +6,13 @@
 
 mod direct;
 pub mod memory;
+mod overlay;
 pub mod real;
 mod unreadable;
 
 use std::{io, path::Path, sync::Arc};
 
-pub use self::{memory::MemoryVfs, real::RealVfs};
+pub use self::{memory::MemoryVfs, overlay::OverlayVfs, real::RealVfs};
 
 /// A directory tree of files. All paths are absolute or relative to one root chosen by the caller.
 pub trait Vfs: Send + Sync + 'static {
@@ -36,6 +37,67 @@ pub trait Vfs: Send + Sync + 'static {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
     /// Bytes that may still be written below `dir`.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
+    /// Opens an existing file that will only be read, which also works on a read-only mount.
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.open(path)
+    }
+    /// Creates a hard link `to` to the file `from`. Durable after [`Vfs::sync_dir`]. Fails where hard links are not supported.
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// Reads a small file whole. Returns `None` if it does not exist.
+pub fn read_file(vfs: &dyn Vfs, path: &Path) -> io::Result<Option<Vec<u8>>> {
+    const BYTES_MAX: u64 = 64 << 10;
+    let file = match vfs.open_read_only(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        file => file?,
+    };
+    let mut bytes = vec![0; file.len()?.min(BYTES_MAX) as usize];
+    let count = file.read_at(&mut bytes, 0)?;
+    bytes.truncate(count);
+    Ok(Some(bytes))
+}
+
+/// Atomically creates or replaces the file `name` in `dir`. It is durable when this returns.
+pub fn replace_file(vfs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.tmp"));
+    remove_if_present(vfs, &temporary)?;
+    let file = vfs.create(&temporary)?;
+    file.write_at(&[bytes], 0)?;
+    file.sync_data()?;
+    vfs.rename(&temporary, &dir.join(name))?;
+    vfs.sync_dir(dir)
+}
+
+/// Removes a file. A missing file is not an error.
+pub fn remove_if_present(vfs: &dyn Vfs, path: &Path) -> io::Result<()> {
+    match vfs.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Lists a directory. A missing directory is empty.
+pub fn list_if_present(vfs: &dyn Vfs, dir: &Path) -> io::Result<Vec<String>> {
+    match vfs.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        names => names,
+    }
+}
+
+/// Copies the first `len` bytes of `from`, or all of a shorter file, to the new file `to`, and syncs its contents.
+pub fn copy_file(vfs: &dyn Vfs, from: &dyn File, len: u64, to: &Path) -> io::Result<()> {
+    const CHUNK_BYTES: u64 = 1 << 20;
+    let copy = vfs.create(to)?;
+    let mut buffer = vec![0; len.min(CHUNK_BYTES) as usize];
+    for offset in (0..len).step_by(CHUNK_BYTES as usize) {
+        let count = from.read_at(&mut buffer[..(len - offset).min(CHUNK_BYTES) as usize], offset)?;
+        copy.write_at(&[&buffer[..count]], offset)?;
+        copy.write_out(offset, count as u64);
+    }
+    copy.sync_data()
 }
 
 /// A held lock; dropping it releases.

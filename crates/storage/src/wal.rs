@@ -53,6 +53,7 @@
 //! of 8 follow.
 
 mod format;
+mod inspect;
 mod prepare;
 mod reader;
 mod recover;
@@ -72,10 +73,11 @@ pub(crate) use self::format::SEGMENT_MAGIC;
 use self::{
     format::{BATCH_HEADER_BYTES, BatchHeader, Encoded, FLAG_FIRST, FLAG_OPEN, Position, SegmentHeader, header_bytes},
     reader::Map,
-    recover::{Found, Recovery},
+    recover::{Access, Found, Recovery},
     segment::{Fill, Segment, Spare},
 };
 pub use self::{
+    inspect::{WalContents, WalIdentity},
     prepare::{PrepareJob, Prepared},
     reader::WalReader,
 };
@@ -351,7 +353,7 @@ impl Wal {
     /// checkpoint it goes with, is missing. A refusal changes nothing on disk.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, after: u64) -> Result<(Self, Recovered), WalError> {
         let Recovery { metadata, salt, chain, strays, end, end_crc, epoch, synced, last_index, state, torn, map } =
-            recover::read(&*vfs, dir, after)?;
+            recover::read(&*vfs, dir, after, Access::ReadWrite)?;
         check_options(&options, &metadata);
         // Spares count: one made of a segment with the same number would take their name.
         let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
@@ -541,6 +543,11 @@ impl Wal {
     pub fn disk_bytes(&self) -> u64 {
         let segments = self.segments.iter().chain(&self.ready).map(|segment| segment.len);
         segments.chain(self.spares.iter().map(|spare| spare.len)).sum()
+    }
+
+    /// The epoch, which every open raises.
+    pub fn epoch(&self) -> u32 {
+        self.epoch
     }
 
     /// Index of the last entry appended, 0 for none since the log began.

@@ -263,6 +263,18 @@ impl Vfs for MemoryVfs {
         Ok(self.handle(path, file))
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let disk = self.begin_whole(Op::Create, to)?;
+        let file = disk.file(from)?;
+        let (dir, name) = disk.parent(to)?;
+        let mut dir = lock(&dir);
+        if dir.entries.contains_key(&name) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        dir.change(vec![(name, Some(Node::File(file)))]);
+        Ok(())
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let disk = self.begin_whole(Op::Rename, from)?;
         let node = Node::File(disk.file(from)?);

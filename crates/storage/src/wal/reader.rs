@@ -7,8 +7,9 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    io,
     ops::ControlFlow,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -18,7 +19,7 @@ use super::{
     WalEntry, WalError,
     format::{BATCH_HEADER_BYTES, Position, batch_bytes, read_batch_at},
 };
-use crate::vfs::File;
+use crate::vfs::{File, Vfs, copy_file};
 
 /// The index has one place for about so many bytes of the log.
 pub(super) const SPARSE_BYTES: u64 = 64 << 10;
@@ -182,6 +183,23 @@ impl WalReader {
         let Some(extent) = at.checked_sub(1).or(Some(0)).and_then(|at| map.extents.get(at)) else { return 0 };
         let from = extent.at.sequence;
         map.files.range(from..).map(|(_, held)| held.end).sum::<u64>().saturating_sub(extent.at.offset)
+    }
+
+    /// Whether the log holds the entry with this index and term, or begins right after it.
+    pub fn continues(&self, index: u64, term: u64) -> bool {
+        self.map().continues(index, term)
+    }
+
+    /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Appends may go on meanwhile, but
+    /// no segment may be released.
+    ///
+    /// # Errors
+    /// The file system failed.
+    pub fn copy_to(&self, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
+        let files: Vec<Held> = self.map().files.values().filter(|held| held.end > 0).cloned().collect();
+        files.iter().try_for_each(|held| {
+            copy_file(vfs, held.file.as_ref(), held.end, &dir.join(held.path.file_name().unwrap_or_default()))
+        })
     }
 
     /// All entries above `index`.

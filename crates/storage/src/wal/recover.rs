@@ -69,7 +69,14 @@ pub(super) struct Recovery {
     pub(super) map: Map,
 }
 
-pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64) -> Result<Recovery, WalError> {
+/// How the segment files are opened.
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    ReadOnly,
+    ReadWrite,
+}
+
+pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Result<Recovery, WalError> {
     let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
     // Names have a fixed width: their order is the order of the numbers.
     let sequences = names.iter().filter_map(|name| Some((segment::sequence_of(name)?, name)));
@@ -77,7 +84,11 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64) -> Result<Recovery, Wa
     let mut data = Vec::new();
     for (sequence, name) in sequences {
         let path = dir.join(name);
-        let file = vfs.open(&path).map_err(WalError::io("open", &path))?;
+        let file = match access {
+            Access::ReadOnly => vfs.open_read_only(&path),
+            Access::ReadWrite => vfs.open(&path),
+        };
+        let file = file.map_err(WalError::io("open", &path))?;
         let len = file.len().map_err(WalError::io("read", &path))?;
         if len > MAX_SEGMENT_BYTES {
             return Err(damaged(&path, 0, "the file is longer than any segment"));

@@ -1,0 +1,63 @@
+//! Reads a log without opening it for writing. Nothing here changes the disk.
+
+use std::{io, path::Path};
+
+use bytes::Bytes;
+
+use super::{
+    Wal, WalError, WalReader,
+    format::{HeaderFault, SegmentHeader},
+    recover, segment,
+};
+use crate::vfs::{Vfs, list_if_present, read_file};
+
+/// Distinguishes a log from every other log, except its own copies.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct WalIdentity {
+    /// Chosen at random when the log was created.
+    pub salt: u64,
+    /// As given to [`Wal::create`].
+    pub metadata: Bytes,
+}
+
+/// The contents of a log, as [`Wal::open`] would find them.
+pub struct WalContents {
+    /// As given to [`Wal::create`].
+    pub metadata: Bytes,
+    /// The last hard state.
+    pub state: Option<Bytes>,
+    /// The epoch of the last open.
+    pub epoch: u32,
+    /// Segment and offset of the end of the log. The later of two copies has the greater one.
+    pub end: (u64, u64),
+    /// The entries.
+    pub reader: WalReader,
+}
+
+impl Wal {
+    /// Reads the identity of the log in `dir` from a segment header. Returns `None` if there is no log.
+    pub fn identity(vfs: &dyn Vfs, dir: &Path) -> Result<Option<WalIdentity>, WalError> {
+        let failed = |path: &Path, error: io::Error| WalError::Io { doing: "read", path: path.to_owned(), error };
+        let names = list_if_present(vfs, dir).map_err(|error| failed(dir, error))?;
+        for name in names.iter().filter(|name| segment::sequence_of(name).is_some()) {
+            let file = dir.join(name);
+            // A running member may have released the segment meanwhile.
+            let Some(start) = read_file(vfs, &file).map_err(|error| failed(&file, error))? else { continue };
+            return match SegmentHeader::decode(&start) {
+                Ok(SegmentHeader { salt, metadata, .. }) => Ok(Some(WalIdentity { salt, metadata })),
+                Err(HeaderFault::Newer(format)) => Err(WalError::NewerFormat { file, format }),
+                Err(HeaderFault::Bad) => {
+                    Err(WalError::Damaged { file, offset: 0, reason: "the segment header cannot be read" })
+                }
+            };
+        }
+        Ok(None)
+    }
+
+    /// Reads and verifies the whole log in `dir`. It may begin at any index: see [`WalReader::range`].
+    pub fn inspect(vfs: &dyn Vfs, dir: &Path) -> Result<WalContents, WalError> {
+        let recover::Recovery { metadata, state, epoch, end, map, .. } =
+            recover::read(vfs, dir, u64::MAX, recover::Access::ReadOnly)?;
+        Ok(WalContents { metadata, state, epoch, end: (end.sequence, end.offset), reader: WalReader::new(map) })
+    }
+}
