@@ -21,6 +21,7 @@
 mod alone;
 mod given;
 mod identity;
+pub mod ownership;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -222,7 +223,7 @@ pub fn reopen(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Option<Ope
 }
 
 fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Result<Option<Opened>, StartError> {
-    let data_dir = DataDir::open(vfs.clone(), dir).map_err(StartError::DataDir)?;
+    let data_dir = ownership::open(vfs, dir)?;
     let checkpoints = data_dir.checkpoint_dir();
     let reader = checkpoint::open_newest(vfs.clone(), &checkpoints).map_err(storage)?;
     let checkpoint = reader.as_ref().map(|reader| (reader.index(), reader.log()));
@@ -233,6 +234,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir.wal_dir(), &start, index, make)? else {
         return Ok(None);
     };
+    ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
     let mut damaged = Damage { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut damaged)?;

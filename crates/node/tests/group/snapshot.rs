@@ -109,7 +109,10 @@ fn one_past_the_disk_gets_a_snapshot() {
     let (mut cluster, leader, laggard) = with_laggard(0, 600);
     converge(&mut cluster, laggard);
     assert!(cluster.chunks > 0, "a snapshot was needed");
-    assert_eq!(names(&cluster, laggard, ""), ["checkpoint", "format", "history", "lock", "log", "log.00000001", "wal"]);
+    assert_eq!(
+        names(&cluster, laggard, ""),
+        ["checkpoint", "format", "history", "lock", "log", "log.00000001", "wal", "wal-id"]
+    );
     assert_eq!(names(&cluster, laggard, "log").len(), 0, "the old log is gone");
     // It goes on like any other, and starts again from what it has.
     write(&mut cluster, leader, 100);
@@ -121,7 +124,10 @@ fn one_past_the_disk_gets_a_snapshot() {
     let leader = cluster.elect(Some(laggard));
     write(&mut cluster, leader, 600);
     converge(&mut cluster, laggard);
-    assert_eq!(names(&cluster, laggard, ""), ["checkpoint", "format", "history", "lock", "log", "log.00000002", "wal"]);
+    assert_eq!(
+        names(&cluster, laggard, ""),
+        ["checkpoint", "format", "history", "lock", "log", "log.00000002", "wal", "wal-id"]
+    );
     assert_eq!(names(&cluster, laggard, "checkpoint").len(), 2, "one and its copy");
 }
 

@@ -1,15 +1,17 @@
-//! `--wal-dir`: the write-ahead log lies there, on a disk of its own perhaps, and the data directory has a link to it.
+//! Implements `--wal-dir`: the write-ahead log lives in that directory, and `member/wal` is a symbolic link to it.
 //!
-//! A start without the flag follows the link, and so do the tools that work on files.
+//! A start without the flag follows the link, and so do the offline tools. [`ownership`] decides whether a log matches a data
+//! directory. This module adds the checks that depend on real paths, such as telling a copied data directory from a moved one.
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, symlink};
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, symlink};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cetera_storage::datadir::{DataDir, sync_ancestors};
-use cetera_storage::vfs::Vfs;
+use cetera_node::recovery::ownership::{self, OWNER_FILE};
+use cetera_storage::datadir::{DataDir, DataDirError, LOCK_FILE, sync_ancestors};
+use cetera_storage::vfs::{RealVfs, Vfs, list_if_present, remove_if_present};
 use cetera_storage::wal::Wal;
 
 /// The write-ahead log in a data directory.
@@ -17,47 +19,146 @@ pub const WAL: &str = "member/wal";
 /// A link that is about to take that name.
 const WAL_NEW: &str = "member/wal.new";
 
-/// Sees to it that the log of the member in `data_dir` lies in `wal_dir`, if that is given, and that it is there if it
-/// lies elsewhere. Makes both directories if they are missing.
+/// Verifies that the member in `data_dir` may use the log in `wal_dir`, or without the flag the one that `member/wal` leads
+/// to. Then points the link at `wal_dir`, and creates both directories for a new member.
 ///
 /// # Errors
-/// The member has a log in another place, or one of the places cannot be used. Files are moved by the operator only.
+/// The log is missing, belongs to another data directory, or is in another place. Nothing was changed in those cases.
 pub(super) fn settle(vfs: &Arc<dyn Vfs>, data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), String> {
     let link = data_dir.join(WAL);
-    let lost = fs::read_link(&link).ok().filter(|place| !place.exists());
+    let target = fs::read_link(&link).ok().map(|target| data_dir.join("member").join(target));
+    let lost = target.as_ref().filter(|_| !link.exists());
     let Some(wal_dir) = wal_dir else {
-        return lost.map_or(Ok(()), |place| Err(missing(&link, &place)));
+        return match (lost, &target) {
+            (Some(lost), _) => Err(missing(&link, lost)),
+            (None, Some(target)) => verify(vfs.as_ref(), data_dir, target),
+            (None, None) => Ok(()),
+        };
     };
     let failed = |error: io::Error| format!("--wal-dir={}: {error}", wal_dir.display());
     // The link must hold wherever the server is started the next time.
     let wal_dir = std::path::absolute(wal_dir).map_err(failed)?;
-    let has_log = |dir: &Path| Wal::exists(vfs.as_ref(), dir).map_err(|error| error.to_string());
-    if let Some(place) = lost {
-        if !has_log(&wal_dir)? {
-            return Err(missing(&link, &place));
-        }
+    if let Some(lost) = lost
+        && !has_log(vfs.as_ref(), &wal_dir)?
+    {
+        return Err(missing(&link, lost));
+    }
+    if !is_same(&link, &wal_dir) {
+        verify_move(vfs.as_ref(), data_dir, &wal_dir)?;
+    }
+    verify(vfs.as_ref(), data_dir, &wal_dir)?;
+
+    if lost.is_some() {
         point(data_dir, &wal_dir).map_err(failed)?;
     }
     let held = DataDir::open(Arc::clone(vfs), data_dir).map_err(|error| error.to_string())?;
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&wal_dir).map_err(failed)?;
-    let lies_in = fs::canonicalize(&link).map_err(failed)?;
-    if lies_in != fs::canonicalize(&wal_dir).map_err(failed)? {
-        if has_log(&link)? {
-            return Err(format!(
-                "--wal-dir={}: the write-ahead log of this member lies in {}; move its files while no server runs on them, or \
-                 leave the flag out",
-                wal_dir.display(),
-                lies_in.display()
-            ));
-        }
+    if !is_same(&link, &wal_dir) {
         if !link.is_symlink() {
-            fs::remove_dir(&link).map_err(failed)?;
+            [LOCK_FILE, OWNER_FILE]
+                .iter()
+                .try_for_each(|name| remove_if_present(&RealVfs, &link.join(name)))
+                .and_then(|()| fs::remove_dir(&link))
+                .map_err(|error| format!("cannot replace {} by a link to --wal-dir: {error}", link.display()))?;
         }
         point(data_dir, &wal_dir).map_err(failed)?;
     }
     // Both names must last before the log acknowledges anything.
     sync_ancestors(vfs.as_ref(), &wal_dir).map_err(|error| error.to_string())?;
     vfs.sync_dir(held.member_dir()).map_err(failed)
+}
+
+/// Checks that the log in `wal_dir` belongs to `data_dir`, and that neither is in use.
+fn verify(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> {
+    let is_locked = |dir: &Path| {
+        let file = dir.join(LOCK_FILE);
+        file.exists() && vfs.lock(&file).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    };
+    if is_locked(&data_dir.join("member")) {
+        return Err(DataDirError::Locked(data_dir.to_owned()).to_string());
+    }
+    ownership::check(vfs, data_dir, wal_dir)?;
+    if let Some(original) = other_owner(vfs, data_dir, wal_dir)? {
+        return Err(format!(
+            "data directory {}: it is a copy of {1}, which owns the write-ahead log in {2}; nothing was changed. Copy {2} as \
+             well and point --wal-dir at the copy. If the data directory has moved for good, rename or remove {1}",
+            data_dir.display(),
+            original.display(),
+            wal_dir.display()
+        ));
+    }
+    if is_locked(wal_dir) {
+        return Err(ownership::in_use(wal_dir));
+    }
+    Ok(())
+}
+
+/// Checks that `member/wal` may be pointed at `wal_dir`, to which it does not lead now.
+fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> {
+    let link = data_dir.join(WAL);
+    let identity = |dir: &Path| Wal::identity(vfs, dir).map_err(|error| error.to_string());
+    let refuse = |problem: &str| Err(format!("--wal-dir={}: {problem}", wal_dir.display()));
+    let named = identity(wal_dir)?;
+    // The link of a copied data directory still leads to the log of the original, which is of no concern here.
+    let links_to_own = has_log(vfs, &link)?
+        && ownership::check(vfs, data_dir, &link).is_ok()
+        && other_owner(vfs, data_dir, &link)?.is_none();
+    if links_to_own || (has_log(vfs, &link)? && !link.is_symlink()) {
+        let end = |dir: &Path| Wal::inspect(vfs, dir).ok().map(|contents| contents.end);
+        let is_complete_copy = || matches!((end(wal_dir), end(&link)), (Some(copy), Some(own)) if copy >= own);
+        let is_current = || ownership::check(vfs, data_dir, wal_dir).is_ok();
+        if link.is_symlink() && named == identity(&link)? && is_current() && is_complete_copy() {
+            return Ok(());
+        }
+        let own = fs::canonicalize(&link).unwrap_or_else(|_| link.clone());
+        return refuse(&format!(
+            "the write-ahead log of this member lies in {}; move its files while no server runs on them, or leave the flag \
+             out. If {} is a copy and that log belongs to the original, remove {} first",
+            own.display(),
+            data_dir.display(),
+            link.display()
+        ));
+    }
+    if named.is_none() {
+        let names = list_if_present(vfs, wal_dir).map_err(|error| format!("{}: {error}", wal_dir.display()))?;
+        return match names.iter().find(|name| name.ends_with(".wal")) {
+            Some(name) => refuse(&format!(
+                "{name} is not part of a Cetera write-ahead log (is it etcd's?); nothing was changed. Use an empty directory"
+            )),
+            None => Ok(()),
+        };
+    }
+    // A log written by an earlier version names no owner, so the data directory must show that it had a log.
+    let lost_its_log = data_dir.join("member/format").exists() && !link.exists();
+    let has_no_owner = ownership::last_owner(vfs, wal_dir)?.is_none();
+    if has_no_owner && !lost_its_log && !ownership::had_log(vfs, data_dir)? && named != identity(&link)? {
+        return refuse(&format!(
+            "the write-ahead log there belongs to another data directory, because {} is new; nothing was changed. Start with \
+             the data directory of that log, or give a new member an empty --wal-dir",
+            data_dir.display()
+        ));
+    }
+    Ok(())
+}
+
+/// The data directory that last used the log in `wal_dir`, if it still exists, still uses that log, and is not `data_dir`.
+fn other_owner(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
+    Ok(ownership::last_owner(vfs, wal_dir)?.filter(|owner| {
+        !is_same(&owner.join("member"), &data_dir.join("member"))
+            && is_same(&owner.join(WAL), wal_dir)
+            && Wal::exists(vfs, wal_dir).unwrap_or(true)
+            && ownership::check(vfs, owner, wal_dir).is_ok()
+    }))
+}
+
+/// Whether both paths lead to the same directory, through links or bind mounts.
+fn is_same(one: &Path, other: &Path) -> bool {
+    let id = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
+    id(one).is_some_and(|one| Some(one) == id(other))
+}
+
+fn has_log(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
+    Wal::exists(vfs, dir).map_err(|error| error.to_string())
 }
 
 /// Makes the link, or has it lead elsewhere: at no moment is there none, if there was one.
@@ -84,7 +185,6 @@ fn missing(link: &Path, place: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cetera_storage::vfs::real::RealVfs;
     use cetera_storage::wal::WalOptions;
 
     use super::*;
@@ -100,14 +200,14 @@ mod tests {
         settle(None).expect("a first start");
         assert!(!data.exists());
         settle(Some(&first)).expect("a first start");
-        drop(Wal::create(Arc::clone(&vfs), &data.join(WAL), WalOptions::default(), "member".into()).expect("a log"));
+        drop(Wal::create(Arc::clone(&vfs), &data.join(WAL), WalOptions::default(), Default::default()).expect("a log"));
         assert!(Wal::exists(vfs.as_ref(), &first).expect("it is there"));
         settle(Some(&first)).expect("the same place");
         settle(None).expect("the link is followed");
         let error = settle(Some(&second)).expect_err("the log lies elsewhere");
         assert!(error.contains(&format!("lies in {}; move its files", first.display())), "{error}");
 
-        fs::remove_dir(&second).expect("made for nothing");
+        assert!(!second.exists(), "a refused start creates nothing");
         fs::rename(&first, &second).expect("moved");
         let error = settle(None).expect_err("the disk is not mounted");
         assert!(error.contains("which is not there"), "{error}");

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_ctl::exit::Exit;
+use cetera_node::recovery::ownership;
 use cetera_server::bootstrap::wal_dir::{WAL, point};
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::{Vfs, real::RealVfs};
@@ -103,6 +104,9 @@ impl Target {
             point(&self.data.part, &wal.part).map_err(|error| wal.failed("link", &error))?;
         }
         make(&vfs, &self.data.part)?;
+        let data_dir = std::path::absolute(&self.data.path).map_err(|error| self.data.failed("open", &error))?;
+        // The salt of the new log is unique, so the first stamp needs no nonce.
+        ownership::bind(vfs.as_ref(), &self.data.part, &data_dir, 0, 0).map_err(Exit::error)?;
         if let Some(wal) = &self.wal {
             let whole = std::path::absolute(&wal.path).map_err(|error| wal.failed("open", &error))?;
             point(&self.data.part, &whole).map_err(|error| wal.failed("link", &error))?;

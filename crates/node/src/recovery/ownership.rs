@@ -1,0 +1,283 @@
+//! Ties a write-ahead log (WAL) to exactly one data directory.
+//!
+//! `member/wal-id` in the data directory names the log by its salt and IDs, which detects a missing or foreign log. Copies
+//! share those, so every start also writes a new random stamp to that file and to `owner` in the WAL directory. A copy of
+//! either directory that missed a start has a stale stamp. `owner` also holds the path of the data directory, with which
+//! the server tells a copy from a move.
+//!
+//! The two files may be on different disks, so a stamp changes in three steps, each of which leaves a valid pair: the data
+//! directory accepts both stamps, the log gets the new one, and the data directory drops the old one.
+//!
+//! Directories without these files get them at their next start.
+
+use std::ffi::OsStr;
+use std::io;
+use std::ops::ControlFlow;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cetera_mvcc::KeyValueRef;
+use cetera_proto::etcdserverpb::Metadata;
+use cetera_storage::datadir::{self, DataDir};
+use cetera_storage::revlog::{is_segment_name, scan_segment};
+use cetera_storage::vfs::{Vfs, list_if_present, read_file, remove_if_present, replace_file};
+use cetera_storage::wal::Wal;
+use prost::Message as _;
+
+use super::StartError;
+
+/// Name of the file in `member` that identifies the log.
+pub const WAL_ID_FILE: &str = "wal-id";
+/// Name of the file in the WAL directory that identifies the data directory.
+pub const OWNER_FILE: &str = "owner";
+
+/// The salt, member ID and cluster ID of a log.
+type LogId = [u64; 3];
+/// The number of a start, and its nonce.
+type Stamp = [u64; 2];
+
+/// The contents of [`WAL_ID_FILE`].
+struct Binding {
+    log: LogId,
+    /// The log has at least this epoch.
+    epoch: u64,
+    /// The log has one of these. They differ only while the stamp changes.
+    stamps: [Stamp; 2],
+}
+
+/// The contents of [`OWNER_FILE`].
+struct Owner {
+    stamp: Stamp,
+    data_dir: PathBuf,
+}
+
+/// Checks that `wal_dir` holds the log of the data directory `dir`, or that both are new. Changes nothing.
+///
+/// # Errors
+/// The log is missing, foreign or from another point in time. The message names the paths and the fix.
+pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
+    let refuse = |problem: String, fix: &str| {
+        Err(format!("data directory {}: {problem}; nothing was changed. {fix}", dir.display()))
+    };
+    let wal = wal_dir.display();
+    let binding = read_binding(vfs, dir)?;
+    let Some(log) = log_id(vfs, wal_dir)? else {
+        if binding.is_none() && !holds_state(vfs, dir)? {
+            return Ok(());
+        }
+        return refuse(format!("there is no write-ahead log in {wal}, so the directory is incomplete"), FIND_THE_LOG);
+    };
+    let owner = read_owner(vfs, wal_dir)?;
+    let Some(binding) = binding else {
+        if owner.is_none() && lacks_first_write(vfs, dir, wal_dir)? {
+            let problem = format!(
+                "the write-ahead log in {wal} belongs to another data directory: it lacks writes that are stored here"
+            );
+            return refuse(problem, FIND_THE_LOG);
+        }
+        return owner.map_or(Ok(()), |Owner { data_dir, .. }| {
+            let problem = format!(
+                "the write-ahead log in {wal} belongs to another data directory, or to a later state of this one (last \
+                 used with {})",
+                data_dir.display()
+            );
+            refuse(problem, "Start with the data directory of that log, or give a new member an empty --wal-dir")
+        });
+    };
+    if log != binding.log {
+        let describe =
+            |[salt, member, cluster]: LogId| format!("log {salt:x} of member {member:x} in cluster {cluster:x}");
+        let (found, expected) = (describe(log), describe(binding.log));
+        let problem =
+            format!("the write-ahead log in {wal} belongs to another data directory: it is {found}, not {expected}");
+        return refuse(problem, FIND_THE_LOG);
+    }
+    let is_stale = match &owner {
+        Some(owner) if binding.stamps.contains(&owner.stamp) => return Ok(()),
+        Some(owner) => owner.stamp[0] < binding.stamps[0][0],
+        // Only the segments were moved or copied.
+        None if u64::from(Wal::inspect(vfs, wal_dir).map_err(text)?.epoch) >= binding.epoch => return Ok(()),
+        None => true,
+    };
+    match owner.filter(|_| !is_stale) {
+        Some(Owner { data_dir, .. }) => {
+            let problem = format!(
+                "it is an outdated copy: the write-ahead log in {wal} has since been used with {}",
+                data_dir.display()
+            );
+            refuse(problem, "Start with the current data directory, or restore both directories from the same backup")
+        }
+        None => refuse(format!("the write-ahead log in {wal} is an outdated copy"), FIND_THE_LOG),
+    }
+}
+
+const FIND_THE_LOG: &str = "Mount the disk of this member's log, or point --wal-dir at it. If the log is lost, replace the \
+                            member; `cetera util snapshot salvage` can save the remaining data as a snapshot";
+
+/// The data directory that last used the log in `wal_dir`, if that is recorded.
+///
+/// # Errors
+/// The file system failed.
+pub fn last_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
+    Ok(read_owner(vfs, wal_dir)?.map(|owner| owner.data_dir))
+}
+
+/// Whether the data directory `dir` shows that it had a log: it names one, or it holds state.
+///
+/// # Errors
+/// The file system failed.
+pub fn had_log(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
+    Ok(read_binding(vfs, dir)?.is_some() || holds_state(vfs, dir)?)
+}
+
+/// Checks and locks the data directory `dir` and its log.
+pub(super) fn open(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError> {
+    let wal_dir = dir.join("member/wal");
+    // Taking the locks creates files, so check first.
+    check(vfs.as_ref(), dir, &wal_dir)?;
+    let mut data_dir = DataDir::open(vfs.clone(), dir).map_err(StartError::DataDir)?;
+    data_dir.lock_wal(vfs.as_ref()).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => in_use(&wal_dir),
+        _ => failed(&wal_dir, &error),
+    })?;
+    // Another process may have used the log in between.
+    check(vfs.as_ref(), dir, &wal_dir)?;
+    if log_id(vfs.as_ref(), &wal_dir)?.is_none() {
+        // The owner of a deleted log has no claim to the next one.
+        remove_if_present(vfs.as_ref(), &wal_dir.join(OWNER_FILE)).map_err(|error| failed(&wal_dir, &error))?;
+    }
+    Ok(data_dir)
+}
+
+/// The error for a WAL directory that is locked.
+pub fn in_use(wal_dir: &Path) -> String {
+    format!(
+        "{}: another process is using this write-ahead log; nothing was changed. Every data directory, including a copy, \
+         needs its own --wal-dir",
+        wal_dir.display()
+    )
+}
+
+/// Gives the data directory `dir` and its log a new stamp. The log must be durable, at `epoch` or later, and must have passed
+/// [`check`]. `final_dir` is the path under which the data directory is used.
+///
+/// A full disk must not keep a member from starting, so the previous stamp stays valid in that case.
+///
+/// # Errors
+/// The file system failed.
+pub fn bind(vfs: &dyn Vfs, dir: &Path, final_dir: &Path, epoch: u32, nonce: u64) -> Result<(), String> {
+    let (member, wal_dir) = (dir.join("member"), dir.join("member/wal"));
+    let log = log_id(vfs, &wal_dir)?.ok_or_else(|| failed(&wal_dir, &io::ErrorKind::NotFound.into()))?;
+    let starts = read_binding(vfs, dir)?.map_or(0, |binding| binding.stamps[1][0]);
+    let new = [starts.saturating_add(1), nonce];
+    let old = read_owner(vfs, &wal_dir)?.map_or(new, |owner| owner.stamp);
+    let binding = |old: Stamp| encode(&[&log[..], &[epoch.into()], &old, &new].concat());
+    let owner = [&encode(&new), final_dir.as_os_str().as_bytes(), b"\n"].concat();
+    for (dir, name, bytes) in
+        [(&member, WAL_ID_FILE, binding(old)), (&wal_dir, OWNER_FILE, owner), (&member, WAL_ID_FILE, binding(new))]
+    {
+        match replace_file(vfs, dir, name, &bytes) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => break,
+            written => written.map_err(|error| failed(&dir.join(name), &error))?,
+        }
+    }
+    Ok(())
+}
+
+fn log_id(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<LogId>, String> {
+    let Some(identity) = Wal::identity(vfs, wal_dir).map_err(text)? else { return Ok(None) };
+    let Metadata { node_id, cluster_id } = Metadata::decode(identity.metadata).map_err(text)?;
+    Ok(Some([identity.salt, node_id, cluster_id]))
+}
+
+fn holds_state(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
+    Ok(has_checkpoint(vfs, dir)? || first_segment(vfs, dir)?.is_some())
+}
+
+fn has_checkpoint(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
+    let path = dir.join("member/checkpoint");
+    let names = list_if_present(vfs, &path).map_err(|error| failed(&path, &error))?;
+    Ok(names.iter().any(|name| name.starts_with("checkpoint-")))
+}
+
+/// The first segment of the revision log that a member begins with.
+fn first_segment(vfs: &dyn Vfs, dir: &Path) -> Result<Option<PathBuf>, String> {
+    let path = dir.join("member").join(datadir::log_name(0));
+    let names = list_if_present(vfs, &path).map_err(|error| failed(&path, &error))?;
+    Ok(names.iter().find(|name| is_segment_name(name)).map(|name| path.join(name)))
+}
+
+/// Compares directories without ownership files by their contents. Without a checkpoint, a start deletes the revision log and
+/// rebuilds it from the WAL, so the WAL must contain the key and value of its first record.
+fn lacks_first_write(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<bool, String> {
+    let (Some(segment), false) = (first_segment(vfs, dir)?, has_checkpoint(vfs, dir)?) else { return Ok(false) };
+    let mut wanted = Vec::new();
+    let scanned = vfs.open_read_only(&segment).and_then(|file| {
+        scan_segment(file.as_ref(), |record, _| {
+            if let (true, Some(pair)) = (wanted.is_empty(), KeyValueRef::decode(record.payload)) {
+                wanted = vec![pair.key.to_vec(), pair.value.to_vec()];
+            }
+        })
+    });
+    scanned.map_err(|error| failed(&segment, &error))?;
+    wanted.retain(|bytes| !bytes.is_empty());
+    let log = Wal::inspect(vfs, wal_dir).map_err(text)?.reader;
+    let (first, last) = log.range();
+    if first <= last {
+        let scanned = log.scan(first, last + 1, |entry| {
+            wanted.retain(|bytes| !entry.data.windows(bytes.len()).any(|window| window == bytes));
+            if wanted.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        scanned.map_err(text)?;
+    }
+    Ok(!wanted.is_empty())
+}
+
+fn read_binding(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Binding>, String> {
+    let path = dir.join("member").join(WAL_ID_FILE);
+    let Some(bytes) = read_file(vfs, &path).map_err(|error| failed(&path, &error))? else { return Ok(None) };
+    let [salt, member, cluster, epoch, a, b, c, d] = decode(&bytes).ok_or_else(|| {
+        format!(
+            "{} is damaged; nothing was changed. If the write-ahead log is known to belong to this data directory, delete \
+             this file and member/wal/{OWNER_FILE}",
+            path.display()
+        )
+    })?;
+    Ok(Some(Binding { log: [salt, member, cluster], epoch, stamps: [[a, b], [c, d]] }))
+}
+
+/// A damaged file counts as missing: the log is then checked by its identity and epoch.
+fn read_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<Owner>, String> {
+    let path = wal_dir.join(OWNER_FILE);
+    let bytes = read_file(vfs, &path).map_err(|error| failed(&path, &error))?.unwrap_or_default();
+    Ok(bytes.iter().position(|byte| *byte == b'\n').and_then(|end| {
+        let data_dir = OsStr::from_bytes(bytes[end + 1..].trim_ascii_end()).into();
+        Some(Owner { stamp: decode(&bytes[..end])?, data_dir })
+    }))
+}
+
+/// One line of hexadecimal numbers, followed by their checksum.
+fn encode(numbers: &[u64]) -> Vec<u8> {
+    let words: Vec<String> = numbers.iter().chain([&checksum(numbers)]).map(|number| format!("{number:x}")).collect();
+    (words.join(" ") + "\n").into_bytes()
+}
+
+fn decode<const N: usize>(line: &[u8]) -> Option<[u64; N]> {
+    let words = std::str::from_utf8(line).ok()?.trim_start_matches('\u{feff}').split_whitespace();
+    let mut numbers: Vec<u64> = words.map(|word| u64::from_str_radix(word, 16).ok()).collect::<Option<_>>()?;
+    numbers.pop().filter(|sum| *sum == checksum(&numbers))?;
+    numbers.try_into().ok()
+}
+
+fn checksum(numbers: &[u64]) -> u64 {
+    numbers.iter().fold(0, |sum, number| sum ^ number)
+}
+
+fn failed(path: &Path, error: &io::Error) -> String {
+    format!("{}: {error}", path.display())
+}
+
+fn text(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}
