@@ -1,5 +1,8 @@
 //! How the program ends when it cannot start or cannot go on: one line that says why, exit code 1.
 
+#[path = "endings/wal_dir.rs"]
+mod wal_dir;
+
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
 use std::os::unix::net::UnixDatagram;

@@ -1,35 +1,106 @@
-//! What is left of a state that went wrong: moved aside when the right one has taken its place, for people to look at.
+//! Quarantines the state of a fenced member, so that a repair never destroys the last copy of anything.
 //!
-//! Holds the files of the last such state, flat in one directory that nothing else reads: its checkpoints, and the
-//! segments of its revision log with the name of their directory before theirs. They stay until somebody removes them or
-//! the next state goes wrong.
+//! When a member is fenced, a mark records which revision log holds the wrong state, so that a restart does not trust it
+//! again. The state is then saved in a new directory below [`DIRECTORY`]: hard links to its checkpoints and to the segments
+//! of its revision log, a copy of the write-ahead log, and the applied index. Until that is durable, the member writes no
+//! checkpoint and installs no other state. [`crate::salvage`] reads such a directory.
 //!
-//! Until then a mark says over which revision log the wrong state stands, so that a restart does not make it trusted again.
+//! Nothing deletes a complete quarantine directory, or the files that earlier versions put directly into [`DIRECTORY`].
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use cetera_storage::vfs::Vfs;
+use cetera_state::State;
+use cetera_storage::vfs::{Vfs, copy_file, list_if_present, read_file, replace_file};
+use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
-/// Name of the directory, beside the logs and the checkpoints.
+/// Name of the directory in `member` that holds the quarantined states.
 pub const DIRECTORY: &str = "wrong-state";
+/// Completes a quarantine directory. Holds the applied index in decimal, or nothing if that is unknown.
+pub(crate) const APPLIED_FILE: &str = "applied-index";
+/// Delay before a failed attempt is repeated.
+const RETRY_MS: u64 = 1_000;
 
-/// Notes that the state over revision log `log` is wrong; durable when it returns. What is left of an earlier one goes.
-/// `member` is the directory of the logs.
+/// Tracks whether the state of a fenced member still has to be saved.
+#[derive(Default)]
+pub(crate) struct Quarantine {
+    /// Applied index and term when the member was fenced.
+    pending: Option<(u64, u64)>,
+    /// The member was fenced before it last started.
+    is_resumed: bool,
+    /// No job is started before this time. `u64::MAX` while one runs.
+    not_before_ms: u64,
+}
+
+impl Quarantine {
+    /// The quarantine of a member that starts with `state`.
+    pub(crate) fn new(is_fenced: bool, state: &State) -> Self {
+        let mut quarantine = Self { is_resumed: is_fenced, ..Self::default() };
+        if is_fenced {
+            quarantine.request(state);
+        }
+        quarantine
+    }
+
+    /// The member was fenced with `state`.
+    pub(crate) fn request(&mut self, state: &State) {
+        self.pending.get_or_insert((state.applied_index(), state.applied_term()));
+    }
+
+    /// Whether the files of the state must stay as they are, because they are not saved yet.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// The job that saves the state over revision log `log`, if one is due.
+    pub(crate) fn job(&mut self, log: u32, wal: &WalReader, now_ms: u64) -> Option<SaveState> {
+        let applied = self.pending.filter(|_| now_ms >= self.not_before_ms)?;
+        self.not_before_ms = u64::MAX;
+        Some(SaveState { log, applied, is_resumed: self.is_resumed, wal: wal.clone() })
+    }
+
+    pub(crate) fn saved(&mut self) {
+        *self = Self::default();
+    }
+
+    pub(crate) fn failed(&mut self, now_ms: u64) {
+        self.not_before_ms = now_ms + RETRY_MS;
+    }
+}
+
+/// The job that saves a fenced member's state.
+pub struct SaveState {
+    log: u32,
+    /// Applied index and term.
+    applied: (u64, u64),
+    is_resumed: bool,
+    wal: WalReader,
+}
+
+impl SaveState {
+    /// Returns the quarantine directory.
+    pub(crate) fn run(self, vfs: &dyn Vfs, checkpoints: &Path) -> io::Result<PathBuf> {
+        let (index, term) = self.applied;
+        // A committed entry may be applied before this member has written it.
+        if !self.wal.continues(index, term) {
+            return Err(io::Error::other(format!("entry {index} is not in the write-ahead log yet")));
+        }
+        // The stored commit index lags, so before a restart the member may have applied any entry of its log.
+        let index = if self.is_resumed { self.wal.range().1 } else { index };
+        save(vfs, checkpoints, self.log, Some((index, &self.wal)))
+    }
+}
+
+/// Durably notes that the state over revision log `log` is wrong. `member` is the directory of the logs.
 ///
 /// # Errors
 /// The file system's.
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     match vfs.create(&member.join(mark_name(log))) {
-        Ok(_) => {}
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
-        Err(error) => return Err(error),
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => vfs.sync_dir(member),
     }
-    vfs.sync_dir(member)?;
-    let aside = member.join(DIRECTORY);
-    vfs.create_dir_all(&aside)?;
-    vfs.list(&aside)?.into_iter().try_for_each(|name| vfs.remove(&aside.join(name)))
 }
 
 /// The revision logs over which a wrong state stands, or stood when this member stopped.
@@ -54,24 +125,110 @@ fn mark_name(log: u32) -> String {
     format!("{DIRECTORY}.{log:08x}")
 }
 
-/// Moves everything aside that is older than the checkpoint at `index` over revision log `log`.
+/// Completes a repair: removes the states older than the checkpoint at `index` over revision log `log`, after making sure
+/// that the marked ones are in quarantine.
 ///
 /// # Errors
-/// Something could not be moved: it stays where it was.
+/// The file system's. Nothing is removed that is not saved.
 pub fn set_aside(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: u32) -> io::Result<()> {
-    let Some(member) = checkpoints.parent() else { return Ok(()) };
-    let aside = member.join(DIRECTORY);
-    vfs.create_dir_all(&aside)?;
-    for name in checkpoint::older(vfs, checkpoints, index, log).map_err(io::Error::other)? {
-        vfs.rename(&checkpoints.join(&name), &aside.join(&name))?;
+    finish_repair(vfs, checkpoints, index, log).map(drop)
+}
+
+/// As [`set_aside`]. Returns the quarantine directory of the last replaced state.
+pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: u32) -> io::Result<Option<PathBuf>> {
+    let member = member_of(checkpoints)?;
+    let mut last = None;
+    for wrong in marked(vfs, member)?.into_iter().filter(|number| *number < log) {
+        // Already saved, unless an earlier version began this repair.
+        last = Some(save(vfs, checkpoints, wrong, None)?);
+        unmark(vfs, member, wrong)?;
     }
-    for number in datadir::logs(vfs, member).map_err(io::Error::other)?.into_iter().filter(|number| *number < log) {
-        let directory = datadir::log_name(number);
-        for name in vfs.list(&member.join(&directory))? {
-            vfs.rename(&member.join(&directory).join(&name), &aside.join(format!("{directory}-{name}")))?;
+    checkpoint::remove_older(vfs, checkpoints, index, log).map_err(io::Error::other)?;
+    datadir::remove_logs(vfs, member, |number| number < log).map_err(io::Error::other)?;
+    Ok(last)
+}
+
+/// Saves the state over revision log `log`, unless its mark names a quarantine directory already. `applied` is its applied
+/// index with the log that leads there, or `None` if the state has been replaced.
+fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader)>) -> io::Result<PathBuf> {
+    let member = member_of(checkpoints)?;
+    let (root, mark) = (member.join(DIRECTORY), member.join(mark_name(log)));
+    vfs.create_dir_all(&root)?;
+    self::mark(vfs, member, log)?;
+    vfs.sync_dir(member)?;
+    let mut last = 0;
+    let named = read_file(vfs, &mark)?.unwrap_or_default();
+    for name in vfs.list(&root)? {
+        let Some(number) = name.split_once('-').and_then(|(number, _)| number.parse::<u64>().ok()) else { continue };
+        if read_file(vfs, &root.join(&name).join(APPLIED_FILE))?.is_none() {
+            continue;
+        }
+        if name.as_bytes() == named {
+            return Ok(root.join(name));
+        }
+        last = number.max(last);
+    }
+    let name = format!("{:04}-{}", last + 1, datadir::log_name(log));
+    let dir = root.join(&name);
+    vfs.create_dir_all(&dir)?;
+    vfs.sync_dir(&root)?;
+    // An incomplete directory holds only duplicates: the originals stay until it is complete.
+    let clear = || vfs.list(&dir)?.iter().try_for_each(|name| vfs.remove(&dir.join(name)));
+    clear()?;
+    if let Err(error) = fill(vfs, checkpoints, log, applied, &dir) {
+        // A full disk needs the space back. The next attempt clears the directory otherwise.
+        let _ = clear();
+        return Err(error);
+    }
+    let mark = vfs.open(&mark)?;
+    mark.write_at(&[name.as_bytes()], 0)?;
+    mark.sync_data()?;
+    Ok(dir)
+}
+
+fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader)>, dir: &Path) -> io::Result<()> {
+    let member = member_of(checkpoints)?;
+    let log_name = datadir::log_name(log);
+    let keep_checkpoints = |from: &Path| {
+        let older = |log| checkpoint::older(vfs, from, 0, log).map_err(io::Error::other);
+        let of_other_logs = older(log)?;
+        let mut names = older(log + 1)?.into_iter().filter(|name| !of_other_logs.contains(name));
+        names.try_for_each(|name| keep(vfs, &from.join(&name), &dir.join(&name)))
+    };
+    keep_checkpoints(checkpoints)?;
+    for name in list_if_present(vfs, &member.join(&log_name))? {
+        keep(vfs, &member.join(&log_name).join(&name), &dir.join(format!("{log_name}-{name}")))?;
+    }
+    if let Some((_, wal)) = applied {
+        wal.copy_to(vfs, dir)?;
+    } else {
+        // An earlier version may have stopped halfway through moving the files.
+        let flat = member.join(DIRECTORY);
+        keep_checkpoints(&flat)?;
+        for name in vfs.list(&flat)?.iter().filter(|name| name.starts_with(&format!("{log_name}-"))) {
+            keep(vfs, &flat.join(name), &dir.join(name))?;
         }
     }
-    vfs.sync_dir(&aside)?;
-    vfs.sync_dir(member)?;
-    marked(vfs, member)?.into_iter().filter(|number| *number < log).try_for_each(|number| unmark(vfs, member, number))
+    vfs.sync_dir(dir)?;
+    let index = applied.map(|(index, _)| format!("{index}\n")).unwrap_or_default();
+    replace_file(vfs, dir, APPLIED_FILE, index.as_bytes())
+}
+
+/// Links a file, or copies it where hard links are not supported. Sharing is safe: a checkpoint never changes, and neither
+/// does the part of a segment that a checkpoint covers.
+fn keep(vfs: &dyn Vfs, from: &Path, to: &Path) -> io::Result<()> {
+    let copy = |_| {
+        let file = vfs.open_read_only(from)?;
+        copy_file(vfs, file.as_ref(), file.len()?, to)
+    };
+    match vfs.hard_link(from, to).or_else(copy) {
+        // Segments that the last checkpoint made obsolete may be removed meanwhile, and an interrupted move may have left a
+        // file in two places.
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::AlreadyExists) => Ok(()),
+        kept => kept,
+    }
+}
+
+fn member_of(checkpoints: &Path) -> io::Result<&Path> {
+    checkpoints.parent().ok_or_else(|| io::ErrorKind::InvalidInput.into())
 }

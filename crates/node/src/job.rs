@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_mvcc::{ChunkSink, CompactionHash, HashKv, StoreRewrite};
@@ -22,7 +22,7 @@ use cetera_storage::revlog::{LogManifest, LogReader, RewriteDone, SyncJob};
 use cetera_storage::vfs::{File, Vfs};
 use cetera_storage::wal::WalReader;
 
-use crate::evidence;
+use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 
@@ -59,13 +59,15 @@ pub enum Job {
         /// Number of its directory.
         log: u32,
     },
+    /// Saves the state of a fenced member in a quarantine directory.
+    Quarantine(SaveState),
     /// Removes what belongs to states older than the one at this checkpoint.
     RemoveOlder {
         /// Its applied index.
         index: u64,
         /// Number of the directory of its revision log.
         log: u32,
-        /// The older state was wrong: it is moved aside, for people to look at.
+        /// The older state was wrong: this completes a repair.
         evidence: bool,
     },
 }
@@ -114,6 +116,7 @@ impl fmt::Debug for Job {
             Self::CatchUp(job) => write!(f, "CatchUp({:?} through {})", job.given, job.through),
             Self::LookForDamage(..) => f.write_str("LookForDamage"),
             Self::MarkWrong { log } => write!(f, "MarkWrong({log})"),
+            Self::Quarantine(_) => f.write_str("Quarantine"),
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
         }
     }
@@ -134,6 +137,8 @@ pub enum Work {
     LookForDamage,
     /// Marking a wrong state, or moving its files aside.
     KeepEvidence,
+    /// Saving the state of a fenced member.
+    Quarantine,
 }
 
 impl Work {
@@ -146,6 +151,7 @@ impl Work {
             Self::CatchUp => "applying the log to a new state",
             Self::LookForDamage => "looking for damage",
             Self::KeepEvidence => "keeping a wrong state apart",
+            Self::Quarantine => "saving this member's state before it is repaired",
         }
     }
 }
@@ -182,6 +188,10 @@ pub enum JobDone {
     Removed,
     /// The next start knows that the state is wrong.
     Marked,
+    /// The state of the fenced member is durable in this directory.
+    Quarantined(PathBuf),
+    /// A repair is complete. The replaced state remains in this directory.
+    Repaired(PathBuf),
     /// The revision log was looked through, or there is more of it from here on.
     Looked(Option<(LogReader, Revision)>),
     /// It failed; nothing changed. A failed checkpoint or rewrite is tried again later.
@@ -204,6 +214,8 @@ impl fmt::Debug for JobDone {
             Self::CaughtUp(given) => write!(f, "CaughtUp({given:?})"),
             Self::Removed => f.write_str("Removed"),
             Self::Marked => f.write_str("Marked"),
+            Self::Quarantined(_) => f.write_str("Quarantined"),
+            Self::Repaired(_) => f.write_str("Repaired"),
             Self::Looked(_) => f.write_str("Looked"),
             Self::Failed { what, error } => write!(f, "Failed({}: {error})", what.name()),
         }
@@ -247,13 +259,20 @@ impl Job {
                     Err(error) => JobDone::Failed { what: Work::KeepEvidence, error: error.to_string() },
                 }
             }
+            Self::Quarantine(job) => match job.run(vfs.as_ref(), checkpoints) {
+                Ok(dir) => JobDone::Quarantined(dir),
+                Err(error) => JobDone::Failed { what: Work::Quarantine, error: error.to_string() },
+            },
             Self::RemoveOlder { index, log, evidence } => {
-                if evidence && let Err(error) = evidence::set_aside(vfs.as_ref(), checkpoints, index, log) {
-                    // Not removed either: the next start does that.
-                    return JobDone::Failed { what: Work::KeepEvidence, error: error.to_string() };
-                }
                 // On a full disk there is one with the next checkpoint.
                 let _ = checkpoint::keep_copy(vfs, checkpoints, index, log);
+                if evidence {
+                    return match evidence::finish_repair(vfs.as_ref(), checkpoints, index, log) {
+                        Ok(dir) => dir.map_or(JobDone::Removed, JobDone::Repaired),
+                        // The next start removes the rest.
+                        Err(error) => JobDone::Failed { what: Work::KeepEvidence, error: error.to_string() },
+                    };
+                }
                 // What cannot be removed now is removed by the next start.
                 let _ = checkpoint::remove_older(vfs.as_ref(), checkpoints, index, log);
                 if let Some(member) = checkpoints.parent() {

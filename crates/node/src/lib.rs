@@ -29,6 +29,7 @@ mod replay;
 mod replies;
 mod retention;
 pub mod room;
+pub mod salvage;
 pub mod shell;
 pub mod snapshot;
 pub mod tally;

@@ -43,6 +43,7 @@ use self::publish::{Outlook, published_state};
 use crate::checkpoints::Checkpoints;
 use crate::compaction::Compaction;
 use crate::event::{Effects, Event, Fatal};
+use crate::evidence::Quarantine;
 use crate::failover::Failover;
 use crate::health::Health;
 use crate::history::Peers;
@@ -99,6 +100,7 @@ pub struct Node {
     committed: Option<Vec<Entry>>,
 
     health: Health,
+    quarantine: Quarantine,
     compaction: Compaction,
     checkpoints: Checkpoints,
     retention: Retention,
@@ -189,6 +191,7 @@ impl Node {
             leases: Leases::new(nonce, config.request_timeout_ms()),
             writes: LogWrites::new(hard_state),
             committed: None,
+            quarantine: Quarantine::new(health.is_fenced(), &state),
             health,
             compaction: Compaction::default(),
             checkpoints: Checkpoints::new(config.checkpoint_log_bytes, disk.replayed_bytes, disk.log),
@@ -264,7 +267,9 @@ impl Node {
         for event in events.drain(..) {
             self.take(event, effects);
         }
-        if let Some(message) = self.incoming.offer(&self.group, self.config.member_id, self.checkpoints.log()) {
+        if !self.quarantine.is_pending()
+            && let Some(message) = self.incoming.offer(&self.group, self.config.member_id, self.checkpoints.log())
+        {
             self.group.step(message);
             self.advance(effects)?;
             // Unless it was taken it is of no use: its files go with it.

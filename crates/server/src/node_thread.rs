@@ -194,15 +194,29 @@ fn do_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Pa
         match job {
             ShellJob::Node(job) => {
                 let done = job.run(vfs, checkpoints);
-                if let JobDone::Failed { what, error } = &done {
-                    warning!("background work failed", "work" = what.name(), "error" = error);
-                }
+                log_outcome(&done);
                 handle.send(Event::Job(done));
             }
             ShellJob::Release(index) => log.release(index),
             ShellJob::Prepare(job) => log.install(job.run(|| log.let_disk_rest())),
             ShellJob::End => return,
         }
+    }
+}
+
+fn log_outcome(done: &JobDone) {
+    let salvage = |dir: &Path| format!("cetera util snapshot salvage {} salvaged.db", dir.display());
+    match done {
+        JobDone::Failed { what, error } => warning!("background work failed", "work" = what.name(), "error" = error),
+        JobDone::Quarantined(dir) => {
+            warning!("saved the state of this fenced member", "quarantine-dir" = dir.display().to_string());
+        }
+        JobDone::Repaired(dir) => warning!(
+            "repair complete; the replaced state is kept until you delete it, and can be turned into a snapshot",
+            "quarantine-dir" = dir.display().to_string(),
+            "command" = salvage(dir),
+        ),
+        _ => {}
     }
 }
 

@@ -45,7 +45,7 @@ pub use self::counts::{ClientCalls, Counts, WatchCounts};
 pub use self::dispatch::RpcServices;
 pub use self::ids::RequestIds;
 pub use self::logins::{LoginOptions, Logins, Signer, Tokens};
-pub use self::maintenance::{CLUSTER_VERSION_MIN, storage_version};
+pub use self::maintenance::{CLUSTER_VERSION_MIN, snapshot_tables, storage_version};
 pub use self::settings::Settings;
 pub use self::url::Url;
 

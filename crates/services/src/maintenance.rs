@@ -17,6 +17,7 @@ use cetera_state::version::Version;
 use prost::Message as _;
 
 use self::snapshot::SnapshotStream;
+pub use self::snapshot::snapshot_tables;
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::maintenance::Wait;
 use crate::calls::{Call, IdMap};

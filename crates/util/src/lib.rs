@@ -8,6 +8,7 @@ mod directory;
 mod hashkv;
 mod print;
 mod restore;
+mod salvage;
 mod snapshot;
 mod version;
 
@@ -20,7 +21,7 @@ use cetera_bolt::file::Database;
 use cetera_ctl::cli::{Command, Flag, Invocation, run_help};
 use cetera_ctl::exit::Exit;
 
-static ROOT: Command = Command {
+const ROOT: Command = Command {
     usage: "etcdutl",
     short: "An administrative command line tool for etcd3.",
     persistent: &[
@@ -34,15 +35,29 @@ static ROOT: Command = Command {
         version::COMMAND,
         version::COMPLETION,
         directory::MIGRATE,
-        Command { usage: "help [command]", short: "Help about any command", run: Some(run_help), ..Command::EMPTY },
+        HELP,
     ],
     is_terse: true,
     ..Command::EMPTY
 };
 
+/// The commands for a call that names `salvage`. etcdutl has no such command, so it is kept out of [`ROOT`], where it would
+/// change the help and make the abbreviation `snapshot s` ambiguous.
+const ROOT_WITH_SALVAGE: Command = Command {
+    children: &[
+        Command { children: &[restore::COMMAND, salvage::COMMAND, snapshot::STATUS], ..snapshot::COMMAND },
+        HELP,
+    ],
+    ..ROOT
+};
+
+const HELP: Command =
+    Command { usage: "help [command]", short: "Help about any command", run: Some(run_help), ..Command::EMPTY };
+
 /// Runs the command that `args` (without the program's name) ask for. Returns the exit code of the process.
 pub fn main(args: Vec<OsString>) -> i32 {
-    cetera_ctl::run(&ROOT, args)
+    let salvages = args.windows(2).any(|words| words[0] == "snapshot" && words[1] == "salvage");
+    cetera_ctl::run(if salvages { &ROOT_WITH_SALVAGE } else { &ROOT }, args)
 }
 
 /// The file that a command is to read.

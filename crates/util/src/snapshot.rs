@@ -11,15 +11,14 @@ use crate::{file_of, open, restore, unreadable};
 pub(super) const COMMAND: Command = Command {
     usage: "snapshot <subcommand>",
     short: "Manages etcd node snapshots",
-    children: &[
-        restore::COMMAND,
-        Command {
-            usage: "status <filename>",
-            short: "Gets backend snapshot status of a given file",
-            run: Some(status),
-            ..Command::EMPTY
-        },
-    ],
+    children: &[restore::COMMAND, STATUS],
+    ..Command::EMPTY
+};
+
+pub(super) const STATUS: Command = Command {
+    usage: "status <filename>",
+    short: "Gets backend snapshot status of a given file",
+    run: Some(status),
     ..Command::EMPTY
 };
 

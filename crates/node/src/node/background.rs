@@ -51,6 +51,12 @@ impl Node {
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         effects.more = self.has_slices();
         self.compaction.settle(self.state.store().is_compacting(), !effects.more, &mut effects.replies);
+        // A checkpoint would release the files of a fenced member's state, so they are saved first.
+        if self.mode == Mode::Running && self.quarantine.is_pending() {
+            let job = self.quarantine.job(self.checkpoints.log(), &self.retention.wal, self.now_ms);
+            effects.jobs.extend(job.map(Job::Quarantine));
+            return Ok(());
+        }
         // The log of one that is fenced keeps what is applied to the state that it will be given, within bounds.
         let is_short = self.checkpoints.log_bytes() < self.retention.following_bytes && !self.checkpoints.is_making();
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
@@ -127,7 +133,8 @@ impl Node {
             JobDone::Looked(more) => {
                 effects.jobs.extend(more.map(|(log, next)| Job::LookForDamage(log, next)));
             }
-            JobDone::Removed | JobDone::Marked => {}
+            JobDone::Quarantined(_) => self.quarantine.saved(),
+            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
             JobDone::CompactionHash(hash) => {
                 if self.compaction.hashed() {
                     self.state.store_mut().remember_hash(hash);
@@ -145,6 +152,7 @@ impl Node {
                 self.checkpoints.failed(&self.published.view, self.now_ms);
             }
             Work::Rewrite => self.checkpoints.rewrite_failed(self.now_ms),
+            Work::Quarantine => self.quarantine.failed(self.now_ms),
             Work::CompactionHash => _ = self.compaction.hashed(),
             // What is still needed is begun again where it is missed.
             Work::CatchUp | Work::LookForDamage | Work::KeepEvidence => {}

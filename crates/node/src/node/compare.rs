@@ -54,6 +54,7 @@ impl Node {
     /// This member's state is not to be trusted. Nothing that depends on it leaves any more.
     pub(super) fn fence(&mut self, trust: Trust, effects: &mut Effects) {
         self.health.fence(trust);
+        self.quarantine.request(&self.state);
         self.dirty = true;
         effects.jobs.push(Job::MarkWrong { log: self.checkpoints.log() });
         self.group.bar(true);

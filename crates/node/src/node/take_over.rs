@@ -54,7 +54,7 @@ impl Node {
             return Ok(());
         }
         let (next, applied) = (given.state().applied_index() + 1, self.state.applied_index());
-        if next > applied + 1 || self.leads() {
+        if next > applied + 1 || self.leads() || self.quarantine.is_pending() {
             self.incoming.replacement = Some(given);
             return Ok(());
         }

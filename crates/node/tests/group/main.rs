@@ -11,6 +11,8 @@ mod harness;
 mod history;
 mod lease_ask;
 mod leases;
+mod ownership;
+mod quarantine;
 mod report;
 mod room;
 mod snapshot;

@@ -14,6 +14,7 @@ use cetera_proto::services::ServiceId;
 use cetera_state::StateExport;
 
 use self::file::SnapshotFile;
+pub use self::file::snapshot_tables;
 use super::Maintenance;
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::maintenance::Wait;

@@ -56,7 +56,7 @@ impl SnapshotFile {
         let mut messages = Vec::new();
         self.stage = match std::mem::replace(&mut self.stage, Stage::End) {
             Stage::Begin(state) => {
-                let planner = Planner::new(tables(&state)).map_err(not_written)?;
+                let planner = Planner::new(snapshot_tables(&state)).map_err(not_written)?;
                 Stage::Plan(Box::new(planner), KeptRecords::new(state.view))
             }
             Stage::Plan(mut planner, mut records) => {
@@ -128,8 +128,8 @@ fn storage_version(state: &StateExport) -> Option<Version> {
     state.cluster_version.filter(|version| *version > CLUSTER_VERSION_MIN)
 }
 
-/// All that is in the file besides keys.
-fn tables(state: &StateExport) -> Tables {
+/// Everything that a snapshot of `state` holds besides keys.
+pub fn snapshot_tables(state: &StateExport) -> Tables {
     let compacted = Some(state.view.compacted()).filter(|revision| *revision >= 0);
     Tables {
         alarms: state.alarms.to_vec(),

@@ -1,0 +1,222 @@
+//! Real processes on copied, moved, emptied and foreign WAL directories, and salvage of what they leave.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::time::{Duration, Instant};
+
+use cetera_testbed::process::{Launch, Server};
+
+use super::{CETERA, PATIENCE, SEGMENT_BYTES};
+
+/// A scratch directory. Paths and commands are relative to it.
+struct Site(tempfile::TempDir);
+
+struct Member {
+    _process: Server,
+    endpoint: String,
+}
+
+impl Site {
+    /// Holds a stopped member in `data`, with the key `a` and its log in `wal`.
+    fn new() -> Site {
+        let site = Site(tempfile::tempdir().expect("a directory"));
+        site.start("data", Some("wal")).ctl("put a precious");
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("site").join(name)
+    }
+
+    fn launch(&self, data: &str, wal: Option<&str>) -> Launch {
+        let mut launch = Launch::new(Path::new(CETERA), self.0.path()).expect("free ports");
+        launch.data_dir = self.path(data);
+        launch.flags.extend(wal.map(|wal| format!("--wal-dir={}", self.path(wal).display())));
+        for name in ["CETERA_TEST_WAL_SEGMENT_BYTES", "CETERA_TEST_LOG_SEGMENT_BYTES"] {
+            launch.env.push((name.to_owned(), SEGMENT_BYTES.to_owned()));
+        }
+        launch
+    }
+
+    fn start(&self, data: &str, wal: Option<&str>) -> Member {
+        let launch = self.launch(data, wal);
+        let member = Member { _process: launch.start().expect("the binary runs"), endpoint: launch.address() };
+        assert!(member.try_ctl("get any").status.success(), "{}", launch.last_lines());
+        member
+    }
+
+    /// The start must fail for `reason`, and change nothing.
+    fn assert_refused(&self, data: &str, wal: Option<&str>, reason: &str) {
+        let before = tree(&self.path(""));
+        self.assert_fails(data, wal, reason);
+        assert!(tree(&self.path("")) == before, "the refused start changed something");
+    }
+
+    fn assert_fails(&self, data: &str, wal: Option<&str>, reason: &str) {
+        let launch = self.launch(data, wal);
+        fs::write(&launch.log, "").expect("an empty log");
+        let (mut process, deadline) = (launch.start().expect("the binary runs"), Instant::now() + PATIENCE);
+        let status = loop {
+            match process.ended() {
+                Some(status) => break status,
+                None => assert!(Instant::now() < deadline, "{data} started with {wal:?}"),
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        };
+        let log = fs::read_to_string(&launch.log).expect("a log");
+        assert!(status.code() == Some(1) && log.contains(reason), "{data} with {wal:?}: {log}");
+    }
+
+    /// Runs a shell command that must succeed, and returns its output.
+    fn sh(&self, script: &str) -> String {
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-ec", script]).env("CETERA", CETERA).current_dir(self.path("")).output();
+        let Output { status, stdout, stderr } = output.expect("a shell");
+        let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+        assert!(status.success(), "{script}: {text}");
+        text
+    }
+}
+
+impl Member {
+    fn try_ctl(&self, line: &str) -> Output {
+        let mut command = Command::new(CETERA);
+        command.args(["ctl", "--command-timeout=30s", "--dial-timeout=30s", "--endpoints", &self.endpoint]);
+        command.args(line.split(' ')).output().expect("the binary runs")
+    }
+
+    fn ctl(&self, line: &str) -> String {
+        let output = self.try_ctl(line);
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn keys(&self) -> String {
+        self.ctl("get a --from-key --keys-only")
+    }
+}
+
+/// Every name below `dir`, with the contents of files and the targets of links.
+fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path()) {
+        let target = fs::read_link(&path).map(|target| target.into_os_string().into_encoded_bytes());
+        if target.is_err() && path.is_dir() {
+            found.extend(tree(&path));
+        }
+        found.insert(path.clone(), target.or_else(|_| fs::read(&path)).unwrap_or_default());
+    }
+    found
+}
+
+/// Makes the directories look as they did before the ownership files existed.
+const MAKE_LEGACY: &str = "rm data/member/wal-id wal/owner wal/lock";
+
+#[test]
+fn a_copy_never_uses_the_log_of_the_original() {
+    let site = Site::new();
+    site.sh("cp -a data copy; cp -aL data dereferenced; cp -a data complete; cp -a wal complete-wal");
+    for wal in [None, Some("wal")] {
+        site.assert_refused("copy", wal, "it is a copy of");
+    }
+    site.assert_refused("dereferenced", Some("wal"), "move its files");
+    site.assert_refused("new", Some("wal"), "belongs to another data directory");
+
+    let original = site.start("data", Some("wal"));
+    site.sh("cp -a data hot");
+    site.assert_fails("copy", None, "outdated copy");
+    site.assert_fails("hot", None, "it is a copy of");
+    site.assert_fails("data", None, "another process is using this data directory");
+    // The original is hidden, as it would be from another container.
+    site.sh("mv data hidden");
+    site.assert_fails("hot", None, "another process is using this write-ahead log");
+    site.sh("mv hidden data");
+    for (data, wal) in [("dereferenced", None), ("complete", Some("complete-wal"))] {
+        site.start(data, wal).ctl("put drill 1");
+        assert_eq!(site.start(data, None).keys(), "a drill");
+    }
+    original.ctl("put live 1");
+    drop(original);
+
+    site.assert_refused("data", Some("complete-wal"), "move its files");
+    site.sh("mv data current; mv copy data");
+    site.assert_refused("data", Some("wal"), "outdated copy");
+    assert_eq!(site.start("current", None).keys(), "a live");
+}
+
+#[test]
+fn a_missing_or_foreign_log_stops_the_start() {
+    for is_legacy in [false, true] {
+        let site = Site::new();
+        drop(site.start("other", Some("other-wal")));
+        if is_legacy {
+            site.sh(MAKE_LEGACY);
+        }
+        site.assert_refused("new", Some("wal"), "belongs to another data directory");
+        site.sh("mv wal away");
+        for wal in [None, Some("wal")] {
+            site.assert_refused("data", wal, "which is not there");
+        }
+        site.assert_refused("data", Some("other-wal"), "belongs to another data directory");
+        site.sh("mkdir wal");
+        for wal in [None, Some("wal"), Some("elsewhere")] {
+            site.assert_refused("data", wal, "there is no write-ahead log");
+        }
+        site.sh("touch wal/0000000000000000-0000000000000000.wal");
+        site.assert_refused("new", Some("wal"), "is it etcd's?");
+        site.sh("rm -r wal data/member/wal");
+        site.assert_refused("data", None, "there is no write-ahead log");
+        assert_eq!(site.start("data", Some("away")).keys(), "a");
+    }
+}
+
+#[test]
+fn directories_can_be_moved_and_backed_up() {
+    let site = Site::new();
+    for (script, data, wal) in [
+        (&*format!("{MAKE_LEGACY}; cp -a data old; cp -a wal old-wal"), "old", Some("old-wal")),
+        ("true", "data", None),
+        ("mv data moved", "moved", None),
+        ("ln -s moved alias", "alias", Some("wal")),
+        ("mv wal moved-wal", "moved", Some("moved-wal")),
+        ("mkdir wal; mv moved-wal/*.wal wal", "moved", Some("wal")),
+        // The documented cold backup.
+        ("tar -C moved -chzf backup.tgz .; mkdir restored; tar -C restored -xzf backup.tgz", "restored", None),
+        ("mv restored/member/wal restored-wal", "restored", Some("restored-wal")),
+    ] {
+        site.sh(script);
+        assert_eq!(site.start(data, wal).keys(), "a", "{script}");
+    }
+}
+
+#[test]
+fn a_stopped_member_is_salvaged_and_restored() {
+    let site = Site::new();
+    let member = site.start("data", None);
+    member.ctl("user add reader:secret");
+    let lease = member.ctl("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
+    member.ctl(&format!("put b 1 --lease={lease}"));
+    assert!(site.sh("! $CETERA util snapshot salvage data saved.db").contains("stop it first"));
+    drop(member);
+
+    let before = [tree(&site.path("data")), tree(&site.path("wal"))];
+    assert_eq!(site.sh("$CETERA util snapshot salvage data saved.db"), "Snapshot of revision 3 saved at saved.db\n");
+    assert!([tree(&site.path("data")), tree(&site.path("wal"))] == before);
+    assert!(site.sh("! $CETERA util snapshot salvage data saved.db").contains("exists"));
+    assert!(site.sh("mkdir empty; ! $CETERA util snapshot salvage empty none.db").contains("found no checkpoint"));
+    assert!(!site.path("none.db").exists());
+
+    site.sh("$CETERA util snapshot restore saved.db --data-dir restored --wal-dir restored-wal; cp -a restored copy");
+    site.assert_refused("copy", None, "it is a copy of");
+    site.assert_refused("restored", Some("wal"), "move its files");
+    let restored = site.start("restored", Some("restored-wal"));
+    assert_eq!((&*restored.keys(), &*restored.ctl("user list")), ("a b", "reader"));
+    assert!(restored.ctl(&format!("lease timetolive --keys {lease}")).contains("keys([b])"));
+
+    let said = site.sh("rm wal/*; $CETERA util snapshot salvage data keys.db");
+    assert!(said.contains("there is no write-ahead log") && said.contains("may be incomplete"), "{said}");
+    site.sh("$CETERA util snapshot restore keys.db --data-dir keys");
+    assert_eq!(site.start("keys", None).keys(), "a b");
+}

@@ -1,0 +1,263 @@
+//! Reads the state out of a quarantine directory or the data directory of a stopped member, without changing either.
+//!
+//! The state is the newest checkpoint plus the committed entries of the write-ahead log (WAL), replayed in memory. Where
+//! those end early, because the WAL is missing or something is damaged, the later records of the revision log still provide
+//! the keys. Everything that could not be read is reported.
+
+mod source;
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+
+use cetera_mvcc::{KeptRecords, KeyRevision, Store, View};
+use cetera_proto::etcdserverpb::Metadata;
+use cetera_proto::raftpb::HardState;
+use cetera_state::{State, StateExport, StateLimits, StateRestore};
+use cetera_storage::checkpoint;
+use cetera_storage::revision::Revision;
+use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions, scan_segment};
+use cetera_storage::vfs::Vfs;
+use cetera_storage::wal::WalContents;
+use prost::Message as _;
+
+use self::source::{Source, failed};
+use crate::replay::{apply_again, each_logged};
+
+/// Options of [`salvage`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options<'a> {
+    /// The WAL of a data directory, if it is not at `member/wal`.
+    pub wal_dir: Option<&'a Path>,
+    /// Also applies the entries that a stopped member did not know to be committed.
+    pub uncommitted: bool,
+}
+
+/// A salvaged state.
+pub struct Salvaged {
+    /// The state. Its records come from [`Salvaged::each_record`].
+    pub state: StateExport,
+    /// The last revision.
+    pub revision: i64,
+    /// Set if the history is damaged. Only the keys that were alive at this revision are kept, as after a compaction.
+    pub compacted: Option<i64>,
+    /// What is missing from the state, one sentence each. Empty if it is complete.
+    pub problems: Vec<String>,
+    /// The readable records of the live keys, if the history is damaged.
+    live: Vec<KeyRevision>,
+    /// The records after the revision of `state`.
+    later: Vec<LaterRecord>,
+    source: Source,
+}
+
+/// A record of the revision log that the checkpoint does not cover.
+struct LaterRecord {
+    revision: Revision,
+    tombstone: bool,
+    /// Index into the segments of the source.
+    segment: usize,
+    /// Offset and length of the payload.
+    payload: (u64, usize),
+}
+
+/// Reads the state in `dir`.
+///
+/// # Errors
+/// `dir` holds no readable state, or a server is running on it.
+pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvaged, String> {
+    let source = Source::open(vfs, dir, options.wal_dir)?;
+    let mut problems = Vec::new();
+    let checkpoint = load(&source);
+    let has_base = checkpoint.is_ok();
+    let mut state = checkpoint.or_else(|error| {
+        problems.push(format!(
+            "the checkpoint cannot be used ({error}): the snapshot has no leases, users or roles, authentication is off, \
+             and keys that were deleted and compacted may reappear"
+        ));
+        empty(source.overlay()?)
+    })?;
+    let mut later_problems = Vec::new();
+    let mut later = later_records(&source, state.store().revision(), &mut later_problems);
+    let last_revision = later.last().map_or(0, |record| record.revision.main);
+    let replayed = match &source.wal {
+        // The log may begin at index 1 even though the state began with a restored snapshot.
+        _ if !has_base => Err(None),
+        Ok(wal) => replay(&source, wal, &mut state, last_revision, options, &mut problems).map_err(Some),
+        Err(error) => Err(Some(error.clone())),
+    };
+    if let Err(error) = replayed {
+        problems.extend(error.map(|error| {
+            format!(
+                "{error}: keys written after index {} were read from the revision log alone, so the last writes and later \
+                 changes to leases, users, roles and authentication may be missing",
+                state.applied_index()
+            )
+        }));
+        problems.append(&mut later_problems);
+        later.retain(|record| record.revision.main > state.store().revision());
+    } else {
+        later.clear();
+    }
+    if !has_base && later.is_empty() {
+        return Err(format!("{}: nothing could be read: {}", dir.display(), problems.join("; ")));
+    }
+    let state = state.export().map_err(text)?;
+    let revision = later.last().map_or(state.view.revision(), |record| record.revision.main);
+    let (mut compacted, mut live) = (None, Vec::new());
+    if let Err(error) = each_kept(&state.view, &mut |_| Ok(())) {
+        problems.push(format!("{error}: the history before revision {} is left out", state.view.revision()));
+        compacted = Some(state.view.revision());
+        live = readable_keys(&state.view, &mut problems);
+    }
+    Ok(Salvaged { state, revision, compacted, problems, live, later, source })
+}
+
+impl Salvaged {
+    /// Passes all records to `each` in revision order. Every call passes the same records.
+    ///
+    /// # Errors
+    /// The first error of `each`, or of the disk.
+    pub fn each_record(&self, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>) -> Result<(), String> {
+        if self.compacted.is_none() {
+            each_kept(&self.state.view, each)?;
+        }
+        for key in &self.live {
+            let payload = self.state.view.at(key.location).map_err(text)?;
+            each(Record { revision: key.modified, tombstone: false, payload: &payload })?;
+        }
+        for &LaterRecord { revision, tombstone, segment, payload: (offset, len) } in &self.later {
+            let segment = &self.source.segments[segment];
+            let mut taken = Ok(());
+            let mut take = |payload: &[u8]| taken = each(Record { revision, tombstone, payload });
+            segment.file.view(offset, len, &mut take).map_err(|error| failed(&segment.path, &error))?;
+            taken?;
+        }
+        Ok(())
+    }
+}
+
+/// The state of the newest checkpoint, or the empty state if there is none.
+fn load(source: &Source) -> Result<State, String> {
+    let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
+    let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
+    let mut parts = StateRestore::new();
+    while let Some((kind, data)) = reader.next_chunk().map_err(text)? {
+        if !parts.chunk(kind, data).map_err(text)? {
+            return Err(format!("{} has a chunk of unknown kind {kind}", reader.path().display()));
+        }
+    }
+    parts.finish(limits(), |manifest| RevLog::open(vfs, dir, RevLogOptions::default(), manifest)).map_err(text)
+}
+
+/// The member's `--max-learners` is unknown, and must not make a replayed membership change fail.
+fn limits() -> StateLimits {
+    StateLimits { max_learners: usize::MAX, ..StateLimits::default() }
+}
+
+fn empty(vfs: Arc<dyn Vfs>) -> Result<State, String> {
+    let log = RevLog::open(vfs, Path::new("log"), RevLogOptions::default(), &LogManifest::default()).map_err(text)?;
+    Ok(State::create(Store::create(log), limits()))
+}
+
+/// Applies the entries that the member had applied, or would apply at its next start. `last_revision` is the last revision
+/// in its revision log. After an error, `state` holds the entries before the one that failed.
+fn replay(
+    source: &Source,
+    wal: &WalContents,
+    state: &mut State,
+    last_revision: i64,
+    options: Options<'_>,
+    problems: &mut Vec<String>,
+) -> Result<(), String> {
+    let (start, (first, last)) = (state.applied_index(), wal.reader.range());
+    if first > start + 1 {
+        return Err(format!("the write-ahead log begins at index {first}, and no checkpoint reaches that far"));
+    }
+    if !wal.reader.continues(start, state.applied_term()) {
+        return Err(format!("the write-ahead log does not continue the checkpoint at index {start}"));
+    }
+    let member_id = Metadata::decode(wal.metadata.clone()).map_err(text)?.node_id;
+    let commit = HardState::decode(wal.state.clone().unwrap_or_default()).map_err(text)?.commit;
+    let through = source.applied.unwrap_or(last);
+    let mut applied = start;
+    let replayed = each_logged(&wal.reader, start + 1, through.min(last), |entry| {
+        // The stored commit index lags: the revision log shows what was applied, and a sole voter commits all of its log.
+        let is_committed = source.applied.is_some()
+            || entry.index <= commit
+            || state.store().revision() < last_revision
+            || state.conf_state().voters == [member_id];
+        if entry.index == applied + 1 && (is_committed || options.uncommitted) {
+            apply_again(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", entry.index))?;
+            applied = entry.index;
+        }
+        Ok::<(), String>(())
+    });
+    if replayed.is_err() {
+        // The failed entry may have been applied in part.
+        *state = load(source)?;
+        each_logged(&wal.reader, start + 1, applied, |entry| apply_again(state, entry).map_err(text))?;
+        return replayed;
+    }
+    if through > last {
+        return Err(format!("the write-ahead log ends at index {last}, before the applied index {through}"));
+    }
+    if applied < through {
+        problems.push(format!(
+            "entries {} to {through} of the write-ahead log are left out because this member did not know them to be \
+             committed; --include-uncommitted applies them",
+            applied + 1
+        ));
+    }
+    Ok(())
+}
+
+/// Finds the intact records above revision `after`, in order.
+fn later_records(source: &Source, after: i64, problems: &mut Vec<String>) -> Vec<LaterRecord> {
+    let mut records = Vec::new();
+    for (segment, stored) in source.segments.iter().enumerate() {
+        let scanned = scan_segment(stored.file.as_ref(), |Record { revision, tombstone, payload }, offset| {
+            if revision.main > after {
+                records.push(LaterRecord { revision, tombstone, segment, payload: (offset, payload.len()) });
+            }
+        });
+        match scanned {
+            Ok(None) => {}
+            Ok(Some(offset)) => problems.push(format!(
+                "{} is damaged at offset {offset}: records from there on may be missing",
+                stored.path.display()
+            )),
+            Err(error) => problems.push(failed(&stored.path, &error)),
+        }
+    }
+    // A rewrite leaves records in both the old and the new segments.
+    records.sort_by_key(|record| record.revision);
+    records.dedup_by_key(|record| record.revision);
+    records
+}
+
+fn each_kept(view: &View, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>) -> Result<(), String> {
+    let mut taken = Ok(());
+    let mut take = |record: Record<'_>| {
+        taken = each(record);
+        if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    KeptRecords::new(view.clone()).step(u64::MAX, &mut take).map_err(text)?;
+    taken
+}
+
+/// The current records of the live keys that are intact, in revision order.
+fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
+    let mut live = Vec::new();
+    for (key, current) in view.live(b"\0", b"\0") {
+        match view.at(current.location) {
+            Ok(_) => live.push(current),
+            Err(error) => problems.push(format!("key \"{}\" is left out: {error}", key.escape_ascii())),
+        }
+    }
+    live.sort_by_key(|key| key.modified);
+    live
+}
+
+fn text(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}

@@ -1,0 +1,152 @@
+//! Finds the files of a state, in a data directory or in a quarantine directory, and opens them read-only.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cetera_storage::checkpoint;
+use cetera_storage::datadir::{self, DataDirError, LOCK_FILE};
+use cetera_storage::revlog::is_segment_name;
+use cetera_storage::vfs::{File, Lock, OverlayVfs, Vfs, list_if_present, read_file};
+use cetera_storage::wal::{Wal, WalContents};
+
+use crate::evidence::APPLIED_FILE;
+use crate::recovery::ownership;
+
+type NamedFile = (String, Arc<dyn File>);
+
+/// The files of one state.
+pub(super) struct Source {
+    /// The directory of the checkpoints.
+    pub(super) checkpoint_dir: PathBuf,
+    checkpoints: Vec<NamedFile>,
+    /// The segments of the revision log.
+    pub(super) segments: Vec<Segment>,
+    /// The write-ahead log, or why it cannot be used.
+    pub(super) wal: Result<WalContents, String>,
+    /// The applied index of a quarantined state.
+    pub(super) applied: Option<u64>,
+    /// Keeps a server from starting on the data directory.
+    pub(super) _lock: Option<Box<dyn Lock>>,
+}
+
+pub(super) struct Segment {
+    name: String,
+    pub(super) path: PathBuf,
+    pub(super) file: Arc<dyn File>,
+}
+
+impl Source {
+    pub(super) fn open(vfs: &dyn Vfs, dir: &Path, wal_dir: Option<&Path>) -> Result<Self, String> {
+        let names = vfs.list(dir).map_err(|error| failed(dir, &error))?;
+        let source = if names.iter().any(|name| name == "member") {
+            Self::data_directory(vfs, dir, wal_dir)?
+        } else {
+            Self::quarantine(vfs, dir, &names, wal_dir)?
+        };
+        if source.checkpoints.is_empty() && source.segments.is_empty() && source.wal.is_err() {
+            let nested = names.iter().rfind(|name| name.starts_with(|first: char| first.is_ascii_digit()));
+            let hint = nested.map_or_else(
+                || "name a Cetera data directory, or a directory in its member/wrong-state".to_owned(),
+                |name| format!("name one of its subdirectories, such as {}", dir.join(name).display()),
+            );
+            return Err(format!(
+                "{}: found no checkpoint, revision log or usable write-ahead log; {hint}",
+                dir.display()
+            ));
+        }
+        Ok(source)
+    }
+
+    fn data_directory(vfs: &dyn Vfs, dir: &Path, wal_dir: Option<&Path>) -> Result<Self, String> {
+        let member = dir.join("member");
+        let lock_file = member.join(LOCK_FILE);
+        // Locking must not create the file, and is impossible on a read-only mount.
+        let lock = match vfs.open_read_only(&lock_file).and_then(|_| vfs.lock(&lock_file)) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Err(format!("{}; stop it first", DataDirError::Locked(dir.to_owned())));
+            }
+            lock => lock.ok(),
+        };
+        let checkpoint_dir = member.join("checkpoint");
+        let (checkpoints, log) = open_checkpoints(vfs, &checkpoint_dir)?;
+        let wal_dir = wal_dir.map_or_else(|| member.join("wal"), Path::to_owned);
+        Ok(Self {
+            segments: open_segments(vfs, &member.join(datadir::log_name(log.unwrap_or(0))), "")?,
+            wal: read_wal(vfs, &wal_dir).and_then(|wal| ownership::check(vfs, dir, &wal_dir).map(|()| wal)),
+            checkpoint_dir,
+            checkpoints,
+            applied: None,
+            _lock: lock,
+        })
+    }
+
+    fn quarantine(vfs: &dyn Vfs, dir: &Path, names: &[String], wal_dir: Option<&Path>) -> Result<Self, String> {
+        if wal_dir.is_some() {
+            return Err(format!("{} is not a data directory, so --wal-dir does not apply", dir.display()));
+        }
+        let (checkpoints, log) = open_checkpoints(vfs, dir)?;
+        let path = dir.join(APPLIED_FILE);
+        let applied = read_file(vfs, &path).map_err(|error| failed(&path, &error))?.unwrap_or_default();
+        // Without its checkpoint, a revision log is known only by the names of its segments.
+        let first = names.iter().find_map(|name| Some(name.split_once("-segment-")?.0.to_owned()));
+        let log_name = log.map(datadir::log_name).or(first).unwrap_or_default();
+        Ok(Self {
+            checkpoint_dir: dir.to_owned(),
+            checkpoints,
+            segments: open_segments(vfs, dir, &format!("{log_name}-"))?,
+            wal: read_wal(vfs, dir),
+            applied: String::from_utf8_lossy(&applied).trim().parse().ok(),
+            _lock: None,
+        })
+    }
+
+    /// A new writable view of the checkpoints and segments.
+    pub(super) fn overlay(&self) -> Result<Arc<dyn Vfs>, String> {
+        let overlay = OverlayVfs::default();
+        let checkpoints = self.checkpoints.iter().map(|(name, file)| (name, file));
+        for (name, file) in checkpoints.chain(self.segments.iter().map(|segment| (&segment.name, &segment.file))) {
+            overlay.insert(name, file.clone()).map_err(|error| failed(Path::new(name), &error))?;
+        }
+        Ok(Arc::new(overlay))
+    }
+}
+
+/// Opens the checkpoints over the newest revision log, and returns its number.
+fn open_checkpoints(vfs: &dyn Vfs, dir: &Path) -> Result<(Vec<NamedFile>, Option<u32>), String> {
+    if list_if_present(vfs, dir).map_err(|error| failed(dir, &error))?.is_empty() {
+        return Ok((Vec::new(), None));
+    }
+    let log = checkpoint::named_logs(vfs, dir).map_err(|error| error.to_string())?.into_iter().max();
+    let older = |log| checkpoint::older(vfs, dir, 0, log).map_err(|error| error.to_string());
+    let replaced = older(log.unwrap_or(0))?;
+    let names = older(u32::MAX)?.into_iter().filter(|name| !replaced.contains(name));
+    let files = names.map(|name| open(vfs, &dir.join(&name)).map(|file| (name, file)));
+    Ok((files.collect::<Result<_, _>>()?, log))
+}
+
+fn open_segments(vfs: &dyn Vfs, dir: &Path, prefix: &str) -> Result<Vec<Segment>, String> {
+    let mut segments = Vec::new();
+    for stored in list_if_present(vfs, dir).map_err(|error| failed(dir, &error))? {
+        if let Some(name) = stored.strip_prefix(prefix).filter(|name| is_segment_name(name)) {
+            let path = dir.join(&stored);
+            segments.push(Segment { name: name.to_owned(), file: open(vfs, &path)?, path });
+        }
+    }
+    Ok(segments)
+}
+
+fn read_wal(vfs: &dyn Vfs, dir: &Path) -> Result<WalContents, String> {
+    match Wal::exists(vfs, dir) {
+        Ok(false) => Err(format!("there is no write-ahead log in {}", dir.display())),
+        exists => exists.and_then(|_| Wal::inspect(vfs, dir)).map_err(|error| error.to_string()),
+    }
+}
+
+fn open(vfs: &dyn Vfs, path: &Path) -> Result<Arc<dyn File>, String> {
+    vfs.open_read_only(path).map_err(|error| failed(path, &error))
+}
+
+pub(super) fn failed(path: &Path, error: &io::Error) -> String {
+    format!("{}: {error}", path.display())
+}
