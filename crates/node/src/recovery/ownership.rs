@@ -145,7 +145,9 @@ pub(super) fn open(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError
     check(vfs.as_ref(), dir, &wal_dir)?;
     if log_id(vfs.as_ref(), &wal_dir)?.is_none() {
         // The owner of a deleted log has no claim to the next one.
-        remove_if_present(vfs.as_ref(), &wal_dir.join(OWNER_FILE)).map_err(|error| failed(&wal_dir, &error))?;
+        remove_if_present(vfs.as_ref(), &wal_dir.join(OWNER_FILE))
+            .and_then(|()| vfs.sync_dir(&wal_dir))
+            .map_err(|error| failed(&wal_dir, &error))?;
     }
     Ok(data_dir)
 }
