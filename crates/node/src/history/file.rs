@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_storage::crc::crc32c;
-use cetera_storage::vfs::Vfs;
+use cetera_storage::vfs::{Vfs, read_file, replace_file};
 
 use super::History;
 
 const NAME: &str = "history";
-const TEMPORARY_NAME: &str = "history.tmp";
 
 /// The history file of one data directory.
 pub(crate) struct HistoryFile {
@@ -25,34 +24,19 @@ impl HistoryFile {
 
     /// Returns `None` if there is no such file: the directory is new, or an older release wrote it.
     pub(crate) fn read(&self) -> io::Result<Option<History>> {
-        let file = match self.vfs.open(&self.member_dir.join(NAME)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened.map_err(|error| self.named(&error))?,
-        };
-        let mut buffer = [0; 64];
-        let count = file.read_at(&mut buffer, 0).map_err(|error| self.named(&error))?;
-        let text = String::from_utf8_lossy(&buffer[..count]);
-        let history = text.split(' ').next().and_then(History::parse).filter(|it| line(*it).trim() == text.trim());
+        let bytes = read_file(self.vfs.as_ref(), &self.member_dir.join(NAME)).map_err(|error| self.named(&error))?;
+        let Some(bytes) = bytes else { return Ok(None) };
+        let text = String::from_utf8_lossy(&bytes);
+        let text = text.trim_start_matches('\u{feff}').trim();
+        let history = text.split(' ').next().and_then(History::parse).filter(|it| line(*it).trim() == text);
         let corrupt = "the file is corrupt; copy it from another member of this cluster, or replace this member";
         history.map(Some).ok_or_else(|| self.named(&io::Error::new(io::ErrorKind::InvalidData, corrupt)))
     }
 
     /// Replaces the file atomically and durably.
     pub(crate) fn write(&self, history: History) -> io::Result<()> {
-        self.replace(line(history).as_bytes()).map_err(|error| self.named(&error))
-    }
-
-    fn replace(&self, contents: &[u8]) -> io::Result<()> {
-        let temporary = self.member_dir.join(TEMPORARY_NAME);
-        match self.vfs.remove(&temporary) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let file = self.vfs.create(&temporary)?;
-        file.write_at(&[contents], 0)?;
-        file.sync_data()?;
-        self.vfs.rename(&temporary, &self.member_dir.join(NAME))?;
-        self.vfs.sync_dir(&self.member_dir)
+        replace_file(self.vfs.as_ref(), &self.member_dir, NAME, line(history).as_bytes())
+            .map_err(|error| self.named(&error))
     }
 
     fn named(&self, error: &io::Error) -> io::Error {

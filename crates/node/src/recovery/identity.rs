@@ -1,6 +1,6 @@
 //! Determines at startup which history a data directory belongs to.
 
-use std::io;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 
 use cetera_proto::raftpb::HardState;
 use cetera_state::State;
@@ -45,7 +45,7 @@ pub(super) fn identify(
     };
     match file.write(history) {
         // A full disk must not prevent an upgrade. The next start derives the history again.
-        Err(error) if error.kind() == io::ErrorKind::StorageFull && history.is_legacy() => Ok(history),
+        Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) && history.is_legacy() => Ok(history),
         written => written.map(|()| history).map_err(storage),
     }
 }
