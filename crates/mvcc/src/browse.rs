@@ -32,6 +32,31 @@ pub struct Found {
     pub rest: Option<Vec<u8>>,
 }
 
+/// The position of a client's `after` cursor relative to the keys with a prefix.
+///
+/// Permissions are checked on the prefix, so a cursor outside it must never be used to look up keys.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum Cursor {
+    /// Empty, or before the first key with the prefix.
+    Start,
+    /// Starts with the prefix.
+    Within,
+    /// After the last key with the prefix.
+    End,
+}
+
+impl Cursor {
+    pub(crate) fn of(prefix: &[u8], after: &[u8]) -> Cursor {
+        if after.is_empty() || after < prefix {
+            Cursor::Start
+        } else if after.starts_with(prefix) {
+            Cursor::Within
+        } else {
+            Cursor::End
+        }
+    }
+}
+
 /// What keys are to contain.
 pub struct Needle {
     finder: memmem::Finder<'static>,
@@ -88,9 +113,10 @@ impl View {
         after: &[u8],
     ) -> impl Iterator<Item = Child> + 'a {
         let end = prefix_end(prefix);
-        let mut start = match after {
-            [] => Some(prefix.to_vec()),
-            after => behind(prefix, delimiter, after),
+        let mut start = match Cursor::of(prefix, after) {
+            Cursor::Start => Some(prefix.to_vec()),
+            Cursor::Within => behind(prefix, delimiter, after),
+            Cursor::End => None,
         };
         std::iter::from_fn(move || {
             let (key, entry) = self.index.next_live(start.as_ref()?, key_end(end.as_ref()))?;
@@ -155,11 +181,8 @@ fn folder<'a>(prefix: usize, delimiter: &[u8], key: &'a [u8]) -> Option<&'a [u8]
     Some(&key[..prefix + at + delimiter.len()])
 }
 
-/// Where the next child begins.
+/// Where the next child begins. `key` starts with `prefix`.
 fn behind(prefix: &[u8], delimiter: &[u8], key: &[u8]) -> Option<Vec<u8>> {
-    if !key.starts_with(prefix) {
-        return Some(key.to_vec());
-    }
     match folder(prefix.len(), delimiter, key) {
         Some(folder) => prefix_end(folder),
         None => Some([key, &[0]].concat()),

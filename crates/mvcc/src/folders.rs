@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-use crate::browse::{CHAIN_MAX, key_end, prefix_end};
+use crate::browse::{CHAIN_MAX, Cursor, key_end, prefix_end};
 use crate::tree::{Records, Totals};
 use crate::view::View;
 
@@ -65,11 +65,14 @@ impl View {
             Path { view: self, delimiter: Finder::new(delimiter), name: Vec::new(), lens: vec![prefix.len()] };
         path.lens[0] = path.innermost(first, prefix.len(), all);
         found.total.name = first[..path.lens[0]].to_vec();
-        let mut start = Some(prefix.to_vec());
-        if !after.is_empty() {
-            while path.lens.len() <= depth_max && path.enter(after).is_some() {}
-            start = if path.lens.len() > depth_max { path.end() } else { Some([after, &[0]].concat()) };
-        }
+        let mut start = match Cursor::of(&found.total.name, after) {
+            Cursor::Start => Some(prefix.to_vec()),
+            Cursor::Within => {
+                while path.lens.len() <= depth_max && path.enter(after).is_some() {}
+                if path.lens.len() > depth_max { path.end() } else { Some([after, &[0]].concat()) }
+            }
+            Cursor::End => None,
+        };
         let mut looked = 0;
         while let Some(from) = start.take() {
             for (key, _) in self.index.range(&from, key_end(end.as_ref())) {

@@ -125,3 +125,19 @@ fn the_changes_of_a_key_are_those_that_can_be_read() {
     }
     assert_eq!(store.view().unwrap().changes(b"other").count(), 0);
 }
+
+#[test]
+fn a_cursor_outside_the_prefix_is_clamped_to_it() {
+    let mut store = empty_store(1 << 20);
+    for key in ["a/other/1", "b", "config/x/1", "config/y/1", "z/other/1"] {
+        write(&mut store, |txn| _ = txn.put(key.as_bytes(), b"value", 0));
+    }
+    let view = store.view().unwrap();
+    let all = [b"config/x/".to_vec(), b"config/y/".to_vec()];
+    for (after, expected) in [("a", &all[..]), ("a/other/deep/er/", &all), ("config", &all), ("d", &[]), ("z/", &[])] {
+        let children: Vec<_> = view.children(b"config/", b"/", after.as_bytes()).map(|child| child.name).collect();
+        let folders = view.folders((b"config/", b"/"), 1, after.as_bytes(), (10, 10)).folders;
+        let folders: Vec<_> = folders.into_iter().map(|folder| folder.name).collect();
+        assert_eq!((&children[..], &folders[..]), (expected, expected), "after {after}");
+    }
+}
