@@ -125,7 +125,7 @@ fn change<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
         return Ok(());
     }
     let Asked { call, body } = &asked;
-    let field = match call.method.id {
+    let (field, request) = match call.method.id {
         MethodId::UserAdd | MethodId::UserChangePassword => return with_password(cx, asked),
         MethodId::AuthEnable => read::<pb::AuthEnableRequest>(body, raft_request::AUTH_ENABLE),
         MethodId::AuthDisable => read::<pb::AuthDisableRequest>(body, raft_request::AUTH_DISABLE),
@@ -142,12 +142,15 @@ fn change<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
         }
         _ => Err(unimplemented(call.method)),
     }?;
-    cx.propose(call, field, body)
+    cx.propose(call, field, &request)
 }
 
-/// The field that a request goes into the raft log as, if it is one: what is malformed there stops every member.
-fn read<M: Message + Default>(body: &Bytes, field: u32) -> Result<u32, Status> {
-    decode::<M>(body.clone()).map(|_| field)
+/// Returns the Raft log field for a request, and the request encoded again without unknown fields.
+///
+/// An entry that cannot be decoded stops every member. Apply decodes these requests one level deeper than this service
+/// does, so unknown groups nested up to the decoder's recursion limit would pass here and fail there.
+fn read<M: Message + Default>(body: &Bytes, field: u32) -> Result<(u32, Vec<u8>), Status> {
+    decode::<M>(body.clone()).map(|request| (field, request.encode_to_vec()))
 }
 
 /// A user that is added, or its new password: that is hashed first, where nobody waits for it.
