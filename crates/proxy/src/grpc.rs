@@ -35,6 +35,7 @@ use caller::Callers;
 pub(crate) use flags::COMMAND;
 use members::Members;
 use message::Body;
+pub use pages::http_paths;
 use pages::{COUNTS, Pages};
 
 /// After an accept that failed, for want of descriptors mostly.
@@ -59,6 +60,13 @@ pub struct Options {
     pub max_streams: u32,
     /// Each call stands in the log.
     pub log_calls: bool,
+}
+
+/// The routes of a listener.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Serving {
+    CallsAndPages,
+    Pages,
 }
 
 struct Proxy {
@@ -94,6 +102,15 @@ impl GrpcProxy {
 
     /// Serves what comes to `listener`, for ever. With `tls`, callers speak it.
     pub async fn serve(&self, listener: TcpListener, tls: Option<Tls>) {
+        self.listen(listener, tls, Serving::CallsAndPages).await;
+    }
+
+    /// Like [`GrpcProxy::serve`], but serves only metrics and health checks, never gRPC.
+    pub async fn serve_metrics(&self, listener: TcpListener, tls: Option<Tls>) {
+        self.listen(listener, tls, Serving::Pages).await;
+    }
+
+    async fn listen(&self, listener: TcpListener, tls: Option<Tls>, serving: Serving) {
         let acceptor = tls.map(Acceptor::new);
         loop {
             let (stream, from) = match listener.accept().await {
@@ -108,9 +125,9 @@ impl GrpcProxy {
             let _ = stream.set_nodelay(true);
             let (proxy, acceptor) = (Arc::clone(&self.0), acceptor.clone());
             tokio::spawn(async move {
-                let Some(acceptor) = acceptor else { return proxy.converse(stream).await };
+                let Some(acceptor) = acceptor else { return proxy.converse(stream, serving).await };
                 match acceptor.accept(stream, Some(from.ip())).await {
-                    Ok(accepted) => proxy.converse(accepted.stream).await,
+                    Ok(accepted) => proxy.converse(accepted.stream, serving).await,
                     Err(error) => say!(Warn, "rejected connection", "remote-addr" = from.to_string(), "error" = error),
                 }
             });
@@ -120,7 +137,11 @@ impl GrpcProxy {
 
 impl Proxy {
     /// Serves one connection until it ends. Its first bytes tell HTTP/2 from HTTP/1.1.
-    async fn converse<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(self: Arc<Proxy>, stream: S) {
+    async fn converse<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        self: Arc<Proxy>,
+        stream: S,
+        serving: Serving,
+    ) {
         let mut builder = Builder::new(TokioExecutor::new());
         let ping_after = Some(self.options.ping_after).filter(|after| !after.is_zero());
         builder.http1().timer(TokioTimer::new());
@@ -132,15 +153,15 @@ impl Proxy {
             .keep_alive_timeout(self.options.ping_timeout);
         let service = service_fn(move |request| {
             let proxy = Arc::clone(&self);
-            async move { Ok::<_, Infallible>(proxy.answer(request).await) }
+            async move { Ok::<_, Infallible>(proxy.answer(request, serving).await) }
         });
         // A client may leave at any time, and in any way.
         let _ = builder.serve_connection(TokioIo::new(stream), service).await;
     }
 
-    async fn answer(self: Arc<Proxy>, request: Request<Incoming>) -> Response<Body> {
+    async fn answer(self: Arc<Proxy>, request: Request<Incoming>, serving: Serving) -> Response<Body> {
         let kind = request.headers().get("content-type").map(|kind| kind.as_bytes()).unwrap_or_default();
-        if !kind.starts_with(b"application/grpc") {
+        if serving == Serving::Pages || !kind.starts_with(b"application/grpc") {
             return self.pages.answer(request.uri().path()).await;
         }
         COUNTS.calls.fetch_add(1, Ordering::Relaxed);

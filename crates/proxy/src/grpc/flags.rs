@@ -113,16 +113,13 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
         let listener = bind(flags.text("listen-addr")).await?;
         let metrics = match flags.text("metrics-addr") {
             "" => None,
-            url => {
-                let (scheme, address) = url.split_once("://").unwrap_or(("http", url));
-                Some((bind(address.trim_end_matches('/')).await?, to_clients.clone().filter(|_| scheme == "https")))
-            }
+            url => Some(bind_metrics(url, to_clients.as_ref()).await?),
         };
         say!(Info, "started gRPC proxy", "address" = flags.text("listen-addr"));
         crate::tell_systemd();
         let pages = async {
             if let Some((listener, tls)) = metrics {
-                proxy.serve(listener, tls).await;
+                proxy.serve_metrics(listener, tls).await;
             }
         };
         tokio::join!(proxy.serve(listener, to_clients), pages, proxy.register());
@@ -132,6 +129,18 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
 
 async fn bind(address: &str) -> Result<TcpListener, String> {
     TcpListener::bind(address).await.map_err(|error| format!("listen tcp {address}: {error}"))
+}
+
+/// Binds `--metrics-addr`. An `https` URL uses the TLS settings of `--listen-addr` and never falls back to plaintext.
+async fn bind_metrics(url: &str, tls: Option<&Tls>) -> Result<(TcpListener, Option<Tls>), String> {
+    let (scheme, address) = url.split_once("://").unwrap_or(("http", url));
+    let is_secure = scheme.eq_ignore_ascii_case("https");
+    if is_secure && tls.is_none() {
+        return Err(format!(
+            "--metrics-addr={url} needs a certificate; set --cert-file and --key-file, or use http://"
+        ));
+    }
+    Ok((bind(address.trim_end_matches('/')).await?, tls.filter(|_| is_secure).cloned()))
 }
 
 fn options(flags: &Values) -> Result<Options, String> {

@@ -23,6 +23,25 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest page of metrics that is passed on.
 const METRICS_BYTES_MAX: usize = 64 << 20;
 
+enum Page {
+    MemberMetrics,
+    OwnMetrics,
+    Health,
+}
+
+/// Every page of the proxy. None requires authentication, so none may reveal keys.
+const PAGES: [(&str, Page); 4] = [
+    ("/metrics", Page::MemberMetrics),
+    ("/health", Page::Health),
+    ("/proxy/metrics", Page::OwnMetrics),
+    ("/proxy/health", Page::Health),
+];
+
+/// Lists the HTTP paths that the proxy serves.
+pub fn http_paths() -> impl Iterator<Item = &'static str> {
+    PAGES.iter().map(|(path, _)| *path)
+}
+
 /// What the proxy counts.
 pub(super) static COUNTS: Counts =
     Counts { joined: AtomicI64::new(0), saved_events: AtomicU64::new(0), calls: AtomicU64::new(0) };
@@ -45,11 +64,11 @@ pub(super) struct Pages {
 
 impl Pages {
     pub(super) async fn answer(&self, path: &str) -> Response<Body> {
-        match path {
-            "/metrics" => self.of_member().await,
-            "/health" | "/proxy/health" => self.health().await,
-            "/proxy/metrics" => page(StatusCode::OK, "text/plain; version=0.0.4", own_metrics()),
-            _ => page(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "404 page not found\n".to_string()),
+        match PAGES.iter().find(|(known, _)| *known == path).map(|(_, page)| page) {
+            Some(Page::MemberMetrics) => self.of_member().await,
+            Some(Page::Health) => self.health().await,
+            Some(Page::OwnMetrics) => page(StatusCode::OK, "text/plain; version=0.0.4", own_metrics()),
+            None => page(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "404 page not found\n".to_string()),
         }
     }
 
