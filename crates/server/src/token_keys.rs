@@ -84,7 +84,7 @@ impl TokenKeys {
         let family = family(*sign_method);
         if let Family::Hmac(algorithm) = family {
             let file = private_key.as_deref().ok_or("jwt with an HMAC method needs priv-key")?;
-            let key = hmac::Key::new(algorithm, &pem::read(file.as_ref())?);
+            let key = hmac::Key::new(algorithm, &secret(file)?);
             return Ok(TokenKeys { signs: Some(Signing::Hmac(key.clone())), checks: Checking::Hmac(key) });
         }
         let verification = match &family {
@@ -134,6 +134,20 @@ impl Signer for TokenKeys {
             Checking::Public(key) => key.verify_sig(text, signature).is_ok(),
         }
     }
+}
+
+/// Reads an HMAC secret. A blank one is refused because any client could sign tokens with it.
+fn secret(file: &str) -> Result<Vec<u8>, String> {
+    let secret = pem::read(file.as_ref())?;
+    let marks: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    let content = marks.iter().find_map(|mark| secret.strip_prefix(*mark)).unwrap_or(&secret);
+    // HMAC pads its key with zeros, so a key of zeros equals the empty key.
+    if String::from_utf8_lossy(content).chars().all(|c| c.is_whitespace() || c == '\0') {
+        return Err(format!(
+            "{file}: the HMAC secret is empty or only whitespace; generate one with `openssl rand -base64 48`"
+        ));
+    }
+    Ok(secret)
 }
 
 fn signing(family: &Family, file: &str, method: SignMethod) -> Result<Signing, String> {
@@ -257,6 +271,18 @@ mod tests {
             let (_, other) = files.pair("other", method);
             let error = load(method, Some(&private), Some(&other)).err().expect(name);
             assert!(error.contains("does not belong"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_blank_hmac_secret_is_refused() {
+        let files = Files(tempfile::tempdir().expect("a directory"));
+        for blank in [&b""[..], b"\n", b" \t\r\n", b"\xef\xbb\xbf\r\n", b"\xff\xfe\r\0\n\0", &[0; 32]] {
+            let file = files.file("secret", blank);
+            for method in [SignMethod::Hs256, SignMethod::Hs384, SignMethod::Hs512] {
+                let error = load(method, Some(&file), None).err().expect("a blank secret");
+                assert!(error.starts_with(&format!("{file}: the HMAC secret is empty")), "{error}");
+            }
         }
     }
 
