@@ -19,6 +19,11 @@ impl std::fmt::Debug for Call {
 }
 
 impl Call {
+    /// Its HTTP path.
+    pub fn path(self) -> &'static str {
+        self.path.path
+    }
+
     /// Its gRPC method.
     pub fn method(self) -> &'static Method {
         self.path.method

@@ -29,7 +29,7 @@ mod values;
 pub use access::{Access, CORS, misdirected};
 pub use call::Call;
 pub use metadata::{ANSWERED, Metadata};
-pub use route::{Route, route};
+pub use route::{Route, calls, route};
 pub use status::Status;
 pub use values::Values;
 

@@ -47,6 +47,11 @@ pub fn route(method: &str, path: &str, form: bool, override_method: Option<&str>
     Some(Route::Call(Call { path: &paths[found] }))
 }
 
+/// Lists every call of the gateway, once for each of its paths.
+pub fn calls() -> impl Iterator<Item = Call> {
+    Schema::get().paths.iter().map(|path| Call { path })
+}
+
 /// A path without its percent signs; None if one of them is no escape, or what comes out is no text.
 fn unescaped(path: &str) -> Option<String> {
     if !path.contains('%') {

@@ -196,19 +196,51 @@ enum Route {
     NotFound,
 }
 
+/// The listeners that serve a page.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Scope {
+    Clients,
+    ClientsAndMetrics,
+}
+
+/// Resolves a path and a query.
+type Resolve = fn(&str, &str) -> Option<Route>;
+
+/// Every page besides the console and the JSON gateway. None requires authentication, so none may reveal keys.
+const PAGES: &[(&str, Scope, Resolve)] = &[
+    ("/metrics", Scope::ClientsAndMetrics, |_, _| Some(Route::Metrics)),
+    ("/health", Scope::ClientsAndMetrics, health_check),
+    ("/livez", Scope::ClientsAndMetrics, health_check),
+    ("/livez/", Scope::ClientsAndMetrics, health_check),
+    ("/readyz", Scope::ClientsAndMetrics, health_check),
+    ("/readyz/", Scope::ClientsAndMetrics, health_check),
+    ("/version", Scope::Clients, |_, _| Some(Route::Version)),
+    ("/debug/vars", Scope::Clients, |_, _| Some(Route::Vars)),
+    ("/cetera/state", Scope::Clients, |_, _| Some(Route::State)),
+];
+
+/// Lists the HTTP paths of all of a member's listeners, except those of the JSON gateway ([`cetera_gateway::calls`]).
+/// A path that ends with a slash stands for all paths below it.
+pub fn http_paths() -> impl Iterator<Item = &'static str> {
+    PAGES.iter().map(|(path, ..)| *path).chain(console::PATHS).chain(peer::paths())
+}
+
+/// Whether `path` matches an entry of a route table.
+fn matches(pattern: &str, path: &str) -> bool {
+    if pattern.ends_with('/') { path.starts_with(pattern) } else { path == pattern }
+}
+
+fn health_check(path: &str, query: &str) -> Option<Route> {
+    health::Check::of(path, query).map(Route::Health)
+}
+
 fn route(method: &Method, path: &str, query: &str, serving: Serving) -> Route {
-    let everything = serving != Serving::Metrics;
-    let found = match path {
-        "/metrics" => Route::Metrics,
-        "/version" if everything => Route::Version,
-        "/debug/vars" if everything => Route::Vars,
-        "/cetera/state" if everything => Route::State,
-        _ => match health::Check::of(path, query) {
-            Some(check) => Route::Health(check),
-            None => return Route::NotFound,
-        },
-    };
-    if method == Method::GET || method == Method::HEAD { found } else { Route::NotAllowed }
+    let mut served = PAGES.iter().filter(|(_, scope, _)| serving != Serving::Metrics || *scope != Scope::Clients);
+    match served.find(|(pattern, ..)| matches(pattern, path)).and_then(|(.., resolve)| resolve(path, query)) {
+        None => Route::NotFound,
+        Some(found) if method == Method::GET || method == Method::HEAD => found,
+        Some(_) => Route::NotAllowed,
+    }
 }
 
 /// H-4.

@@ -34,5 +34,6 @@ pub mod tls;
 mod token_keys;
 pub mod versions;
 
+pub use self::http::http_paths;
 pub use program::main;
 pub use program::show::main as show_config;

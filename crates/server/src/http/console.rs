@@ -10,6 +10,9 @@ use http::{Method, Request, Response, StatusCode};
 
 use crate::front::http1::{Body, full};
 
+/// The paths of the console.
+pub(super) const PATHS: [&str; 2] = ["/ui", "/ui/"];
+
 /// On every answer.
 const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
@@ -21,7 +24,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
 /// The answer to a request, if its path is the console's.
 pub(super) fn respond<B>(mode: Mode, request: &Request<B>) -> Option<Response<Body>> {
     let path = request.uri().path();
-    if mode == Mode::Off || !(path == "/ui" || path.starts_with("/ui/")) {
+    if mode == Mode::Off || !PATHS.iter().any(|pattern| super::matches(pattern, path)) {
         return None;
     }
     let mut response = answer(mode, path, request);

@@ -58,19 +58,33 @@ impl PeerEndpoints {
     }
 }
 
+type Handler = fn(&PeerEndpoints, &Request<Bytes>) -> Response<Bytes>;
+
+const PROMOTE: &str = "/members/promote/";
+
+/// The routes of the peer port. Only the port's client certificates protect them.
+const ROUTES: &[(&str, Handler)] = &[
+    ("/members", |peer, request| peer.members(request.method())),
+    ("/version", |peer, request| peer.version(request.method())),
+    ("/members/hashkv", PeerEndpoints::hash_kv),
+    ("/downgrade/enabled", |peer, request| peer.downgrade_enabled(request.method())),
+    ("/leases", PeerEndpoints::renew),
+    ("/leases/internal", PeerEndpoints::time_to_live),
+    (PROMOTE, |peer, request| peer.promote(request.method(), &request.uri().path()[PROMOTE.len()..])),
+];
+
+/// Paths that the peer transport answers before a request reaches [`ROUTES`].
+const TRANSPORT_PATHS: [&str; 2] = ["/cetera/peer", "/raft/probing"];
+
+pub(super) fn paths() -> impl Iterator<Item = &'static str> {
+    ROUTES.iter().map(|(path, _)| *path).chain(TRANSPORT_PATHS)
+}
+
 impl PeerHttp for PeerEndpoints {
     fn respond(&self, request: &Request<Bytes>) -> Response<Bytes> {
-        match request.uri().path() {
-            "/members" => self.members(request.method()),
-            "/version" => self.version(request.method()),
-            "/members/hashkv" => self.hash_kv(request),
-            "/downgrade/enabled" => self.downgrade_enabled(request.method()),
-            "/leases" => self.renew(request),
-            "/leases/internal" => self.time_to_live(request),
-            path => match path.strip_prefix("/members/promote/") {
-                Some(id) => self.promote(request.method(), id),
-                None => error(StatusCode::NOT_FOUND, "404 page not found"),
-            },
+        match ROUTES.iter().find(|(pattern, _)| super::matches(pattern, request.uri().path())) {
+            Some((_, handler)) => handler(self, request),
+            None => error(StatusCode::NOT_FOUND, "404 page not found"),
         }
     }
 }
