@@ -15,7 +15,6 @@ use cetera_proto::etcdserverpb::{
     AuthUserListResponse, AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse,
 };
 use cetera_proto::services::MethodId;
-use std::io::BufRead;
 
 pub(super) const COMMAND: Command = Command {
     usage: "user <subcommand>",
@@ -125,7 +124,17 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
 
 fn change_password(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "passwd")?;
-    let password = new_password(invocation, &name)?;
+    let password = match new_password(invocation, &name) {
+        Ok(password) => password,
+        Err(unusable) if invocation.flags.bool("interactive") => return Err(unusable),
+        Err(unusable) => {
+            // etcdctl reports "permission denied" to a script without the root role, whatever its input. Listing users
+            // requires the same role and changes nothing.
+            let session = Session::open(invocation)?;
+            let _: AuthUserListResponse = session.call(MethodId::UserList, Repeat::Yes, &AuthUserListRequest {})?;
+            return Err(unusable);
+        }
+    };
     let session = Session::open(invocation)?;
     let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
     let answer: AuthUserChangePasswordResponse = session.call(MethodId::UserChangePassword, Repeat::No, &request)?;
@@ -163,18 +172,17 @@ fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
     Ok(invocation.arg(0))
 }
 
-/// Asked for twice on a terminal, or with `--interactive=false` the first word of standard input.
+/// Prompts twice, or with `--interactive=false` reads one line of standard input.
 fn new_password(invocation: &Invocation, name: &str) -> Result<String, Exit> {
-    if !invocation.flags.bool("interactive") {
-        let mut line = String::new();
-        std::io::stdin().lock().read_line(&mut line)?;
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_string());
+    let is_interactive = invocation.flags.bool("interactive");
+    let password = match is_interactive {
+        true => prompt::password(&format!("Password of {name}: "))?,
+        false => prompt::read_password()?,
+    };
+    if password.trim().is_empty() {
+        return Err(Exit::bad_args("empty password: it contains only whitespace"));
     }
-    let password = prompt::password(&format!("Password of {name}: "))?;
-    if password.is_empty() {
-        return Err(Exit::bad_args("empty password"));
-    }
-    if prompt::password(&format!("Type password of {name} again for confirmation: "))? != password {
+    if is_interactive && prompt::password(&format!("Type password of {name} again for confirmation: "))? != password {
         return Err(Exit::bad_args("given passwords are different"));
     }
     Ok(password)
