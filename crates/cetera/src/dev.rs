@@ -47,5 +47,5 @@ fn say(text: &str) {
 /// A line to standard error.
 fn complain(text: &str) {
     // Nothing is left to do about a closed stderr.
-    let _ = writeln!(std::io::stderr(), "cetera dev: {text}");
+    let _ = writeln!(std::io::stderr(), "cetera dev: {}", cetera_ctl::redact_keys(text));
 }

@@ -3,8 +3,15 @@
 use cetera_etcd::Tls;
 
 /// Certificates in PEM.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Certificate(Vec<u8>);
+
+/// Omits the text, which may also hold a private key.
+impl std::fmt::Debug for Certificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Certificate").finish_non_exhaustive()
+    }
+}
 
 impl Certificate {
     /// One certificate, or several.
@@ -51,7 +58,7 @@ impl std::fmt::Debug for Identity {
 /// How to speak TLS. Servers are trusted if the system trusts them, or whoever [`TlsOptions::ca_certificate`] names.
 #[derive(Clone, Debug, Default)]
 pub struct TlsOptions {
-    authorities: Vec<u8>,
+    authorities: Vec<Certificate>,
     identity: Option<Identity>,
     domain: Option<String>,
 }
@@ -68,8 +75,7 @@ impl TlsOptions {
     }
     /// Trusts servers that this authority vouches for, and those of other calls like this one.
     pub fn ca_certificate(mut self, certificate: Certificate) -> TlsOptions {
-        self.authorities.extend(certificate.0);
-        self.authorities.push(b'\n');
+        self.authorities.push(certificate);
         self
     }
     /// The same for several.
@@ -97,7 +103,8 @@ impl TlsOptions {
     pub(crate) fn into_tls(self) -> Tls {
         let mut tls = Tls::new();
         if !self.authorities.is_empty() {
-            tls = tls.ca_pem(self.authorities);
+            let texts: Vec<_> = self.authorities.into_iter().map(Certificate::into_inner).collect();
+            tls = tls.ca_pem(texts.join(&b'\n'));
         }
         if let Some(Identity { certificate, key }) = self.identity {
             tls = tls.identity_pem(certificate, key);

@@ -126,6 +126,7 @@ pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
 }
 
 fn fail(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {
+    let error = crate::redact_keys(error);
     let again = if root.is_terse { format!("Error: {error}\n") } else { String::new() };
     // Nothing is left to do about a closed stderr.
     let _ = std::io::stderr().write_all(format!("Error: {error}\n{usage}{again}").as_bytes());

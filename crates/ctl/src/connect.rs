@@ -293,7 +293,7 @@ fn print_environment(flags: &crate::cli::Values) {
             "endpoints" => format!("[{text}]"),
             "password" | "auth-jwt-token" if !text.is_empty() => "********".to_string(),
             "user" => text.split(':').next().unwrap_or_default().to_string(),
-            _ => text.to_string(),
+            _ => crate::redact_keys(text).into_owned(),
         };
         // Nothing is left to do about a closed stderr.
         let _ = writeln!(std::io::stderr(), "{}={shown}", variable(flag.name));

@@ -17,6 +17,7 @@ pub mod log;
 mod printer;
 mod prompt;
 
+pub use cetera_etcd::raw::redact_keys;
 pub use command::{API_VERSION, VERSION, completion_script};
 pub use go::json_string;
 pub use printer::{bytes_text, table_text};
@@ -40,7 +41,7 @@ pub fn run(root: &'static Command, args: Vec<OsString>) -> i32 {
         Err(Exit { code, text: None }) => code,
         Err(Exit { code, text: Some(text) }) => {
             // Nothing is left to do about a closed stderr.
-            let _ = writeln!(std::io::stderr(), "Error: {text}");
+            let _ = writeln!(std::io::stderr(), "Error: {}", redact_keys(&text));
             code
         }
     }

@@ -1,6 +1,6 @@
 //! Log lines on stderr: one JSON object each, as etcdctl's logger writes them.
 
-use crate::go;
+use crate::{go, redact_keys};
 use cetera_client::FailedAttempt;
 use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,7 +16,7 @@ pub fn line(level: &str, logger: Option<&str>, message: &str, fields: &[(&str, S
         line += &format!(",\"{name}\":{value}");
     }
     // Nothing is left to do about a closed stderr.
-    let _ = writeln!(std::io::stderr(), "{line}}}");
+    let _ = writeln!(std::io::stderr(), "{}}}", redact_keys(&line));
 }
 
 /// What clientv3 says of every attempt that failed.

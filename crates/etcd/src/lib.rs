@@ -68,6 +68,7 @@ mod naming;
 mod op;
 pub mod raw;
 mod reads;
+mod redact;
 mod status;
 mod stream;
 mod tls;

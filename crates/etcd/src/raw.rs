@@ -14,6 +14,7 @@
 
 pub use crate::client::Repeat;
 pub use crate::namespace::Namespace;
+pub use crate::redact::redact_keys;
 pub use crate::status::Status;
 pub use crate::watch::{Progress, RawWatcher};
 pub use cetera_proto as proto;

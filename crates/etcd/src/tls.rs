@@ -6,6 +6,7 @@
 mod verify;
 
 use crate::Status;
+use crate::redact::redact_keys;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,7 +47,7 @@ enum Pem {
 impl fmt::Debug for Pem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Pem::File(path) => path.fmt(f),
+            Pem::File(_) => self.name().fmt(f),
             Pem::Text(_) => f.write_str("(given)"),
         }
     }
@@ -55,7 +56,7 @@ impl fmt::Debug for Pem {
 impl Pem {
     fn read(&self) -> Result<Vec<u8>, String> {
         let bytes = match self {
-            Pem::File(path) => std::fs::read(path).map_err(|e| format!("{}: {e}", path.display()))?,
+            Pem::File(path) => std::fs::read(path).map_err(|e| format!("{}: {e}", self.name()))?,
             Pem::Text(bytes) => bytes.to_vec(),
         };
         // As some editors save it.
@@ -64,7 +65,7 @@ impl Pem {
 
     fn name(&self) -> String {
         match self {
-            Pem::File(path) => path.display().to_string(),
+            Pem::File(path) => redact_keys(&path.to_string_lossy()).into_owned(),
             Pem::Text(_) => "the PEM text given".to_string(),
         }
     }
@@ -163,6 +164,7 @@ fn certificates(pem: &Pem) -> Result<Vec<CertificateDer<'static>>, String> {
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
         Ok(_) => Err(format!("{}: there is no certificate in it", pem.name())),
-        Err(e) => Err(format!("{}: {e}", pem.name())),
+        // The parser's error quotes the offending line, which may be a whole private key.
+        Err(_) => Err(format!("{}: malformed PEM; check that it is complete and has its line breaks", pem.name())),
     }
 }

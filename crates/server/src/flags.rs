@@ -15,6 +15,8 @@ pub mod table;
 
 use std::fmt::Write as _;
 
+use cetera_etcd::raw::redact_keys;
+
 pub use duration::{go_duration, parse_duration};
 
 /// What a value must look like.
@@ -76,8 +78,25 @@ pub fn shown(name: &str, text: &str) -> String {
     match (name, text.split_once(':')) {
         ("discovery-password", _) if !text.is_empty() => HIDDEN.to_owned(),
         ("discovery-user", Some((user, _))) => format!("{user}:{HIDDEN}"),
-        _ => text.to_owned(),
+        _ => redact_keys(text).into_owned(),
     }
+}
+
+/// Returns the command line with every flag value passed through [`shown`].
+pub(crate) fn shown_arguments(arguments: impl Iterator<Item = String>) -> Vec<String> {
+    let mut previous = String::new();
+    let show = |argument: String| {
+        let flag = std::mem::replace(&mut previous, argument.clone());
+        // The argument is either the value of the preceding flag or `--name=value`.
+        let argument = shown(flag.trim_start_matches('-'), &argument);
+        match argument.split_once('=') {
+            Some((name, value)) if name.starts_with('-') => {
+                format!("{name}={}", shown(name.trim_start_matches('-'), value))
+            }
+            _ => argument,
+        }
+    };
+    arguments.map(show).collect()
 }
 
 /// The values of all flags, in canonical form.

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
+use cetera_etcd::raw::redact_keys;
 use jiff::tz::Offset;
 use jiff::{Timestamp, ZonedDateTime};
 
@@ -139,13 +140,14 @@ pub fn hand_to(level: Level, format: Format, write: impl FnMut(&str) + Send + 's
     *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs };
 }
 
-/// Writes one line. Use the macros `debug!`, `info!`, `warning!`, `error!`, `fatal!` of this module.
+/// Writes one line, with private keys redacted. Use the macros `debug!`, `info!`, `warning!`, `error!`, `fatal!` of this module.
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
     let mut logger = logger().lock().unwrap_or_else(|e| e.into_inner());
     if level < logger.level {
         return;
     }
     let text = render(logger.format, level, &ZonedDateTime::now(), file, line, message, fields);
+    let text = redact_keys(&text);
     for output in &mut logger.outputs {
         let _ = match output {
             Output::Stderr => io::stderr().write_all(text.as_bytes()),

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use cetera_etcd::raw::redact_keys;
 use sd_notify::NotifyState;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
@@ -76,12 +77,12 @@ fn is_called_etcd() -> bool {
 /// To standard output; a reader that went away is no error worth a word.
 fn print(text: &str) {
     use std::io::Write as _;
-    let _ = std::io::stdout().write_all(text.as_bytes());
+    let _ = std::io::stdout().write_all(redact_keys(text).as_bytes());
 }
 
 fn eprint(text: &str) {
     use std::io::Write as _;
-    let _ = std::io::stderr().write_all(text.as_bytes());
+    let _ = std::io::stderr().write_all(redact_keys(text).as_bytes());
 }
 
 fn run(mut config: Config, notes: &[Note]) -> i32 {

@@ -26,6 +26,11 @@ impl Block {
         self.label == "CERTIFICATE"
     }
 
+    /// What errors call the block. An unknown label is never quoted: in a damaged file it may contain the key.
+    fn noun(&self) -> String {
+        if KNOWN.contains(&self.label.as_str()) { self.label.to_lowercase() } else { "PEM block".to_owned() }
+    }
+
     /// Whether it is a key that signs.
     pub(crate) fn is_private_key(&self) -> bool {
         self.label.ends_with("PRIVATE KEY")
@@ -51,13 +56,15 @@ pub(crate) fn is_der(bytes: &[u8]) -> bool {
 }
 
 const BEGIN: &str = "-----BEGIN ";
+/// Labels of the blocks that are decoded.
+const KNOWN: [&str; 6] = ["CERTIFICATE", "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "PUBLIC KEY", "X509 CRL"];
 
 /// All blocks of a text.
 ///
 /// # Errors
 /// The line at which it is damaged.
 pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
-    let text = text(bytes);
+    let text = text(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let mut blocks = Vec::new();
     let mut open: Option<(usize, Block, String)> = None;
     for (number, line) in text.lines().enumerate() {
@@ -72,8 +79,8 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
             }
             Some((begun, block, body)) => {
                 if label("-----END ").as_ref() == Some(&block.label) {
-                    block.der = decode(block, body)
-                        .ok_or_else(|| format!("line {begun}: the {} is damaged", block.label.to_lowercase()))?;
+                    block.der =
+                        decode(block, body).ok_or_else(|| format!("line {begun}: the {} is damaged", block.noun()))?;
                     blocks.extend(open.take().map(|(_, block, _)| block));
                 } else if line.starts_with("-----") {
                     break;
@@ -86,18 +93,21 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
             }
         }
     }
-    match open {
-        Some((begun, block, _)) => {
-            Err(format!("line {begun}: the {} has no end; is the file cut off?", block.label.to_lowercase()))
+    let flattened = text.lines().position(|line| line.contains(BEGIN) && line.contains("-----END "));
+    match (open, flattened) {
+        (Some((begun, block, _)), _) if flattened != Some(begun - 1) => {
+            Err(format!("line {begun}: the {} has no end; is the file cut off?", block.noun()))
         }
-        None => Ok(blocks),
+        (open, Some(at)) if open.is_some() || blocks.is_empty() => {
+            Err(format!("line {}: the PEM block is on a single line; restore its line breaks", at + 1))
+        }
+        _ => Ok(blocks),
     }
 }
 
 /// `None` if that is not what it says.
 fn decode(block: &Block, body: &str) -> Option<Vec<u8>> {
-    let known = ["CERTIFICATE", "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "PUBLIC KEY", "X509 CRL"];
-    if block.encrypted || !known.contains(&block.label.as_str()) {
+    if block.encrypted || !KNOWN.contains(&block.label.as_str()) {
         return Some(Vec::new());
     }
     let clean = format!("{BEGIN}{label}-----\n{body}\n-----END {label}-----\n", label = block.label);
@@ -137,6 +147,7 @@ mod tests {
             CLEAN.as_bytes().to_vec(),
             CLEAN.trim_end().as_bytes().to_vec(),
             CLEAN.replace('\n', "\r\n").into_bytes(),
+            CLEAN.replace('\n', "\r").into_bytes(),
             format!("\u{feff}{CLEAN}").into_bytes(),
             format!("subject=CN = a\nNot After: never\n{CLEAN}and more").into_bytes(),
             CLEAN.replace('\n', "\n    ").into_bytes(),
@@ -156,6 +167,9 @@ mod tests {
             (&format!("{CLEAN}{}", &CLEAN[..40]), "line 5: the certificate has no end; is the file cut off?"),
             (&format!("\n{}{CLEAN}", &CLEAN[..33]), "line 2: the certificate has no end; is the file cut off?"),
             (&CLEAN.replace("AAEC", "A*EC"), "line 1: the certificate is damaged"),
+            (&CLEAN.replace('\n', " "), "line 1: the PEM block is on a single line; restore its line breaks"),
+            (&CLEAN.replace('\n', "\\n"), "line 1: the PEM block is on a single line; restore its line breaks"),
+            ("-----BEGIN PRIVATE KEY AAEC-----", "line 1: the PEM block has no end; is the file cut off?"),
         ] {
             assert_eq!(blocks(text.as_bytes()).expect_err(text), why);
         }

@@ -138,7 +138,8 @@ fn read(path: &Path) -> Result<Json, String> {
     {
         return Ok(json);
     }
-    match serde_saphyr::from_str(text).map_err(|error| error.to_string())? {
+    // A snippet would quote the file, which may contain a password or be a private key.
+    match serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())? {
         Json::Null => Ok(Json::Object(serde_json::Map::new())),
         yaml => Ok(yaml),
     }

@@ -9,6 +9,7 @@ use cetera_tls::Tls;
 
 use crate::bootstrap::Running;
 use crate::config::{Config, Url};
+use crate::flags;
 use crate::front::http1::Serving;
 use crate::front::thread::{Bound, FrontOptions, Fronts, Tenants};
 use crate::http::Endpoints;
@@ -159,7 +160,9 @@ pub(super) fn start_fronts(
     let request_timeout_ms = settings.request_timeout_ms();
     let (access, gateway, console) = (Arc::new(config.access.clone()), config.gateway, config.console);
     let certificates = config.client_tls.client_cert_auth;
-    let command_line = Arc::new(std::env::args_os().map(|text| text.to_string_lossy().into_owned()).collect());
+    // `/debug/vars` shows it without authentication.
+    let arguments = std::env::args_os().map(|text| text.to_string_lossy().into_owned());
+    let command_line = Arc::new(flags::shown_arguments(arguments));
     let (apply, unary) = config.slow;
     let tenants = move |front: u16| {
         let (source, users) = (handle.clone(), handle.clone());
