@@ -4,15 +4,23 @@
 //! calls in the same order. So what they answer is equal to the byte, but for what [`answer`] leaves out. Without it Cetera's
 //! answers are held against those that an etcd gave, which are written down ([`recording`]). What is not equal on purpose
 //! stands in [`differences`], with the row of the contract that says why.
+//!
+//! [`routes`], [`arbitrary`] and [`secrets`] test Cetera alone: the access policy of every listener, arbitrary requests, and
+//! the handling of keys and passwords.
 
 #![cfg(unix)]
 
 mod answer;
+mod arbitrary;
 mod cast;
+mod deployment;
 mod differences;
 mod recording;
+mod routes;
+mod secrets;
 mod side;
 mod table;
+mod wire;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
