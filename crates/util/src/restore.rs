@@ -5,20 +5,16 @@ mod target;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use cetera_bolt::file::{Database, ReadError};
-use cetera_bolt::schema::{Record, Records, Tables};
+use cetera_bolt::file::Database;
+use cetera_bolt::import;
+use cetera_bolt::schema::Tables;
 use cetera_bolt::snapshot::check_sum;
 use cetera_ctl::cli::{Command, Flag, Invocation};
 use cetera_ctl::exit::Exit;
 use cetera_ctl::{json_string, log};
 use cetera_node::recovery::{self, Start, StartError};
 use cetera_server::bootstrap::Founding;
-use cetera_state::auth::AuthStore;
-use cetera_state::import::{Facts, ImportError, StateImport};
 use cetera_state::member::Member;
-use cetera_state::{State, StateLimits};
-use cetera_storage::revision::Revision;
-use cetera_storage::revlog::RevLog;
 
 use self::target::Target;
 use crate::{failed, file_of, unreadable};
@@ -90,7 +86,7 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
     target.fill(|vfs, dir| {
         let start = start(founding);
         let members = start.founders.clone();
-        recovery::make(vfs, dir, &start, |log| read(log, &snapshot, tables, members, bump))
+        recovery::make(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))
             .map_err(|Failed { text, is_of_file }| if is_of_file { unreadable(file, text) } else { Exit::error(text) })
     })?;
     for fields in added {
@@ -130,43 +126,6 @@ fn start(founding: Founding) -> Start {
     start
 }
 
-/// The state in a snapshot, as that of a new cluster.
-fn read(
-    log: RevLog,
-    snapshot: &Database<File>,
-    tables: Tables,
-    members: Vec<Member>,
-    bump: u64,
-) -> Result<State, Failed> {
-    let mut import = StateImport::new(log, tables.leases)?;
-    let (mut records, mut last) = (Records::new(snapshot)?, tables.meta.compacted().unwrap_or(0));
-    while let Some(record) = records.next()? {
-        import.record(&record)?;
-        last = last.max(record.revision.main);
-    }
-    let mut scheduled_compact = tables.meta.scheduled_compact;
-    if bump > 0 {
-        // As etcdutl does it: a last record without a key, and a compaction there.
-        let raised = i64::try_from(bump).ok().and_then(|bump| last.checked_add(bump));
-        let raised =
-            raised.ok_or_else(|| Failed { text: format!("--bump-revision={bump}: too high"), is_of_file: false })?;
-        import.record(&Record { revision: Revision::new(raised, 0), tombstone: false, payload: &[] })?;
-        scheduled_compact = Some(raised);
-    }
-    let auth = AuthStore::import(tables.auth.enabled, tables.auth.revision, tables.users, tables.roles)
-        .map_err(Failed::of_file)?;
-    let facts = Facts {
-        members,
-        auth,
-        alarms: tables.alarms,
-        cluster_version: tables.cluster.version,
-        downgrade: tables.cluster.downgrade.unwrap_or_default(),
-        finished_compact: tables.meta.finished_compact,
-        scheduled_compact,
-    };
-    Ok(import.finish(facts, StateLimits::default())?)
-}
-
 /// Why there is no directory.
 struct Failed {
     text: String,
@@ -174,21 +133,9 @@ struct Failed {
     is_of_file: bool,
 }
 
-impl Failed {
-    fn of_file(error: impl std::fmt::Display) -> Failed {
-        Failed { text: error.to_string(), is_of_file: true }
-    }
-}
-
-impl From<ReadError> for Failed {
-    fn from(error: ReadError) -> Failed {
-        Failed::of_file(error)
-    }
-}
-
-impl From<ImportError> for Failed {
-    fn from(error: ImportError) -> Failed {
-        Failed::of_file(error)
+impl From<import::Error> for Failed {
+    fn from(error: import::Error) -> Failed {
+        Failed { text: error.to_string(), is_of_file: matches!(error, import::Error::Snapshot(_)) }
     }
 }
 

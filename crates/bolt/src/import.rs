@@ -1,0 +1,85 @@
+//! Converts a snapshot into the state of a new cluster.
+
+use std::fmt;
+
+use cetera_state::auth::AuthStore;
+use cetera_state::import::{Facts, ImportError, StateImport};
+use cetera_state::member::Member;
+use cetera_state::{State, StateLimits};
+use cetera_storage::revision::Revision;
+use cetera_storage::revlog::RevLog;
+
+use crate::file::{Database, ReadAt, ReadError};
+use crate::schema::{Record, Records, Tables};
+
+/// Reads the state in `snapshot` into the empty revision log `log`, for a new cluster founded by `members`. A `bump` above
+/// zero raises the revision by that much and marks it as compacted.
+///
+/// # Errors
+/// The snapshot is damaged or inconsistent, or `bump` overflows the revision.
+pub fn read<S: ReadAt>(
+    log: RevLog,
+    snapshot: &Database<S>,
+    tables: Tables,
+    members: Vec<Member>,
+    bump: u64,
+) -> Result<State, Error> {
+    let mut import = StateImport::new(log, tables.leases)?;
+    let (mut records, mut last) = (Records::new(snapshot)?, tables.meta.compacted().unwrap_or(0));
+    while let Some(record) = records.next()? {
+        import.record(&record)?;
+        last = last.max(record.revision.main);
+    }
+    let mut scheduled_compact = tables.meta.scheduled_compact;
+    if bump > 0 {
+        // As etcdutl does it: a last record without a key, and a compaction there.
+        let raised = i64::try_from(bump).ok().and_then(|bump| last.checked_add(bump));
+        let raised = raised.ok_or(Error::BumpTooHigh(bump))?;
+        import.record(&Record { revision: Revision::new(raised, 0), tombstone: false, payload: &[] })?;
+        scheduled_compact = Some(raised);
+    }
+    let auth = AuthStore::import(tables.auth.enabled, tables.auth.revision, tables.users, tables.roles)
+        .map_err(|error| Error::Snapshot(error.to_string()))?;
+    let facts = Facts {
+        members,
+        auth,
+        alarms: tables.alarms,
+        cluster_version: tables.cluster.version,
+        downgrade: tables.cluster.downgrade.unwrap_or_default(),
+        finished_compact: tables.meta.finished_compact,
+        scheduled_compact,
+    };
+    Ok(import.finish(facts, StateLimits::default())?)
+}
+
+/// Why a snapshot could not be imported.
+#[derive(Debug)]
+pub enum Error {
+    /// The snapshot could not be read or stored.
+    Snapshot(String),
+    /// Raising the revision by this much overflows it.
+    BumpTooHigh(u64),
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Snapshot(text) => f.write_str(text),
+            Self::BumpTooHigh(bump) => write!(f, "--bump-revision={bump}: too high"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        Self::Snapshot(error.to_string())
+    }
+}
+
+impl From<ImportError> for Error {
+    fn from(error: ImportError) -> Self {
+        Self::Snapshot(error.to_string())
+    }
+}
