@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 10] = ["proto", "raft", "storage", "mvcc", "state", "node", "server", "plant", "check", "sim"];
+const CRATES: [&str; 12] =
+    ["proto", "raft", "storage", "mvcc", "state", "node", "bolt", "services", "server", "plant", "check", "sim"];
 
 fn main() {
     let crates = Path::new("..");

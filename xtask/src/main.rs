@@ -36,6 +36,7 @@ cargo xtask COMMAND
   plants                every planted bug, until the simulator finds it; writes docs/internals/planted-bugs.md
                         (--bug NAME, --limit SEEDS: no file)
   sim --seed N          a whole cluster and its clients from one seed (--members, --trace, --twice, --shrink, ...)
+  sim --runbooks        random sequences of restores, replacements and operator mistakes (--seed, --count, --trace)
   soak --minutes M      as many seeds of 1, 3 and 5 members as fit; evidence adds up in target/sim-evidence.jsonl
   bench --peer PATH     what `dist` builds (or --server PATH), side by side with another etcd-compatible server; with
                         --cluster three members of each
@@ -136,6 +137,10 @@ fn soak(rest: &[String]) -> Result {
 
 /// A build of its own kind: as fast as a release, with assertions, and a panic is a finding.
 fn sim(rest: &[String]) -> Result {
+    // One runbook plants a bug temporarily, to reproduce the damage that an older release did.
+    if rest.iter().any(|arg| arg == "--runbooks") {
+        return shell::cargo(&test::SIM, rest);
+    }
     shell::cargo(&SIM, rest)
 }
 

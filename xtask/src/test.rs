@@ -25,7 +25,7 @@ const fn planted(program: &str) -> [&str; 11] {
 /// Looks for each planted bug.
 pub(crate) const PLANTS: [&str; 11] = planted("plants");
 /// Runs seeds without any: another build would take as long as the runs.
-const SIM: [&str; 11] = planted("sim");
+pub(crate) const SIM: [&str; 11] = planted("sim");
 
 /// What found them when it was made.
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/planted-bugs.md";
@@ -73,6 +73,9 @@ const PROGRAMS: [&str; 12] = [
 /// Seeds of whole clusters, by members.
 const SIM_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "100"), ("5", "50")];
 
+/// Seeds of random operator runbooks.
+const RUNBOOK_SEEDS: &str = "120";
+
 /// Runs everything; what cannot run here is named at the end, or is an error with `--all`.
 pub(crate) fn run(args: &[String]) -> Result {
     let all = match args {
@@ -106,6 +109,7 @@ pub(crate) fn run(args: &[String]) -> Result {
     for (members, count) in SIM_SEEDS {
         shell::cargo(&SIM, &["--members", members, "--count", count, "--twice"].map(str::to_owned))?;
     }
+    shell::cargo(&SIM, &["--runbooks", "--count", RUNBOOK_SEEDS, "--twice"].map(str::to_owned))?;
     shell::cargo(&PROGRAMS, &[])?;
     let programs = shell::target_dir().join("debug");
     let run =

@@ -125,32 +125,48 @@ struct Seen {
     member: usize,
 }
 
-/// What all members together must keep.
-#[derive(Debug)]
-pub(crate) struct Checks {
-    /// What was violated.
-    pub(crate) violations: Vec<String>,
+/// What the members of one history must agree on. The simulator assigns members to histories by what the operator did,
+/// independently of the identity that the members themselves store.
+#[derive(Debug, Default)]
+struct Lineage {
     /// Terms with their leader.
     leaders: BTreeMap<u64, usize>,
     /// Applied entries: term and digest.
     entries: BTreeMap<u64, (u64, u64)>,
     /// State sums by applied index and finished compaction.
     states: BTreeMap<(u64, i64), Seen>,
+    /// Store revisions by applied index. Unlike state sums, they are comparable at any compaction.
+    revisions: BTreeMap<u64, i64>,
+    /// The highest index that any member took for committed.
+    committed: u64,
+    /// Of members whose machines were taken back: a leader that has not applied their removal yet still counts them, and
+    /// may, for what they had acknowledged. A majority with them meets every majority without them.
+    departed: BTreeMap<u64, Mirror>,
+    /// The run has made the members diverge on purpose: their states differ until they are repaired.
+    diverged: bool,
+}
+
+/// What all members together must keep.
+#[derive(Debug)]
+pub(crate) struct Checks {
+    /// What was violated.
+    pub(crate) violations: Vec<String>,
+    /// Every history so far. Only runbooks have more than one.
+    lineages: Vec<Lineage>,
+    /// Index into `lineages`, by member.
+    lineage_of: Vec<usize>,
     /// Applied index seen last, by member.
     applied: Vec<u64>,
     /// Voters seen last, by member.
     voters: Vec<Vec<u64>>,
     /// The member that each machine is, by its id; 0 for none.
     ids: Vec<u64>,
-    /// The highest index that any member took for committed.
-    committed: u64,
     /// By member.
     mirrors: Vec<Mirror>,
-    /// Of members whose machines were taken back: a leader that has not applied their removal yet still counts them, and
-    /// may, for what they had acknowledged. A majority with them meets every majority without them.
-    departed: BTreeMap<u64, Mirror>,
     /// Members whose disk has rotted: what they lose proves nothing.
     pub(crate) rotten: Vec<bool>,
+    /// Whether a member that fences itself is a violation.
+    pub(crate) forbids_repairs: bool,
     /// Hash comparisons made.
     pub(crate) compared: u64,
     /// Comparisons of entries made.
@@ -167,24 +183,54 @@ impl Checks {
         let founders: Vec<u64> = ids.iter().copied().filter(|id| *id != 0).collect();
         Self {
             violations: Vec::new(),
-            leaders: BTreeMap::new(),
-            entries: BTreeMap::new(),
-            states: BTreeMap::new(),
+            lineages: vec![Lineage { committed: founders.len() as u64, ..Lineage::default() }],
+            lineage_of: vec![0; members],
             applied: vec![0; members],
             voters: vec![founders.clone(); members],
             ids: ids.to_vec(),
-            committed: founders.len() as u64,
             mirrors: vec![Mirror::default(); members],
-            departed: BTreeMap::new(),
             rotten: vec![false; members],
+            forbids_repairs: false,
             compared: 0,
             entries_compared: 0,
         }
     }
 
-    /// The highest index that any member took for committed.
-    pub(crate) fn committed(&self) -> u64 {
-        self.committed
+    /// The highest index that any member of this member's history took for committed.
+    pub(crate) fn committed(&self, member: usize) -> u64 {
+        self.lineages[self.lineage_of[member]].committed
+    }
+
+    fn lineage(&mut self, member: usize) -> &mut Lineage {
+        &mut self.lineages[self.lineage_of[member]]
+    }
+
+    /// Begins a history whose entries through `committed` need no quorum, and returns its number.
+    pub(crate) fn begin_history(&mut self, committed: u64) -> usize {
+        self.lineages.push(Lineage { committed, ..Lineage::default() });
+        self.lineages.len() - 1
+    }
+
+    /// The number of a member's history.
+    pub(crate) fn history_of(&self, member: usize) -> usize {
+        self.lineage_of[member]
+    }
+
+    /// Moves a stopped member to a history, with the log that `mirror` describes.
+    pub(crate) fn enter(&mut self, member: usize, id: u64, history: usize, mirror: Mirror) {
+        self.seat(member, id);
+        self.lineage_of[member] = history;
+        self.mirrors[member] = mirror;
+    }
+
+    /// Moves a running member to the history that it has caught up with.
+    pub(crate) fn rejoin(&mut self, member: usize, history: usize) {
+        self.lineage_of[member] = history;
+    }
+
+    /// Suspends or resumes the comparison of states in this member's history, and with it the ban on repairs.
+    pub(crate) fn set_diverged(&mut self, member: usize, diverged: bool) {
+        self.lineage(member).diverged = diverged;
     }
 
     /// A member's disk was emptied. What it had acknowledged, and may still be on its way, was on its disk; but if it is
@@ -197,9 +243,10 @@ impl Checks {
     pub(crate) fn seat(&mut self, member: usize, id: u64) {
         let mut mirror = std::mem::take(&mut self.mirrors[member]);
         mirror.gone |= self.rotten[member];
-        self.departed.insert(self.ids[member], mirror);
-        // Nobody is a voter who can have held something.
-        self.departed.remove(&0);
+        let before = self.ids[member];
+        if before != 0 {
+            self.lineage(member).departed.insert(before, mirror);
+        }
         self.ids[member] = id;
         self.applied[member] = 0;
         self.voters[member] = Vec::new();
@@ -241,7 +288,7 @@ impl Checks {
 
     /// Terms that had a leader.
     pub(crate) fn leaders(&self) -> u64 {
-        self.leaders.len() as u64
+        self.lineages.iter().map(|lineage| lineage.leaders.len() as u64).sum()
     }
 
     /// A member was started from its disk, whose log holds these entries above the checkpoint.
@@ -290,7 +337,7 @@ impl Checks {
     /// A member published a new state.
     pub(crate) fn look(&mut self, member: usize, node: &Node, published: &Published) {
         if published.leader == published.member_id {
-            let before = *self.leaders.entry(published.term).or_insert(member);
+            let before = *self.lineage(member).leaders.entry(published.term).or_insert(member);
             if before != member {
                 self.violated(format!("term {} has two leaders: members {before} and {member}", published.term));
             }
@@ -302,12 +349,15 @@ impl Checks {
         self.applied[member] = published.applied_index;
         self.voters[member] = node.state().conf_state().voters;
         self.state(member, node);
+        if published.fenced && self.forbids_repairs && !self.lineage(member).diverged {
+            self.violated(format!("member {member} fenced itself for a repair that nothing called for"));
+        }
     }
 
     fn applied_entry(&mut self, member: usize, entry: &raftpb::Entry) {
         let this = (entry.term, digest(&entry.encode_to_vec()));
         self.entries_compared += 1;
-        if let Some(before) = self.entries.insert(entry.index, this)
+        if let Some(before) = self.lineage(member).entries.insert(entry.index, this)
             && before != this
         {
             self.violated(format!(
@@ -323,16 +373,19 @@ impl Checks {
     /// voters are the ones that count, also when others have applied more.
     pub(crate) fn stepped(&mut self, member: usize, node: &Node) {
         let through = node.hard_state().commit;
-        if through <= self.committed {
+        let committed = self.committed(member);
+        if through <= committed {
             return;
         }
         let now = node.state().conf_state().voters;
         let before = self.voters[member].clone();
-        for index in self.committed + 1..=through {
+        for index in committed + 1..=through {
             let Some(Entry { term, .. }) = node.log_entry(index) else { continue };
-            let holds = |voter: &&u64| match self.ids.iter().position(|id| id == *voter) {
-                Some(at) => self.rotten[at] || self.mirrors[at].may_hold(index, term),
-                None => self.departed.get(voter).is_some_and(|mirror| mirror.may_hold(index, term)),
+            let departed = &self.lineages[self.lineage_of[member]].departed;
+            let holds = |voter: &&u64| {
+                let seat = self.ids.iter().position(|id| id == *voter);
+                seat.is_some_and(|at| self.rotten[at] || self.mirrors[at].may_hold(index, term))
+                    || departed.get(voter).is_some_and(|mirror| mirror.may_hold(index, term))
             };
             let held = |voters: &[u64]| (voters.iter().filter(holds).count(), voters.len());
             let is_majority = |(holders, voters): (usize, usize)| holders * 2 > voters;
@@ -345,26 +398,33 @@ impl Checks {
                 ));
             }
         }
-        self.committed = through;
+        self.lineage(member).committed = through;
     }
 
     /// Members at the same index that finished the same compaction are equal, but for one that found its disk damaged and
     /// says so.
     pub(crate) fn state(&mut self, member: usize, node: &Node) {
-        if self.rotten[member] && node.published().fenced {
+        if self.lineage(member).diverged || self.rotten[member] && node.published().fenced {
             return;
         }
         let state = node.state();
         let hash = state.hash();
         let index = state.applied_index();
         let this = Seen { sum: hash.sum, member };
-        let before = *self.states.entry((index, hash.finished)).or_insert(this);
+        let before = *self.lineage(member).states.entry((index, hash.finished)).or_insert(this);
         self.compared += u64::from(before.member != member);
         if before.sum != this.sum {
             self.violated(format!(
                 "at applied index {index} (compaction {} finished) the state of member {member} is not the one that \
                  member {} had",
                 hash.finished, before.member
+            ));
+        }
+        let revision = state.revision();
+        let expected = *self.lineage(member).revisions.entry(index).or_insert(revision);
+        if revision != expected {
+            self.violated(format!(
+                "at applied index {index} member {member} is at revision {revision}, and another was at {expected}"
             ));
         }
     }

@@ -1,5 +1,6 @@
 //! The clients' side of connections: logins, calls and watchers under way, and the history that is made of them.
 
+mod download;
 mod login;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -13,6 +14,7 @@ use cetera_services::seam::Status;
 use cetera_services::status::Code;
 use prost::Message as _;
 
+use self::download::Download;
 use self::login::{Login, wants_login};
 use crate::client::{CallId, Conn, News, WatchKey};
 
@@ -89,6 +91,7 @@ pub(crate) struct Connections {
     records: BTreeMap<(usize, WatchKey), usize>,
     /// As whom each client logs in.
     users: Vec<String>,
+    download: Option<Download>,
     pub(crate) history: History,
 }
 
@@ -222,6 +225,10 @@ impl Connections {
     /// A member's message arrives; what the client is told. An error: the stream of watchers is of no use any more, since
     /// the client must log in again.
     pub(crate) fn message(&mut self, conn: Conn, call: u64, body: Bytes, now_us: u64) -> Result<Heard, ()> {
+        if let Some(download) = self.download_of(conn, call) {
+            download.receive(body);
+            return Ok(Heard::default());
+        }
         let connection = self.get_mut(conn);
         if connection.stream.as_ref().is_some_and(|stream| stream.call == call) {
             return self.watch_response(conn, body, now_us);
@@ -235,6 +242,10 @@ impl Connections {
     /// A member ends a call. A stream of watchers that ends takes its watchers along: the connection is as good as
     /// broken for them, which the caller sees to (`Err`).
     pub(crate) fn end(&mut self, conn: Conn, call: u64, status: Status, now_us: u64) -> Result<Option<News>, ()> {
+        if let Some(download) = self.download_of(conn, call) {
+            download.end(&status);
+            return Ok(None);
+        }
         let connection = self.get_mut(conn);
         if connection.stream.as_ref().is_some_and(|stream| stream.call == call) {
             return Err(());

@@ -128,6 +128,8 @@ pub(crate) struct Core {
     pub(crate) ids: Vec<u64>,
     /// Whether faults may still be added to what happens (a power loss during a start, say).
     pub(crate) faults_on: bool,
+    /// Whether state reports between members are dropped, so that members cannot notice a divergence.
+    pub(crate) drops_reports: bool,
     pub(crate) starts: u64,
     /// Snapshots that members took over.
     pub(crate) snapshots: u64,
@@ -156,6 +158,7 @@ impl Core {
             trace,
             ids,
             faults_on: true,
+            drops_reports: false,
             starts: 0,
             snapshots: 0,
             unique: 0,
@@ -195,6 +198,9 @@ impl Core {
         if message.from != self.ids[from] {
             // Its receiver ends the connection, and with it goes whatever else was on it.
             self.checks.violated(format!("member {from} sends what is of {:x}: {}", message.from, show(&message)));
+        }
+        if self.drops_reports && matches!(message.body, Some(Body::StateReport(_))) {
+            return;
         }
         // A proposal that arrived twice would be applied twice: the transport must not double it (nor does TCP).
         let once = raft(&message).is_some_and(|message| message.r#type() == raftpb::MessageType::MsgProp);

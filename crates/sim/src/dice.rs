@@ -13,6 +13,8 @@ pub enum Stream {
     Nemesis = 3,
     /// What the operator does.
     Operator = 4,
+    /// The actions of a runbook.
+    Runbook = 5,
     /// What clients want; one stream each, above this number.
     Clients = 1_000,
 }
@@ -65,6 +67,13 @@ impl Dice {
     /// An index of a list of this length, which is not empty.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
+    }
+
+    /// Puts these in a random order.
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.index(last + 1));
+        }
     }
 
     /// One of these.

@@ -53,7 +53,9 @@ impl Client for Puppet {
 
 /// The world, for a script.
 pub struct Script {
-    world: World,
+    pub(crate) world: World,
+    /// Time between looks at what the script waits for.
+    pub(crate) look_us: u64,
     puppet: usize,
     news: Rc<RefCell<Vec<News>>>,
     outcomes: BTreeMap<CallId, Outcome>,
@@ -78,10 +80,7 @@ pub fn play(
     let mut options = Options::calm(members);
     tune(&mut options);
     let ended = listened(|| {
-        let mut world = World::with(&plan, options);
-        let news = Rc::default();
-        let puppet = world.join(Box::new(Puppet(Rc::clone(&news))));
-        let mut script = Script::new(world, puppet, news);
+        let mut script = Script::new(World::with(&plan, options));
         let played = script.all_serve().and_then(|()| story(&mut script));
         if let Err(Stuck(what)) = played {
             script.promise(false, &what);
@@ -100,9 +99,12 @@ pub fn play(
 pub struct Stuck(pub String);
 
 impl Script {
-    fn new(world: World, puppet: usize, news: Rc<RefCell<Vec<News>>>) -> Self {
+    pub(crate) fn new(mut world: World) -> Self {
+        let news = Rc::default();
+        let puppet = world.join(Box::new(Puppet(Rc::clone(&news))));
         Self {
             world,
+            look_us: LOOK_US,
             puppet,
             news,
             outcomes: BTreeMap::new(),
@@ -142,7 +144,7 @@ impl Script {
             if self.world.core.now_us >= end_us {
                 return Err(Stuck(format!("the story does not come to where {what}")));
             }
-            self.wait_us(LOOK_US);
+            self.wait_us(self.look_us);
         }
     }
 
@@ -492,7 +494,7 @@ impl Script {
         self.world.core.ids[machine]
     }
 
-    fn ask_once(&mut self, at: usize, task: Task) -> Result<Done, Stuck> {
+    pub(crate) fn ask_once(&mut self, at: usize, task: Task) -> Result<Done, Stuck> {
         let slot = self.world.ask_member(at, task);
         let mut done = None;
         self.until("a task of the operator is answered", |script| {

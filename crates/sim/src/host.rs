@@ -60,10 +60,24 @@ pub(crate) enum Seat {
     Joins,
 }
 
+/// The bootstrap flags of a member, which apply when its data directory is empty.
+#[derive(Clone, Debug)]
+pub(crate) struct Flags {
+    /// Empty for a member that joins.
+    pub(crate) founders: Vec<Member>,
+    pub(crate) cluster_id: u64,
+}
+
 /// A machine.
 pub(crate) struct Host {
     pub(crate) index: usize,
     pub(crate) seat: Seat,
+    /// Replaces the flags that follow from `seat`.
+    pub(crate) flags: Option<Flags>,
+    /// `--force-new-cluster` is set until a start succeeds.
+    pub(crate) force_new_cluster: bool,
+    /// The process may stop with an error that contains this text. It then stays down.
+    pub(crate) may_stop_with: Option<&'static str>,
     pub(crate) disk: MemoryVfs,
     pub(crate) clock: Clock,
     life: Option<Box<Life>>,
@@ -97,6 +111,9 @@ impl Host {
         Self {
             index,
             seat,
+            flags: None,
+            force_new_cluster: false,
+            may_stop_with: None,
             disk: MemoryVfs::new(),
             clock,
             life: None,
@@ -217,7 +234,10 @@ impl Host {
         }
         let vfs: Arc<dyn Vfs> = Arc::new(self.disk.clone());
         let nonce = core.dice.bits();
-        let wanted = start_of(&core.options, self.seat, core.ids[self.index], nonce, self.now_ms(core));
+        let mut wanted = start_of(&core.options, self.seat, core.ids[self.index], nonce, self.now_ms(core));
+        if let Some(Flags { founders, cluster_id }) = self.flags.clone() {
+            wanted = Start { founders, cluster_id, force_new_cluster: self.force_new_cluster, ..wanted };
+        }
         let opened = recovery::open(&vfs, Path::new(DATA_DIR), wanted);
         let outcome = opened.as_ref().map(|opened| opened.report.clone()).map_err(ToString::to_string);
         core.trace.note(core.now_us, Kind::Life, self.index as u64, u64::from(self.lives), u64::from(outcome.is_ok()));
@@ -237,6 +257,7 @@ impl Host {
             Ok(logged) => logged,
             Err(error) => return self.start_failed(&error.to_string(), core),
         };
+        self.force_new_cluster = false;
         core.checks.started(self.index, &opened.node, checkpoint, &logged);
         self.life = Some(Box::new(Life::new(opened, vfs, (self.index, self.lives), self.now(core), core)));
         self.wake_node(core);
@@ -320,6 +341,8 @@ impl Host {
     pub(crate) fn vacate(&mut self, core: &mut Core) {
         self.kill(core);
         self.seat = Seat::Nobody;
+        self.force_new_cluster = false;
+        self.may_stop_with = None;
         self.refused = None;
         self.crash_next_start = None;
         self.disk = MemoryVfs::new();
@@ -330,7 +353,7 @@ impl Host {
     fn fatal(&mut self, why: &str, core: &mut Core) {
         core.trace.say(core.now_us, &self.name(), || format!("FATAL {why}"));
         self.kill(core);
-        if core.checks.rotten[self.index] {
+        if core.checks.rotten[self.index] || self.may_stop_with.is_some_and(|text| why.contains(text)) {
             self.refused = Some(why.to_owned());
         } else if self.excused {
             self.start_later(core);

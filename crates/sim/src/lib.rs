@@ -2,7 +2,8 @@
 //! over a simulated disk, network and clock.
 //!
 //! [`run`] is one story of a cluster with its clients: faults, calm, verdict. [`plan::Plan`] says what it is to be and
-//! [`plan::Report`] what it was. Apart from it, [`crash`] runs a single member through lives that end at chosen disk
+//! [`plan::Report`] what it was. With [`Plan::runbook`], a run is a random sequence of operator actions instead.
+//! Apart from it, [`crash`] runs a single member through lives that end at chosen disk
 //! operations and compares what comes back with a reference that never crashed.
 
 pub mod actors;
@@ -25,6 +26,7 @@ pub mod plan;
 mod probe;
 mod rotted;
 pub mod run;
+mod runbook;
 pub mod shrink;
 mod task;
 mod trace;

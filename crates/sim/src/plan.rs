@@ -31,6 +31,8 @@ pub struct Plan {
     pub users: bool,
     /// Whether members have a quota that is used up now and then.
     pub quota: bool,
+    /// Whether the run is a sequence of operator actions (restores, replacements, mistakes) instead of random faults.
+    pub runbook: bool,
 }
 
 /// Of so many seeds in a row, one has users, and another one a quota.
@@ -56,7 +58,14 @@ impl Plan {
             trace: false,
             users: kind == SEED_WITH_USERS,
             quota: kind == SEED_WITH_QUOTA,
+            runbook: false,
         }
+    }
+
+    /// The runbook of a seed. The seed also selects the size of the first cluster.
+    pub fn runbook(seed: u64) -> Self {
+        let members = [3, 1, 3, 5][(seed % 4) as usize];
+        Self { runbook: true, users: true, quota: false, ..Self::new(seed, members) }
     }
 }
 

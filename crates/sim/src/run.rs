@@ -16,9 +16,11 @@ use cetera_node::limits;
 use crate::actors::PAUSE_US_MAX;
 use crate::core::Happening;
 use crate::dice::{Dice, Stream};
+use crate::directed::Stuck;
 use crate::plan::{Plan, Report};
 use crate::probe::Probe;
 use crate::rotted;
+use crate::runbook::Runbook;
 use crate::world::{World, nemesis};
 use crate::{cast, client::Client};
 
@@ -42,9 +44,23 @@ const DRAIN_US: u64 = 1_500_000;
 /// A run that is longer than this went wrong.
 const RUN_US_MAX: u64 = 1_200_000_000;
 
-/// Runs the plan with the usual clients.
+/// Runs the plan: its runbook, or its faults with the usual clients.
 pub fn run(plan: &Plan) -> Report {
-    run_with(plan, &mut cast::usual)
+    if !plan.runbook {
+        return run_with(plan, &mut cast::usual);
+    }
+    plant(plan);
+    let mut runbook = Runbook::new(plan);
+    let played = listened(|| runbook.play());
+    let mut world = runbook.into_world();
+    match played {
+        Ok(Ok(())) => {}
+        Ok(Err(Stuck(what))) => world.core.checks.violated(format!("runbook: {what}")),
+        Err(what) => world.core.checks.violated(format!("panic: {what}")),
+    }
+    let mut report = Report { seed: plan.seed, members: plan.members, ..Report::default() };
+    finish(world, &mut report);
+    report
 }
 
 /// Makes the clients of a run.
@@ -59,6 +75,9 @@ pub fn run_with(plan: &Plan, cast: Cast<'_>) -> Report {
         world.core.checks.violated(format!("panic: {what}"));
     }
     finish(world, &mut report);
+    if report.is_clean() && nemesis::is_short(&report) {
+        report.violations.push("the run had too few faults".to_owned());
+    }
     report
 }
 
@@ -330,8 +349,5 @@ fn finish(world: World, report: &mut Report) {
     report.entries = core.checks.entries_compared;
     report.hashes = core.checks.compared;
     report.violations = core.checks.violations;
-    if report.is_clean() && nemesis::is_short(report) {
-        report.violations.push("the run had too few faults".to_owned());
-    }
     report.text = core.trace.into_text();
 }

@@ -1,5 +1,6 @@
 //! A whole cluster with its clients, in one thread, from one seed.
 
+mod handshake;
 pub(crate) mod nemesis;
 pub(crate) mod operator;
 
@@ -113,7 +114,9 @@ impl World {
             Happening::Peer { from, to, message } => {
                 let content = digest(&message.encode_to_vec());
                 self.core.trace.note(self.core.now_us, Kind::Peer, from as u64, to as u64, content);
-                self.hosts[to].peer(from, message, &mut self.core);
+                if self.handshake(from, to, &message) {
+                    self.hosts[to].peer(from, message, &mut self.core);
+                }
             }
             Happening::Wire { line, at, wire } => self.hosts[at].wire(line, wire, &mut self.core),
             Happening::PeerGone { at, gone } => {

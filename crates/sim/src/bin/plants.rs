@@ -57,11 +57,24 @@ fn sizes(bug: Bug) -> &'static [usize] {
     }
 }
 
+/// Whether only operator actions can expose the bug.
+fn needs_runbook(bug: Bug) -> bool {
+    matches!(bug, Bug::RestoredLogOffered | Bug::ComparedAtEqualCompactionOnly | Bug::HistoryIgnored)
+}
+
+/// The runs of a seed in which the bug can show.
+fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
+    if needs_runbook(bug) {
+        return vec![Plan::runbook(seed)];
+    }
+    let plans = sizes(bug).iter().map(|members| Plan::new(seed, *members));
+    plans.map(|plan| Plan { users: plan.users || bug.needs_users(), ..plan }).collect()
+}
+
 fn look_for(bug: Bug, known: Option<(u64, usize)>, limit: u64) -> Option<Found> {
-    let anew = (0..limit).flat_map(|seed| sizes(bug).iter().map(move |&members| (seed, members)));
-    for (runs, (seed, members)) in (1..).zip(known.into_iter().chain(anew)) {
-        let plan = Plan::new(seed, members);
-        let plan = Plan { users: plan.users || bug.needs_users(), ..plan };
+    let known = known.and_then(|(seed, members)| plans(bug, seed).into_iter().find(|plan| plan.members == members));
+    let anew = (0..limit).flat_map(|seed| plans(bug, seed));
+    for (runs, plan) in (1..).zip(known.into_iter().chain(anew)) {
         let Some(what) = run(&Plan { plant: Some(bug), ..plan.clone() }).violations.into_iter().next() else {
             continue;
         };
@@ -70,7 +83,7 @@ fn look_for(bug: Bug, known: Option<(u64, usize)>, limit: u64) -> Option<Found> 
             continue;
         }
         let (checker, text) = told(&what);
-        return Some(Found { seed, members, runs, checker, text });
+        return Some(Found { seed: plan.seed, members: plan.members, runs, checker, text });
     }
     None
 }
@@ -113,8 +126,8 @@ is asked.
 
 *Found by* is the first to see it: `members`, what only the world sees (logs, states, votes and leaders of all members
 side by side); `linearizable`, `watch`, `lease`, `rights`, what the clients saw; `liveness`, that it comes to rest once
-faults are over; `panic`, an assertion of the member itself. Bugs of users and roles are looked for in runs whose clients
-log in (`--users`).
+faults are over; `runbook`, the expected outcome of an operator action; `panic`, an assertion of the member itself. Bugs of
+users and roles are looked for in runs whose clients log in (`--users`), and disaster recovery bugs in `--runbooks` runs.
 
 | bug | what is wrong | members | seed | runs | found by | limit, seeds |
 | --- | --- | --- | --- | --- | --- | --- |

@@ -15,6 +15,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const HELP: &str = "\
 sim [--seed N | --first A --count N] [--members 1..5]
+  --runbooks         random sequences of operator actions instead of faults; the seed selects the members
   --trace            the readable trace of each run, to standard output
   --twice            every seed twice: both runs must be the same
   --without KINDS    leave out kinds of faults (a,b,c)
@@ -39,6 +40,7 @@ struct Args {
     twice: bool,
     shrink: bool,
     users: bool,
+    runbooks: bool,
     without: Vec<FaultKind>,
     clients: Option<usize>,
     plant: Option<Bug>,
@@ -57,6 +59,7 @@ impl Args {
                 "--trace" => this.trace = true,
                 "--twice" => this.twice = true,
                 "--shrink" => this.shrink = true,
+                "--runbooks" => this.runbooks = true,
                 "--users" => this.users = true,
                 _ => {
                     let value = args.next().ok_or_else(|| format!("{flag} wants a value\n\n{HELP}"))?;
@@ -66,6 +69,14 @@ impl Args {
         }
         if this.members.is_some_and(|members| !(1..=5).contains(&members)) {
             return Err("--members is 1 to 5".to_owned());
+        }
+        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.users || this.shrink;
+        if this.runbooks
+            && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
+        {
+            return Err(
+                "--runbooks takes only --seed, --first, --count, --trace, --twice, --plant and --threads".to_owned()
+            );
         }
         Ok(this)
     }
@@ -94,7 +105,7 @@ impl Args {
     }
 
     fn plan(&self, seed: u64, members: usize) -> Plan {
-        let plan = Plan::new(seed, members);
+        let plan = if self.runbooks { Plan::runbook(seed) } else { Plan::new(seed, members) };
         Plan {
             users: self.users || plan.users,
             plant: self.plant,
@@ -136,7 +147,11 @@ fn seeds(args: &Args) -> Result<bool, String> {
     if let Some(file) = args.evidence.as_deref().filter(|_| usual) {
         evidence::write_down(file, members, args.first, &total).map_err(|error| error.to_string())?;
     }
-    summary(&total, members, begun.elapsed());
+    if args.runbooks {
+        runbook_summary(&total, begun.elapsed());
+    } else {
+        summary(&total, members, begun.elapsed());
+    }
     Ok(match args.plant {
         None => total.violations.is_empty(),
         Some(bug) => {
@@ -167,7 +182,9 @@ fn batch(args: &Args, members: usize, first: u64, count: u64, until: Option<Inst
                 std::process::exit(2);
             }
         }
-        if count == 1 {
+        if count == 1 && args.runbooks {
+            say(&format!("runbook {}: trace {:016x}", report.seed, report.trace_hash));
+        } else if count == 1 {
             single(report);
         }
         if !report.is_clean() {
@@ -188,7 +205,8 @@ fn failure(args: &Args, report: &Report) {
     }
     // The same run again, this time to be read.
     let again = run(&Plan { trace: true, ..args.plan(report.seed, report.members) });
-    let file = Path::new("target").join(format!("sim-{}-{}.trace", report.members, report.seed));
+    let kind = if args.runbooks { "runbook".to_owned() } else { report.members.to_string() };
+    let file = Path::new("target").join(format!("sim-{kind}-{}.trace", report.seed));
     let mut text = again.text.join("\n");
     for violation in &again.violations {
         text.push_str(&format!("\nVIOLATION {violation}"));
@@ -249,6 +267,20 @@ fn summary(total: &Total, members: usize, took: Duration) {
         total.compared,
         total.recovered_elections as f64 / 1e3
     ));
+}
+
+fn runbook_summary(total: &Total, took: Duration) {
+    say(&format!(
+        "{} runbooks, {} failed; source {SOURCE}, {:.1} s, {} s simulated, {} starts, {} comparisons of entries and states",
+        total.seeds,
+        total.violations.len(),
+        took.as_secs_f64(),
+        total.simulated_us / 1_000_000,
+        total.starts,
+        total.compared
+    ));
+    let actions: Vec<String> = total.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+    say(&format!("  {}", actions.join(", ")));
 }
 
 /// What time there is.

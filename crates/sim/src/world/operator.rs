@@ -245,7 +245,7 @@ impl World {
     /// than is committed, it cannot be told: somebody may have a vote that they do not know of.
     pub(crate) fn may_lose(&self, machine: usize) -> bool {
         let now = self.membership();
-        if now.applied < self.core.checks.committed() {
+        if now.applied < self.core.checks.committed(machine) {
             return false;
         }
         let id = self.core.ids[machine];
@@ -410,6 +410,6 @@ pub(crate) fn member_id(machine: usize, unique: u64) -> u64 {
     id::member_id(&peer_urls(machine), "", Some(unique as i64))
 }
 
-fn peer_urls(machine: usize) -> Vec<String> {
+pub(crate) fn peer_urls(machine: usize) -> Vec<String> {
     vec![format!("http://member-{machine}:2380")]
 }

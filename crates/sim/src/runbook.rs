@@ -1,0 +1,189 @@
+//! Plays a random sequence of operator actions on real members, and compares every member with a model after each one.
+//!
+//! A valid procedure ([`procedures`]) must end with the model's keys, leases and users on every member, and without a
+//! repair. A mistake ([`mistakes`]) splits the machines into sides with different histories: a side with a quorum must keep
+//! serving, the others must report the conflict, and no side may lose data. The operator then recovers and carries on.
+
+mod data;
+mod machines;
+mod members;
+mod mistakes;
+mod model;
+mod procedures;
+mod verify;
+
+use cetera_node::limits;
+
+use self::model::Model;
+use crate::dice::{Dice, Stream};
+use crate::directed::{Script, Stuck};
+use crate::plan::{Options, Plan};
+use crate::world::World;
+
+/// Enough for five members and their replacements.
+const MACHINES: usize = 7;
+/// Cluster sizes that the operator aims for.
+const SIZES: [usize; 5] = [1, 3, 3, 3, 5];
+/// Fewest and most actions in a run, besides the writes and faults between them.
+const ACTIONS: (u64, u64) = (3, 6);
+/// Time between looks at a condition that the operator waits for.
+const LOOK_US: u64 = 5_000;
+/// Long enough for members to exchange and compare their state reports.
+const COMPARISON_US: u64 = 2 * limits::REPORT_EVERY_MS * 1_000 + 500_000;
+/// In a build with planted bugs, one seed in this many begins with a cluster that an older release has damaged.
+const SEEDS_PER_DAMAGED_UPGRADE: u64 = 7;
+
+/// The outcome of an action. The error describes the expectation that failed.
+type Step<T = ()> = Result<T, Stuck>;
+
+/// An operator action, which starts and ends with a healthy cluster.
+type Action = fn(&mut Runbook) -> Step;
+
+/// Every action with its name and weight.
+const MENU: [(&str, u64, Action); 15] = [
+    ("save-snapshot", 2, Runbook::save_snapshot),
+    ("restore-all", 3, Runbook::restore_all),
+    ("restore-rolling", 3, Runbook::restore_rolling),
+    ("restore-one-and-grow", 3, Runbook::restore_one_and_grow),
+    ("resize", 2, Runbook::resize),
+    ("replace-one", 2, Runbook::replace_one),
+    ("replace-all", 2, Runbook::replace_all),
+    ("force-new-cluster", 2, Runbook::force_new_cluster),
+    ("cold-restore", 1, Runbook::cold_restore),
+    ("upgrade", 2, Runbook::upgrade),
+    ("mistake-restore-some", 3, Runbook::restore_some),
+    ("mistake-mix-snapshots", 2, Runbook::mix_snapshots),
+    ("mistake-wipe", 3, Runbook::wipe_some),
+    ("mistake-force", 2, Runbook::force_beside_others),
+    ("mistake-roll-back", 4, Runbook::roll_back_some),
+];
+
+/// The members of one history, and the data that they must hold.
+#[derive(Clone, Debug, Default)]
+struct Cluster {
+    machines: Vec<usize>,
+    /// IDs in the member list whose machines are lost or belong to another history.
+    absent: Vec<u64>,
+    model: Model,
+}
+
+impl Cluster {
+    fn has_quorum(&self) -> bool {
+        self.machines.len() > self.absent.len()
+    }
+}
+
+/// A snapshot file and its expected contents.
+#[derive(Clone)]
+struct Snapshot {
+    file: bytes::Bytes,
+    model: Model,
+}
+
+/// The operator and the world in which it acts.
+pub(crate) struct Runbook {
+    plan: Plan,
+    script: Script,
+    dice: Dice,
+    /// The cluster that the operator works on.
+    cluster: Cluster,
+    snapshots: Vec<Snapshot>,
+}
+
+impl Runbook {
+    pub(crate) fn new(plan: &Plan) -> Self {
+        let mut dice = Dice::new(plan.seed, Stream::Runbook);
+        let drawn = Options::draw(plan);
+        let options = Options {
+            machines: MACHINES,
+            tick_ms: 100,
+            election_ms: dice.pick(&[500, 1_000]),
+            checkpoint_log_bytes: dice.pick(&[1 << 10, 8 << 10, 64 << 20, 64 << 20]),
+            job_us: dice.pick(&[(100, 5_000), (1_000, 200_000)]),
+            fronts: 1,
+            token_ttl_ms: Some(300_000),
+            ..drawn
+        };
+        // The runbook seats the founders itself.
+        let mut script = Script::new(World::with(&Plan { members: 0, ..plan.clone() }, options));
+        script.look_us = LOOK_US;
+        script.world.core.checks.forbids_repairs = true;
+        Self { plan: plan.clone(), script, dice, cluster: Cluster::default(), snapshots: Vec::new() }
+    }
+
+    pub(crate) fn into_world(self) -> World {
+        self.script.world
+    }
+
+    /// Plays the seed's actions until one fails.
+    pub(crate) fn play(&mut self) -> Step {
+        self.act("bootstrap", Self::bootstrap)?;
+        if cfg!(feature = "plants") && self.plan.seed.is_multiple_of(SEEDS_PER_DAMAGED_UPGRADE) {
+            self.act("upgrade-damaged", Self::upgrade_damaged)?;
+        }
+        let menu: Vec<_> =
+            MENU.iter().flat_map(|&(name, weight, action)| (0..weight).map(move |_| (name, action))).collect();
+        for _ in 0..self.dice.within(ACTIONS.0, ACTIONS.1) {
+            let (name, action) = self.dice.pick(&menu);
+            self.act(name, action)?;
+        }
+        self.act("final-restart", Self::finish)
+    }
+
+    fn act(&mut self, name: &'static str, action: Action) -> Step {
+        self.note(name, self.cluster.machines.clone());
+        let done = action(self).and_then(|()| self.verify()).and_then(|()| self.interlude());
+        done.map_err(|Stuck(what)| Stuck(format!("{name}: {what}")))
+    }
+
+    /// Writes some data, and sometimes adds a fault that a healthy cluster must survive.
+    fn interlude(&mut self) -> Step {
+        self.write_some()?;
+        let machine = self.any_member();
+        match self.dice.below(12) {
+            0 | 1 => self.restart(&[machine]),
+            2 => self.restart(&self.cluster.machines.clone()),
+            3 => {
+                let leader = self.leader()?;
+                self.restart(&[leader]);
+            }
+            4 | 5 => self.transfer_leadership(machine)?,
+            6 => {
+                self.note("power-loss-at-op", machine);
+                let operations = self.dice.below(40);
+                self.script.lose_power_after(machine, operations);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Gives the members time to compare their states, and restarts them all from their disks.
+    fn finish(&mut self) -> Step {
+        let waits_for_alert = self.dice.chance(30);
+        self.script.wait_us(COMPARISON_US + if waits_for_alert { limits::UNVERIFIED_MS * 1_000 } else { 0 });
+        self.verify()?;
+        self.verify_no_alerts()?;
+        self.restart(&self.cluster.machines.clone());
+        Ok(())
+    }
+
+    /// Counts an action and writes it to the readable trace.
+    fn note(&mut self, name: &'static str, detail: impl std::fmt::Debug) {
+        let World { core, operator, .. } = &mut self.script.world;
+        *operator.counts.entry(name).or_default() += 1;
+        core.trace.say(core.now_us, "RUNBOOK", || format!("{name} {detail:?}"));
+    }
+
+    fn any_member(&mut self) -> usize {
+        self.dice.pick(&self.cluster.machines)
+    }
+
+    /// `count` members of the cluster, in random order.
+    fn some_members(&mut self, count: usize) -> Vec<usize> {
+        let mut machines = self.cluster.machines.clone();
+        self.dice.shuffle(&mut machines);
+        machines.truncate(count);
+        machines
+    }
+}

@@ -1,0 +1,224 @@
+//! Operations on machines and data directories: start, stop, wipe, copy and restore.
+
+use std::error::Error;
+use std::path::Path;
+use std::sync::Arc;
+
+use cetera_bolt::file::Database;
+use cetera_bolt::import;
+use cetera_bolt::schema::Tables;
+use cetera_bolt::snapshot::check_sum;
+use cetera_node::recovery::{self, Start};
+use cetera_state::id;
+use cetera_state::member::Member;
+use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
+
+use super::model::Model;
+use super::{Cluster, MACHINES, Runbook, Snapshot, Step};
+use crate::checks::Mirror;
+use crate::directed::Stuck;
+use crate::host::{DATA_DIR, Flags, Host, Seat, start_of};
+use crate::world::World;
+use crate::world::operator::peer_urls;
+
+/// The default `--initial-cluster-token`.
+pub(super) const TOKEN: &str = "etcd-cluster";
+
+/// A copy of a member's disk.
+pub(super) struct Backup {
+    pub(super) machine: usize,
+    disk: MemoryVfs,
+    mirror: Mirror,
+}
+
+/// The arguments that all members of a restored cluster share.
+pub(super) struct Restore {
+    snapshot: Snapshot,
+    flags: Flags,
+    bump: u64,
+    /// The history's number in the checks.
+    history: usize,
+}
+
+impl Restore {
+    /// The cluster that these machines form once they are restored.
+    pub(super) fn cluster(&self, machines: &[usize]) -> Cluster {
+        let present: Vec<u64> = machines.iter().map(|machine| founder_id(&self.flags, *machine)).collect();
+        let absent = self.flags.founders.iter().map(|member| member.id).filter(|id| !present.contains(id)).collect();
+        let mut model: Model = self.snapshot.model.clone();
+        if self.bump > 0 {
+            model.revision += self.bump as i64;
+            model.compacted = model.revision;
+        }
+        Cluster { machines: machines.to_vec(), absent, model }
+    }
+
+    fn write(&self, disk: &MemoryVfs, start: &Start) -> Result<(), Box<dyn Error>> {
+        let file = &self.snapshot.file[..];
+        if !check_sum(file)? {
+            return Err("the snapshot has no checksum".into());
+        }
+        let database = Database::open(file)?;
+        let tables = Tables::read(&database)?;
+        let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
+        recovery::make(&vfs, Path::new(DATA_DIR), start, |log| {
+            Ok(import::read(log, &database, tables, start.founders.clone(), self.bump)?)
+        })
+    }
+}
+
+/// The flags of a cluster that these machines found.
+pub(super) fn founding(machines: &[usize], token: &str) -> Flags {
+    let founder = |machine: &usize| {
+        let peer_urls = peer_urls(*machine);
+        Member { id: id::member_id(&peer_urls, token, None), peer_urls, ..Member::default() }
+    };
+    let mut founders: Vec<Member> = machines.iter().map(founder).collect();
+    founders.sort_by_key(|member| member.id);
+    let ids: Vec<u64> = founders.iter().map(|member| member.id).collect();
+    Flags { founders, cluster_id: id::cluster_id(&ids) }
+}
+
+pub(super) fn founder_id(flags: &Flags, machine: usize) -> u64 {
+    let founder = flags.founders.iter().find(|member| member.peer_urls == peer_urls(machine));
+    founder.expect("the machine is a founder").id
+}
+
+impl Runbook {
+    pub(super) fn host(&mut self, machine: usize) -> &mut Host {
+        &mut self.script.world.hosts[machine]
+    }
+
+    pub(super) fn flags(&mut self, machine: usize) -> Flags {
+        self.host(machine).flags.clone().expect("the machine has a member")
+    }
+
+    /// Machines without a member, in random order.
+    pub(super) fn free_machines(&mut self) -> Vec<usize> {
+        let mut free: Vec<usize> = (0..MACHINES).filter(|machine| self.script.id(*machine) == 0).collect();
+        self.dice.shuffle(&mut free);
+        free
+    }
+
+    /// Kills the processes or cuts their power.
+    pub(super) fn stop(&mut self, machines: &[usize]) {
+        for &machine in machines {
+            if self.dice.chance(500) {
+                self.script.kill(machine);
+            } else {
+                self.script.lose_power(machine);
+            }
+        }
+    }
+
+    /// Starts members in random order: simultaneously, in quick succession or several election timeouts apart. Some starts
+    /// are interrupted by a power loss.
+    pub(super) fn start(&mut self, machines: &[usize]) {
+        let mut order = machines.to_vec();
+        self.dice.shuffle(&mut order);
+        let gap_us = self.dice.pick(&[0, 0, 20_000, 300_000, 4_000_000]);
+        for machine in order {
+            let delay_us = self.dice.skewed(0, gap_us);
+            self.script.wait_us(delay_us);
+            if self.dice.chance(60) {
+                self.note("power-loss-at-start", machine);
+                self.host(machine).crash_next_start = Some(self.dice.below(60));
+            }
+            self.script.start(machine);
+        }
+    }
+
+    pub(super) fn restart(&mut self, machines: &[usize]) {
+        self.note("restart", machines);
+        self.stop(machines);
+        self.start(machines);
+    }
+
+    /// Stops the members and gives their machines up.
+    pub(super) fn release(&mut self, machines: &[usize]) {
+        self.stop(machines);
+        let World { core, hosts, .. } = &mut self.script.world;
+        for &machine in machines {
+            hosts[machine].vacate(core);
+            core.ids[machine] = 0;
+            core.checks.seat(machine, 0);
+        }
+    }
+
+    /// Replaces whatever is on a machine with a member that has an empty disk. Does not start it.
+    pub(super) fn install(&mut self, machine: usize, id: u64, flags: Flags, history: usize) {
+        self.release(&[machine]);
+        let World { core, hosts, .. } = &mut self.script.world;
+        hosts[machine].seat = if flags.founders.is_empty() { Seat::Joins } else { Seat::Founder };
+        hosts[machine].flags = Some(flags);
+        core.ids[machine] = id;
+        core.checks.enter(machine, id, history, Mirror::default());
+    }
+
+    /// Chooses the arguments for restoring a snapshot as a cluster on these machines.
+    pub(super) fn plan_restore(&mut self, snapshot: Snapshot, machines: &[usize], token: &str) -> Restore {
+        let bump = if self.dice.chance(100) { 1_000 } else { 0 };
+        let history = self.script.world.core.checks.begin_history(machines.len() as u64);
+        Restore { snapshot, flags: founding(machines, token), bump, history }
+    }
+
+    /// Stops the members on these machines and replaces their data directories, as `etcdutl snapshot restore` does.
+    pub(super) fn restore(&mut self, restore: &Restore, machines: &[usize]) -> Step {
+        let Model { revision, compacted, auth_enabled, .. } = restore.snapshot.model;
+        let (founders, bump) = (restore.flags.founders.len(), restore.bump);
+        let detail = format_args!(
+            "{machines:?} of {founders}: revision {revision}+{bump}, compacted {compacted}, auth {auth_enabled}"
+        );
+        self.note("restore", detail);
+        for &machine in machines {
+            let id = founder_id(&restore.flags, machine);
+            self.install(machine, id, restore.flags.clone(), restore.history);
+            let Flags { founders, cluster_id } = restore.flags.clone();
+            let start = start_of(&self.script.world.core.options, Seat::Joins, id, self.dice.bits(), 0);
+            let written = restore.write(&self.host(machine).disk, &Start { founders, cluster_id, ..start });
+            written.map_err(|error| Stuck(format!("the restore on m{machine} failed: {error}")))?;
+        }
+        Ok(())
+    }
+
+    /// Copies the disks of these machines, as a block device snapshot does.
+    pub(super) fn back_up(&mut self, machines: &[usize]) -> Vec<Backup> {
+        let World { core, hosts, .. } = &mut self.script.world;
+        let copy = |&machine: &usize| Backup {
+            machine,
+            disk: hosts[machine].disk.crash(self.dice.bits()),
+            mirror: core.checks.mirror(machine).clone(),
+        };
+        machines.iter().map(copy).collect()
+    }
+
+    /// Stops the members and puts the copies back. They continue in `history`.
+    pub(super) fn roll_back(&mut self, backups: Vec<Backup>, history: usize) {
+        for Backup { machine, disk, mirror } in backups {
+            self.note("roll-back", machine);
+            self.stop(&[machine]);
+            self.host(machine).disk = disk;
+            let id = self.script.id(machine);
+            self.script.world.core.checks.enter(machine, id, history, mirror);
+        }
+    }
+
+    /// Restarts a member with `--force-new-cluster`.
+    pub(super) fn force(&mut self, machine: usize) {
+        self.note("force", machine);
+        self.stop(&[machine]);
+        let id = self.script.id(machine);
+        let checks = &mut self.script.world.core.checks;
+        let (history, mirror) = (checks.begin_history(checks.last_index(machine)), checks.mirror(machine).clone());
+        checks.enter(machine, id, history, mirror);
+        self.host(machine).force_new_cluster = true;
+        self.start(&[machine]);
+    }
+
+    /// Makes the directory of a stopped member look as if a release without history files had written it.
+    pub(super) fn remove_history_file(&mut self, machine: usize) -> Step {
+        let (disk, dir) = (&self.host(machine).disk, Path::new(DATA_DIR).join("member"));
+        let removed = disk.remove(&dir.join("history")).and_then(|()| disk.sync_dir(&dir));
+        removed.map_err(|error| Stuck(format!("the history file of m{machine} cannot be removed: {error}")))
+    }
+}

@@ -1,0 +1,230 @@
+//! Operator mistakes that leave members of different histories running side by side, and the recovery from them.
+
+use super::machines::TOKEN;
+use super::members::published;
+use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
+
+/// Part of the error with which a member stops when the leader knows that its log was longer.
+const OLD_COPY: &str = "old copy of the data directory";
+
+impl Runbook {
+    /// Turns a single member into a cluster, waits until all members hold everything, and returns the size.
+    fn prepare_mistake(&mut self) -> Step<usize> {
+        if self.cluster.machines.len() == 1 {
+            let size = self.dice.pick(&[3, 3, 5]);
+            if self.dice.chance(500) { self.resize_to(size)? } else { self.restore_cluster(size)? }
+        }
+        self.await_agreement()?;
+        Ok(self.cluster.machines.len())
+    }
+
+    /// At least one member, but not all.
+    fn victims(&mut self, size: usize) -> Vec<usize> {
+        let count = self.dice.within(1, size as u64 - 1) as usize;
+        self.some_members(count)
+    }
+
+    /// Starts the victims. The remaining members keep running, restart with them, or come back later.
+    fn start_beside_cluster(&mut self, victims: &[usize]) {
+        let others: Vec<usize> = self.cluster.machines.iter().copied().filter(|it| !victims.contains(it)).collect();
+        match self.dice.below(4) {
+            0 => {
+                self.stop(&others);
+                self.start(&[victims, &others].concat());
+            }
+            1 => {
+                self.stop(&others);
+                self.start(victims);
+                let pause_us = self.dice.below(COMPARISON_US);
+                self.script.wait_us(pause_us);
+                self.start(&others);
+            }
+            _ => self.start(victims),
+        }
+    }
+
+    /// Restores a snapshot on only some of the members.
+    pub(super) fn restore_some(&mut self) -> Step {
+        let (snapshot, token) = (self.choose_snapshot()?, self.any_token());
+        let size = self.prepare_mistake()?;
+        let restore = self.plan_restore(self.snapshots[snapshot].clone(), &self.cluster.machines.clone(), token);
+        let victims = self.victims(size);
+        self.detach(&victims);
+        self.restore(&restore, &victims)?;
+        self.start_beside_cluster(&victims);
+        self.recover(vec![self.cluster.clone(), restore.cluster(&victims)], &[])
+    }
+
+    /// Restores every member, but from two or three different snapshots.
+    pub(super) fn mix_snapshots(&mut self) -> Step {
+        let count = self.dice.pick(&[2, 2, 3]);
+        while self.snapshots.len() < count {
+            self.save_snapshot()?;
+        }
+        self.prepare_mistake()?;
+        let machines = self.some_members(MACHINES);
+        let mut groups = vec![Vec::new(); count];
+        for (at, &machine) in machines.iter().enumerate() {
+            groups[if at < count { at } else { self.dice.index(count) }].push(machine);
+        }
+        let mut sides = Vec::new();
+        for (age, group) in groups.iter().enumerate() {
+            let restore = self.plan_restore(self.snapshots[self.snapshots.len() - 1 - age].clone(), &machines, TOKEN);
+            self.restore(&restore, group)?;
+            sides.push(restore.cluster(group));
+        }
+        self.start(&machines);
+        self.recover(sides, &[])
+    }
+
+    /// Empties some data directories, and starts those members again with their original flags.
+    pub(super) fn wipe_some(&mut self) -> Step {
+        let size = self.prepare_mistake()?;
+        let victims = self.victims(size);
+        self.note("wipe", &victims);
+        self.detach(&victims);
+        let founders = victims.iter().map(|machine| self.flags(*machine).founders.len()).max().unwrap_or(0);
+        let history = self.script.world.core.checks.begin_history(founders as u64);
+        for &machine in &victims {
+            let (id, flags) = (self.script.id(machine), self.flags(machine));
+            self.install(machine, id, flags, history);
+        }
+        let lives = self.survivor_lives();
+        self.start_beside_cluster(&victims);
+        self.script.wait_us(COMPARISON_US);
+        let were_heard = lives.is_some() && lives == self.survivor_lives();
+        self.verify_wiped(&victims, were_heard)?;
+        self.recover(vec![self.cluster.clone()], &victims)
+    }
+
+    /// How often each member of the cluster has started, if all are running.
+    fn survivor_lives(&self) -> Option<Vec<u32>> {
+        self.cluster.machines.iter().map(|&at| self.script.is_alive(at).then(|| self.script.lives(at))).collect()
+    }
+
+    /// Forces a new cluster on one or two members while the others keep running.
+    pub(super) fn force_beside_others(&mut self) -> Step {
+        self.prepare_mistake()?;
+        let count = self.dice.pick(&[1, 1, 2]);
+        let victims = self.some_members(count);
+        self.detach(&victims);
+        let mut sides = vec![self.cluster.clone()];
+        for machine in victims {
+            self.force(machine);
+            sides.push(Cluster { machines: vec![machine], absent: Vec::new(), model: self.cluster.model.clone() });
+        }
+        self.recover(sides, &[])
+    }
+
+    /// Puts old copies of their data directories back on some members.
+    pub(super) fn roll_back_some(&mut self) -> Step {
+        let size = self.prepare_mistake()?;
+        let victims = self.victims(size);
+        let (backups, old_model) = (self.back_up(&victims), self.cluster.model.clone());
+        self.put_key(victims[0])?;
+        self.interlude()?;
+        self.await_agreement()?;
+        let is_majority = victims.len() * 2 > size;
+        let checks = &mut self.script.world.core.checks;
+        let history = if is_majority {
+            checks.begin_history(checks.committed(victims[0]))
+        } else {
+            checks.history_of(victims[0])
+        };
+        self.roll_back(backups, history);
+        if is_majority && self.dice.chance(500) {
+            return self.fork(&victims, Cluster { model: old_model, ..self.cluster.clone() });
+        }
+        for &machine in &victims {
+            self.host(machine).may_stop_with = Some(OLD_COPY);
+        }
+        self.start_beside_cluster(&victims);
+        // Depending on who is elected first, the victims catch up, stop with an error, or fork the log.
+        self.script.wait_us(COMPARISON_US);
+        let machines = self.cluster.machines.clone();
+        let mut failed = false;
+        self.script.until("the rolled-back members catch up or a member reports an error", |script| {
+            let stopped = victims.iter().any(|machine| script.world.hosts[*machine].refused.is_some());
+            let isolated = machines.iter().filter_map(|at| published(script, *at)).any(|it| it.history.isolated);
+            failed = stopped || isolated;
+            failed || Self::agree(script, &machines)
+        })?;
+        if !failed {
+            // They are one history again.
+            let checks = &mut self.script.world.core.checks;
+            let survivor = machines.iter().find(|machine| !victims.contains(machine)).expect("one member is left");
+            let history = checks.history_of(*survivor);
+            for &machine in &victims {
+                checks.rejoin(machine, history);
+                self.script.world.hosts[machine].may_stop_with = None;
+            }
+            return self.verify();
+        }
+        self.script.wait_us(COMPARISON_US);
+        self.detach(&victims);
+        self.verify_recoverable(&self.cluster.clone())?;
+        self.rebuild(&victims)
+    }
+
+    /// Lets a rolled-back majority accept writes while the others are down, and then starts those.
+    fn fork(&mut self, victims: &[usize], old: Cluster) -> Step {
+        self.note("fork", victims);
+        self.detach(victims);
+        let survivors = std::mem::replace(&mut self.cluster, old);
+        self.detach(&survivors.machines);
+        self.stop(&survivors.machines);
+        // Messages in flight die with their connections.
+        self.script.wait_us(100_000);
+        self.start(victims);
+        self.verify()?;
+        self.put_key(victims[0])?;
+        for _ in 0..self.dice.below(3) {
+            self.interlude()?;
+        }
+        self.start(&survivors.machines);
+        self.recover(vec![survivors, self.cluster.clone()], &[])
+    }
+
+    /// Checks the outcome of a mistake, and continues with one of the sides. `wiped` members have no data to keep.
+    fn recover(&mut self, mut sides: Vec<Cluster>, wiped: &[usize]) -> Step {
+        let mut everyone: Vec<usize> = sides.iter().flat_map(|side| &side.machines).chain(wiped).copied().collect();
+        self.script.wait_us(COMPARISON_US);
+        for side in &mut sides {
+            if side.has_quorum() {
+                self.cluster = side.clone();
+                self.verify()?;
+                self.write_some()?;
+                self.verify()?;
+                *side = self.cluster.clone();
+            }
+        }
+        for side in sides.iter().filter(|side| !side.has_quorum()) {
+            self.verify_stranded(&side.machines, &everyone)?;
+            self.verify_recoverable(side)?;
+        }
+        self.verify_empty(wiped)?;
+        self.cluster = sides.swap_remove(self.dice.index(sides.len()));
+        everyone.retain(|machine| !self.cluster.machines.contains(machine));
+        self.rebuild(&everyone)
+    }
+
+    /// Makes a healthy cluster out of the operator's side. The `others` are shut down before or after that.
+    fn rebuild(&mut self, others: &[usize]) -> Step {
+        if self.dice.chance(500) {
+            self.release(others);
+        }
+        if self.cluster.has_quorum() {
+            self.remove_absent()?;
+        } else {
+            let machines = self.some_members(MACHINES);
+            self.release(&machines[1..]);
+            self.force(machines[0]);
+            self.cluster.machines = vec![machines[0]];
+            self.cluster.absent.clear();
+        }
+        self.verify()?;
+        self.release(others);
+        let size = self.dice.pick(&SIZES);
+        self.resize_to(size)
+    }
+}

@@ -1,0 +1,201 @@
+//! Valid procedures, as the operations guide describes them.
+
+use cetera_plant::Bug;
+
+use super::machines::{TOKEN, founder_id, founding};
+use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
+use crate::plan::Plan;
+use crate::run::plant;
+
+impl Runbook {
+    pub(super) fn bootstrap(&mut self) -> Step {
+        let machines: Vec<usize> = (0..self.plan.members).collect();
+        let flags = founding(&machines, TOKEN);
+        let history = self.script.world.core.checks.begin_history(machines.len() as u64);
+        for &machine in &machines {
+            self.install(machine, founder_id(&flags, machine), flags.clone(), history);
+        }
+        self.start(&machines);
+        self.cluster = Cluster { machines, ..Cluster::default() };
+        self.await_agreement()?;
+        let machine = self.any_member();
+        self.grant_lease(machine)?;
+        self.add_user(machine)?;
+        for _ in 0..4 {
+            self.put_key(machine)?;
+        }
+        if self.dice.chance(500) { self.enable_auth(machine) } else { Ok(()) }
+    }
+
+    /// Mostly the default token, so that member and cluster IDs repeat.
+    pub(super) fn any_token(&mut self) -> &'static str {
+        if self.dice.chance(850) { TOKEN } else { "restored" }
+    }
+
+    /// Gives the cluster up and restores a snapshot on `size` machines. Sometimes a minority starts only after the others
+    /// have accepted writes.
+    pub(super) fn restore_cluster(&mut self, size: usize) -> Step {
+        let (snapshot, token) = (self.choose_snapshot()?, self.any_token());
+        self.release(&self.cluster.machines.clone());
+        let mut machines = if self.dice.chance(700) { (0..MACHINES).collect() } else { self.free_machines() };
+        machines.truncate(size);
+        let restore = self.plan_restore(self.snapshots[snapshot].clone(), &machines, token);
+        self.dice.shuffle(&mut machines);
+        let (early, late) = machines.split_at(if self.dice.chance(400) { size / 2 + 1 } else { size });
+        self.restore(&restore, early)?;
+        self.start(early);
+        self.cluster = restore.cluster(early);
+        self.verify()?;
+        if !late.is_empty() {
+            self.interlude()?;
+            self.restore(&restore, late)?;
+            self.start(late);
+            self.cluster.machines.extend(late);
+            self.cluster.absent.clear();
+        }
+        Ok(())
+    }
+
+    pub(super) fn restore_all(&mut self) -> Step {
+        let size = self.dice.pick(&SIZES);
+        self.restore_cluster(size)
+    }
+
+    pub(super) fn restore_one_and_grow(&mut self) -> Step {
+        self.restore_cluster(1)?;
+        if self.dice.chance(500) {
+            self.interlude()?;
+        }
+        let size = self.dice.pick(&[3, 3, 5]);
+        self.resize_to(size)
+    }
+
+    /// Restores the members one after the other, while the rest of the old cluster keeps running.
+    pub(super) fn restore_rolling(&mut self) -> Step {
+        let (snapshot, token) = (self.choose_snapshot()?, self.any_token());
+        self.await_agreement()?;
+        let machines = self.some_members(MACHINES);
+        let restore = self.plan_restore(self.snapshots[snapshot].clone(), &machines, token);
+        for &machine in &machines {
+            self.restore(&restore, &[machine])?;
+            self.start(&[machine]);
+            let pause_us = self.dice.skewed(0, 2 * COMPARISON_US);
+            self.script.wait_us(pause_us);
+        }
+        self.cluster = restore.cluster(&machines);
+        Ok(())
+    }
+
+    pub(super) fn resize(&mut self) -> Step {
+        let sizes: Vec<usize> = SIZES.into_iter().filter(|size| *size != self.cluster.machines.len()).collect();
+        let size = self.dice.pick(&sizes);
+        self.resize_to(size)
+    }
+
+    /// Replaces a running member, or one whose disk was lost.
+    pub(super) fn replace_one(&mut self) -> Step {
+        let (old, size) = (self.any_member(), self.cluster.machines.len());
+        if size == 1 || self.dice.chance(500) {
+            return self.replace(old, None);
+        }
+        self.await_agreement()?;
+        self.note("lose-disk", old);
+        self.detach(&[old]);
+        self.release(&[old]);
+        self.write_some()?;
+        self.remove_absent()?;
+        self.resize_to(size)
+    }
+
+    pub(super) fn replace_all(&mut self) -> Step {
+        self.some_members(MACHINES).into_iter().try_for_each(|old| self.replace(old, None))
+    }
+
+    /// Loses all members but one, forces a new cluster on it, and grows that.
+    pub(super) fn force_new_cluster(&mut self) -> Step {
+        self.await_agreement()?;
+        let machines = self.some_members(MACHINES);
+        self.release(&machines[1..]);
+        self.force(machines[0]);
+        self.cluster.machines = vec![machines[0]];
+        self.verify()?;
+        let size = self.dice.pick(&SIZES);
+        self.resize_to(size)
+    }
+
+    /// Rolls every member back to copies that were taken at the same time.
+    pub(super) fn cold_restore(&mut self) -> Step {
+        self.await_agreement()?;
+        let before = self.cluster.clone();
+        let committed = self.script.world.core.checks.committed(before.machines[0]);
+        let backups = self.back_up(&before.machines);
+        self.interlude()?;
+        self.stop(&before.machines);
+        // Messages in flight die with their connections.
+        self.script.wait_us(100_000);
+        let history = self.script.world.core.checks.begin_history(committed);
+        self.roll_back(backups, history);
+        self.start(&before.machines);
+        self.cluster = before;
+        Ok(())
+    }
+
+    /// Restarts a healthy cluster on directories without a history file.
+    pub(super) fn upgrade(&mut self) -> Step {
+        self.await_agreement()?;
+        self.stop_as_older_release()?;
+        self.start(&self.cluster.machines.clone());
+        Ok(())
+    }
+
+    fn stop_as_older_release(&mut self) -> Step {
+        let machines = self.cluster.machines.clone();
+        for &machine in &machines {
+            // A power loss also cancels one that is still pending, which would hit the removal.
+            self.script.lose_power(machine);
+            self.remove_history_file(machine)?;
+        }
+        // Messages in flight die with their connections.
+        self.script.wait_us(100_000);
+        Ok(())
+    }
+
+    /// Upgrades a restored cluster whose joiners an older release has left without the snapshot's data. At least one
+    /// restored member remains, and all the others must be repaired from it. This is the only action that allows repairs.
+    pub(super) fn upgrade_damaged(&mut self) -> Step {
+        let machine = self.any_member();
+        self.compact(machine)?;
+        let snapshot = self.download(machine)?;
+        self.release(&self.cluster.machines.clone());
+        // The older release offered the restored log, and its members could not compare the resulting states.
+        plant(&Plan { plant: Some(Bug::RestoredLogOffered), ..self.plan.clone() });
+        self.script.world.core.drops_reports = true;
+        let machines: Vec<usize> = (0..self.dice.pick(&[1, 3])).collect();
+        let restore = self.plan_restore(snapshot, &machines, TOKEN);
+        self.restore(&restore, &machines)?;
+        let intact = machines[0];
+        self.script.world.core.checks.set_diverged(intact, true);
+        self.start(&machines);
+        self.cluster = restore.cluster(&machines);
+        self.verify()?;
+        for &old in &machines[1..self.dice.within(2, 3).min(machines.len() as u64) as usize] {
+            self.replace(old, Some(intact))?;
+        }
+        let size = self.dice.pick(&[3, 3, 5]);
+        while self.cluster.machines.len() < size {
+            let machine = self.free_machines()[0];
+            self.add_member(machine, intact)?;
+        }
+        self.await_agreement()?;
+        if self.check_members().is_err() {
+            self.note("found-damaged", ());
+        }
+        self.stop_as_older_release()?;
+        plant(&self.plan);
+        self.script.world.core.drops_reports = false;
+        self.start(&self.cluster.machines.clone());
+        self.await_repair()?;
+        self.script.world.core.checks.set_diverged(intact, false);
+        Ok(())
+    }
+}

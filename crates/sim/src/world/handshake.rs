@@ -1,0 +1,27 @@
+//! Models the checks that the server's peer transport makes before it accepts a connection.
+
+use cetera_node::Event;
+use cetera_node::history::History;
+use cetera_proto::ceterapb::PeerMessage;
+
+use super::World;
+
+impl World {
+    /// Whether the receiver accepts a message. It refuses one for another member or cluster ID. It also refuses a removed or
+    /// unknown sender of another history, and that sender learns why. All members pass unless a runbook has set their flags.
+    pub(super) fn handshake(&mut self, from: usize, to: usize, message: &PeerMessage) -> bool {
+        let (Some(node), Some(flags)) = (self.hosts[to].node(), &self.hosts[from].flags) else { return true };
+        let receiver = node.published();
+        if (receiver.member_id, receiver.cluster_id) != (message.to, flags.cluster_id) {
+            return false;
+        }
+        let (own, theirs) = (receiver.history.history, History::of(message.history.as_ref()));
+        let is_known = receiver.members.iter().any(|member| member.id == message.from);
+        let is_foreign = !is_known && own.conflict_with(theirs).is_some()
+            || receiver.removed_members.contains(&message.from) && !theirs.accepts_removal_by(own);
+        if is_foreign && self.core.ids[from] == message.from {
+            self.hosts[from].send(Event::PeerForeign(message.to), &mut self.core);
+        }
+        !is_foreign
+    }
+}
