@@ -19,7 +19,6 @@ use cetera_state::State;
 
 use self::reports::{Reports, Verdict};
 use self::verified::Verified;
-use crate::history::History;
 use crate::limits;
 
 /// What a member knows of its state.
@@ -134,7 +133,6 @@ impl Health {
     pub(crate) fn judge(
         &mut self,
         member_id: u64,
-        history: History,
         state: &State,
         is_there: impl Fn(u64) -> bool,
         now_ms: u64,
@@ -144,13 +142,7 @@ impl Health {
         if (self.met_damage || is_damaged) && self.reports.sound().any(|it| voters.contains(&it) && is_there(it)) {
             return Finding::Wrong;
         }
-        // Older releases let joiners replay a restored member's log onto an empty state. Those joiners lack the snapshot's
-        // compaction, and are wrong even if they are the majority.
-        let trusts_compaction = history.is_legacy();
-        if trusts_compaction && self.reports.lacks_compaction(state) {
-            return Finding::Wrong;
-        }
-        match self.reports.compare(member_id, &voters, trusts_compaction) {
+        match self.reports.compare(member_id, &voters) {
             Verdict::Equal => self.undecided_since_ms = None,
             Verdict::Wrong => return Finding::Wrong,
             Verdict::Undecided { all_spoke } => {
@@ -163,9 +155,9 @@ impl Health {
         Finding::Sound
     }
 
-    /// Whether `state` lacks a compaction that another member has reported, and so cannot repair this member.
-    pub(crate) fn lacks_compaction(&self, state: &State) -> bool {
-        self.reports.lacks_compaction(state)
+    /// The revision that `member` last reported to be compacted to, or -1.
+    pub(crate) fn compaction_of(&self, member: u64) -> i64 {
+        self.reports.compaction_of(member)
     }
 
     /// Updates the list of unverified members. Returns whether it changed.

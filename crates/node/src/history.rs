@@ -7,7 +7,7 @@
 //! A history gets its ID in one of three ways:
 //!
 //! - A sole founder picks a random ID at startup.
-//! - Among several founders, the first leader commits a random request, whose fingerprint becomes the ID.
+//! - Among several founders, the first leader commits a no-op request with a random value. Its fingerprint is the ID.
 //! - A member without an ID (a joiner or a late founder) adopts the ID of the first compatible member that contacts it.
 //!
 //! `--force-new-cluster` keeps the ID and starts a new branch, which is a different history.
@@ -25,6 +25,10 @@ use cetera_state::EMPTY_ORIGIN;
 
 pub(crate) use self::file::HistoryFile;
 pub(crate) use self::peers::{Admission, Peers};
+
+/// The origin of a joiner in a legacy history that has not received a snapshot. Its state is the log applied to an empty state,
+/// which is wrong if the cluster was restored.
+pub(crate) const REPLAYED_ORIGIN: u64 = 2;
 
 /// The identity of a cluster's history.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -69,16 +73,25 @@ impl History {
 
     /// Whether the log starts from a restored snapshot.
     pub fn is_restored(self) -> bool {
-        self.origin != 0 && self.origin != EMPTY_ORIGIN
+        self.has_known_origin() && self.origin != EMPTY_ORIGIN
+    }
+
+    fn has_known_origin(self) -> bool {
+        self.origin != 0 && self.origin != REPLAYED_ORIGIN
+    }
+
+    /// Whether a member of this history joined the cluster of `other` without its restored data, as older releases allowed.
+    pub(crate) fn lacks_data_of(self, other: History) -> bool {
+        self.origin == REPLAYED_ORIGIN && other.is_restored()
     }
 
     /// Why the two cannot be the same history, if they cannot.
     pub fn conflict_with(self, other: History) -> Option<Conflict> {
         // A cluster of unknown origin may be the one that the restore is meant to replace.
         let cannot_verify = |one: History, other: History| {
-            one.is_restored() && !one.is_decided() && other.is_legacy() && other.origin == 0
+            one.is_restored() && !one.is_decided() && other.is_legacy() && !other.has_known_origin()
         };
-        if self.origin != other.origin && self.origin != 0 && other.origin != 0 {
+        if self.origin != other.origin && self.has_known_origin() && other.has_known_origin() {
             Some(Conflict::Origin)
         } else if cannot_verify(self, other) || cannot_verify(other, self) {
             Some(Conflict::OlderRelease)
@@ -98,7 +111,7 @@ impl History {
         match self.conflict_with(other) {
             // A restored member may have the ID of a member that an earlier cluster removed.
             None => self.is_decided() || !self.is_restored(),
-            // The members that a forced member gave up must stop, or two clusters would accept writes.
+            // The members that a forced member removed must stop, or two clusters would accept writes.
             Some(Conflict::Branch) => other.branch > self.branch,
             Some(_) => false,
         }
@@ -184,6 +197,7 @@ mod tests {
             (JOINER, History::LEGACY, None),
             (RESTORED, upgraded(RESTORED), None),
             (upgraded(RESTORED), History::LEGACY, None),
+            (upgraded(RESTORED), upgraded(History { origin: REPLAYED_ORIGIN, ..JOINER }), None),
             (FRESH, RESTORED, Some(Conflict::Origin)),
             (RESTORED, History { origin: 0xdef, ..JOINER }, Some(Conflict::Origin)),
             (upgraded(FRESH), upgraded(RESTORED), Some(Conflict::Origin)),

@@ -256,8 +256,8 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let founding = identity::founding_end(&reader).min(hard_state.commit);
     let mut replayed_bytes = replay(&mut applied_state, &reader, founding, &mut damaged)?;
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
-    let mut history =
-        identity::identify(&history_file, metadata.node_id, &applied_state, &reader, &hard_state, start.nonce)?;
+    let found = identity::Found { member_id: metadata.node_id, log: &reader, hard_state, checkpoint };
+    let mut history = found.identify(&history_file, &applied_state, start.nonce)?;
     let mut forced = None;
     if start.force_new_cluster && !first_start {
         let undecided = read_after(&reader, restored.max(hard_state.commit))?;
@@ -266,6 +266,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let commit = if is_planted(Bug::UncommittedApplied) { u64::MAX } else { hard_state.commit };
     replayed_bytes += replay(&mut applied_state, &reader, commit, &mut damaged)?;
     let replayed = applied_state.applied_index() - restored;
+    history = found.after_replay(history, &history_file, &applied_state)?;
     if let Some(forced) = &mut forced {
         alone::check(metadata.node_id, &applied_state)?;
         // The new branch must be durable before the log departs from the old history.
@@ -535,7 +536,7 @@ fn replay(state_machine: &mut State, log: &WalReader, commit: u64, damaged: &mut
     each_logged(log, next, through, |entry| {
         bytes += log_bytes(entry);
         if entry.kind == EntryKind::Normal && damaged.found.is_some() {
-            state_machine.apply_empty(entry.index, entry.term);
+            state_machine.skip(entry.index, entry.term, &entry.data);
             return Ok(());
         }
         match apply_again(state_machine, entry) {

@@ -46,6 +46,7 @@ use cetera_tls::Tls;
 use tokio::sync::Notify;
 use tokio::task::LocalSet;
 
+pub(crate) use self::accept::TRANSPORT_PATHS;
 use self::frame::Encoder;
 pub use self::http::PeerHttp;
 use self::link::Kind;

@@ -72,7 +72,9 @@ impl Admission {
 
 /// Whether this member may answer such a call now (G-9, G-10).
 pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> Result<(), Error> {
-    if cx.published.cluster_version.is_empty() {
+    // An isolated member may never learn a cluster version, and its status says why.
+    let explains = cx.published.history.isolated && method.id == MethodId::Status;
+    if cx.published.cluster_version.is_empty() && !explains {
         return Err(Error::NotCapable);
     }
     // It goes on for the sake of the others. What clients wrote to several of its kind would be lost.

@@ -149,6 +149,17 @@ impl State {
         self.advance(index, term);
     }
 
+    /// Passes over a committed entry without performing its request, because the state is damaged.
+    ///
+    /// # Panics
+    /// As [`State::apply`].
+    pub fn skip(&mut self, index: u64, term: u64, request: &[u8]) {
+        self.advance(index, term);
+        if !request.is_empty() {
+            self.epochs.mark(request);
+        }
+    }
+
     fn advance(&mut self, index: u64, term: u64) {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, once each");
         assert!(term >= self.applied_term, "entry {index} of term {term} after term {}", self.applied_term);

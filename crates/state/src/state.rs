@@ -183,7 +183,7 @@ impl State {
     }
 
     /// A fingerprint of the data that a new cluster starts from. All members restored from one snapshot get the same value.
-    /// Never 0.
+    /// Values below 256, other than [`EMPTY_ORIGIN`], are reserved for the caller.
     pub fn origin(&self) -> u64 {
         if self.revision() == 1 && self.cluster_version().is_none() && self.leases.is_empty() && self.auth.is_pristine()
         {
@@ -191,7 +191,7 @@ impl State {
         }
         let (store_sum, _) = self.store.hash_sum();
         let numbers = [self.revision() as u64, self.store.compacted() as u64, store_sum, self.tables_sum()];
-        fingerprint(Kind::Origin, &numbers, b"").max(EMPTY_ORIGIN + 1)
+        fingerprint(Kind::Origin, &numbers, b"").max(256)
     }
 
     /// The part of the hash that covers leases, users, roles, alarms and versions.

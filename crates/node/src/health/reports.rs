@@ -129,11 +129,9 @@ impl Reports {
         self.others.retain(|member, _| is_member(*member));
     }
 
-    /// Whether a sound member had compacted further, at or before the applied index of `state`, than `state` has.
-    pub(super) fn lacks_compaction(&self, state: &State) -> bool {
-        let is_ahead = |it: &StateAt| it.index <= state.applied_index() && compaction(it) > state.store().compacted();
-        !is_planted(Bug::ComparedAtEqualCompactionOnly)
-            && self.sound().filter_map(|member| self.others.get(&member)).flat_map(|it| &it.states).any(is_ahead)
+    pub(super) fn compaction_of(&self, member: u64) -> i64 {
+        let current = self.others.get(&member).and_then(|report| report.states.last());
+        current.map_or(-1, |it| if it.outline == 0 { it.finished } else { it.compacted })
     }
 
     /// The most recent proof that `member` has the same state as this member.
@@ -148,20 +146,13 @@ impl Reports {
         Some(Confirmation { index: newest.index, is_current })
     }
 
-    /// Compares the full hashes where both members had finished the same compaction, and the outlines everywhere. With
-    /// `trusts_compaction`, members that lack one of this member's compactions do not count.
-    pub(super) fn compare(&self, member_id: u64, voters: &[u64], trusts_compaction: bool) -> Verdict {
-        let counts =
-            |own: &StateAt, it: &StateAt| !(trusts_compaction && it.outline != 0 && it.compacted < own.compacted);
-        let sums = self.compare_by(member_id, voters, |own, it| {
-            (it.finished == own.finished && counts(own, it)).then_some(it.sum)
-        });
+    /// Compares the full hashes where both members had finished the same compaction, and the outlines everywhere.
+    pub(super) fn compare(&self, member_id: u64, voters: &[u64]) -> Verdict {
+        let sums = self.compare_by(member_id, voters, |own, it| (it.finished == own.finished).then_some(it.sum));
         if is_planted(Bug::ComparedAtEqualCompactionOnly) {
             return sums;
         }
-        sums.max(
-            self.compare_by(member_id, voters, |own, it| (it.outline != 0 && counts(own, it)).then_some(it.outline)),
-        )
+        sums.max(self.compare_by(member_id, voters, |_, it| (it.outline != 0).then_some(it.outline)))
     }
 
     /// The worst verdict at any index since a majority last agreed with this member. Earlier differences are for the
@@ -198,11 +189,6 @@ impl Reports {
     fn own_states(&self) -> impl Iterator<Item = &StateAt> {
         self.own.iter().flatten().chain(&self.resting)
     }
-}
-
-/// The highest revision that a reported state is known to be compacted to.
-fn compaction(state: &StateAt) -> i64 {
-    if state.outline == 0 { state.finished } else { state.compacted }
 }
 
 fn state_now(state: &State) -> StateAt {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_storage::crc::crc32c;
-use cetera_storage::vfs::{Vfs, read_file, replace_file};
+use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::History;
 
@@ -37,6 +37,12 @@ impl HistoryFile {
     pub(crate) fn write(&self, history: History) -> io::Result<()> {
         replace_file(self.vfs.as_ref(), &self.member_dir, NAME, line(history).as_bytes())
             .map_err(|error| self.named(&error))
+    }
+
+    /// Removes the file durably, if it exists.
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        let removed = remove_if_present(self.vfs.as_ref(), &self.member_dir.join(NAME));
+        removed.and_then(|()| self.vfs.sync_dir(&self.member_dir)).map_err(|error| self.named(&error))
     }
 
     fn named(&self, error: &io::Error) -> io::Error {

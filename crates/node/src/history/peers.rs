@@ -11,7 +11,7 @@ use cetera_raft::{Entry, EntryKind};
 use cetera_state::{Epochs, State};
 use prost::Message as _;
 
-use super::{Conflict, History, HistoryFile, HistoryStatus};
+use super::{Conflict, History, HistoryFile, HistoryStatus, REPLAYED_ORIGIN};
 use crate::limits;
 
 /// Conflicts that are tracked at most. Only a sender that is not a member can exceed it.
@@ -38,6 +38,8 @@ pub(crate) struct Peers {
     started: BTreeSet<u64>,
     /// The epochs of the whole log at startup, applied or not.
     logged: Epochs,
+    /// Another member has restored data that this member joined without.
+    lacks_data: bool,
     isolated: bool,
     status: Arc<HistoryStatus>,
 }
@@ -52,7 +54,17 @@ impl Peers {
         let entries = unapplied.iter().map(|entry| (entry.index, entry.term, request(entry)));
         let logged = state.epochs().extended(state.applied_term(), entries);
         let status = Arc::new(HistoryStatus { history, ..HistoryStatus::default() });
-        Self { history, file, unsaved: false, conflicts: BTreeMap::new(), started, logged, isolated: false, status }
+        Self {
+            history,
+            file,
+            unsaved: false,
+            conflicts: BTreeMap::new(),
+            started,
+            logged,
+            lacks_data: false,
+            isolated: false,
+            status,
+        }
     }
 
     pub(crate) fn history(&self) -> History {
@@ -92,7 +104,12 @@ impl Peers {
             (true, true) => Admission::Accept,
             (true, false) => Admission::Ignore,
             (false, true) => {
-                let origin = if self.history.origin == 0 { theirs.origin } else { self.history.origin };
+                let origin = match self.history.origin {
+                    // The leader may be an older release, which does not always send a snapshot.
+                    0 if theirs.is_legacy() => REPLAYED_ORIGIN,
+                    0 => theirs.origin,
+                    own => own,
+                };
                 self.decide(History { origin, ..theirs });
                 Admission::Accept
             }
@@ -133,6 +150,27 @@ impl Peers {
         }
     }
 
+    /// Whether an accepted stamp proves that this member joined the sender's cluster without its restored data. A joiner's ID
+    /// is unique, so a sender that lists it shares its log.
+    pub(crate) fn shows_missing_data(&mut self, stamp: Option<&HistoryStamp>) -> bool {
+        let shows = self.history.lacks_data_of(History::of(stamp)) && stamp.is_some_and(|it| it.receiver_started);
+        self.lacks_data |= shows;
+        shows
+    }
+
+    /// Whether the state of a member with this history may replace this member's state without losing restored data.
+    pub(crate) fn trusts_state_of(&self, theirs: History) -> bool {
+        if self.lacks_data { theirs.is_restored() } else { !theirs.lacks_data_of(self.history) }
+    }
+
+    /// This member has installed the state of a member with this history.
+    pub(crate) fn state_replaced(&mut self, theirs: History) {
+        self.lacks_data = false;
+        if self.history.origin == REPLAYED_ORIGIN {
+            self.decide(History { origin: theirs.origin, ..self.history });
+        }
+    }
+
     /// Takes the ID from the first request in the log, once that is applied.
     pub(crate) fn decide_from_log(&mut self, state: &State) {
         if !self.history.is_decided()
@@ -147,7 +185,7 @@ impl Peers {
         self.unsaved = true;
     }
 
-    /// Makes a newly decided ID durable. This happens once in the lifetime of a data directory.
+    /// Makes a changed history durable. This happens once or twice in the lifetime of a data directory.
     pub(crate) fn save(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.unsaved) { self.file.write(self.history) } else { Ok(()) }
     }

@@ -33,7 +33,7 @@ impl Node {
         }
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() || self.health.is_broken() || self.skips(entry.index) => {
-                self.state.apply_empty(entry.index, entry.term);
+                self.state.skip(entry.index, entry.term, &entry.data);
             }
             EntryKind::Normal => {
                 let is_awaited = |id| self.proposals.is_awaited(id);

@@ -32,7 +32,7 @@ impl Node {
             self.give_up_leadership(effects);
             return false;
         }
-        match self.health.judge(self.config.member_id, self.peers.history(), &self.state, is_there, self.now_ms) {
+        match self.health.judge(self.config.member_id, &self.state, is_there, self.now_ms) {
             Finding::Sound => false,
             Finding::Wrong => {
                 self.fence(Trust::Wrong, effects);
@@ -76,10 +76,18 @@ impl Node {
     fn answer_fenced(&mut self) {
         if self.leads()
             && !self.health.is_fenced()
-            && let Some((fenced, asking)) = self.health.take_asking()
+            && let Some((fenced, mut asking)) = self.health.take_asking()
         {
+            let compacted = self.state.store().compacted();
+            asking.retain(|member| self.may_repair(compacted, self.health.compaction_of(*member)));
             self.outgoing.replace(&fenced, &asking, self.group.last_index());
         }
+    }
+
+    /// Whether a state compacted to revision `source` may replace one compacted to `target`. In a legacy history, a majority
+    /// may have joined without the restored data and its compaction, so the target may be the only complete copy.
+    pub(super) fn may_repair(&self, source: i64, target: i64) -> bool {
+        source >= target || !self.peers.history().is_legacy()
     }
 
     /// Nobody can say who is wrong: all writes stop. Whether that is in the raft log now.

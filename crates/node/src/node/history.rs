@@ -63,7 +63,9 @@ impl Node {
         self.peers.save().map_err(fatal)?;
         let patience_ms = limits::ISOLATION_ELECTIONS * self.config.election_ms;
         let is_stranded = self.leader() == 0 && self.now_ms >= self.leader_since_ms + patience_ms;
-        let is_current = self.leader() != 0 && self.state.applied_term() == self.group.term();
+        let has_published =
+            || self.state.membership().get(self.config.member_id).is_some_and(|own| !own.client_urls.is_empty());
+        let is_current = self.leader() != 0 && self.state.applied_term() == self.group.term() && has_published();
         self.dirty |= self.peers.review(is_stranded, is_current, self.now_ms);
         Ok(())
     }

@@ -5,6 +5,7 @@ use cetera_proto::raftpb::MessageType;
 
 use super::{Mode, Node, was_removed};
 use crate::event::{Effects, Event, Refusal, Renewal, Reply};
+use crate::health::Trust;
 use crate::history::{Conflict, History};
 use crate::limits;
 use crate::read::{LeaseWant, Waiting};
@@ -47,7 +48,11 @@ impl Node {
             Event::PeerUnreachable(member) => self.group.report_unreachable(member),
             Event::PeerForeign(member) => self.peers.reject(member, Conflict::Reported, self.now_ms),
             Event::Snapshot(snapshot) => {
-                if self.mode == Mode::Running && self.admits(snapshot.message().from, snapshot.history()) {
+                let (from, stamp) = (snapshot.message().from, snapshot.history());
+                if self.mode == Mode::Running
+                    && self.admits(from, stamp)
+                    && self.peers.trusts_state_of(History::of(stamp))
+                {
                     self.incoming.arrived(snapshot);
                 }
             }
@@ -111,6 +116,9 @@ impl Node {
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
             self.heard_ms.insert(from, self.now_ms);
+            if self.peers.shows_missing_data(history.as_ref()) && !self.health.is_fenced() {
+                self.fence(Trust::Wrong, effects);
+            }
         }
         match body {
             // A snapshot comes with its files, but for one that says nothing new: its sender is told so.
@@ -138,7 +146,13 @@ impl Node {
             Some(Body::LeaseAnswer(answer)) if is_member => {
                 self.leases.answered(answer, self.now_ms, &mut effects.replies)
             }
-            Some(Body::StateReport(report)) if is_member => self.health.hear(from, report),
+            Some(Body::StateReport(mut report)) if is_member => {
+                // Members that lack the restored data agree with each other, and must not outvote the ones that have it.
+                if !self.peers.trusts_state_of(History::of(history.as_ref())) {
+                    report.states.clear();
+                }
+                self.health.hear(from, report);
+            }
             Some(Body::ChangeRefused(id)) if is_member => self.change_refused(id, effects),
             // From one that is no member, or of a later version: to us it says nothing.
             Some(Body::LeaseAsk(_) | Body::LeaseAnswer(_) | Body::StateReport(_) | Body::ChangeRefused(_)) | None => {}

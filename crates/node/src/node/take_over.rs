@@ -18,6 +18,7 @@ use cetera_state::auth::TokenEffect;
 
 use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Refusal};
+use crate::history::History;
 use crate::job::{CatchUp, Job};
 
 impl Node {
@@ -36,6 +37,7 @@ impl Node {
     ) -> Result<(), Fatal> {
         let snapshot = self.incoming.take_offered(metadata);
         let snapshot = snapshot.ok_or_else(|| Fatal("the group took a snapshot over that was not received".into()))?;
+        self.peers.state_replaced(History::of(snapshot.history()));
         let (state, log) = snapshot.commit().map_err(fatal)?;
         self.replace_state(state, (metadata.index, log), effects);
         Ok(())
@@ -47,10 +49,6 @@ impl Node {
         // The next start must find the write-ahead log behind it, too.
         let follows = self.retention.wal.range().0 <= given.index() + 1 && self.checkpoints.index() <= given.index();
         if self.mode != Mode::Running || !self.health.is_fenced() || given.log() <= self.checkpoints.log() || !follows {
-            return Ok(());
-        }
-        // A leader that still runs an older release may have the same defect as this member.
-        if self.health.lacks_compaction(given.state()) {
             return Ok(());
         }
         let (next, applied) = (given.state().applied_index() + 1, self.state.applied_index());
@@ -70,7 +68,11 @@ impl Node {
                 return Ok(());
             }
         }
+        if !self.may_repair(given.state().store().compacted(), self.state.store().compacted()) {
+            return Ok(());
+        }
         let index = given.index();
+        self.peers.state_replaced(History::of(given.history()));
         let (state, log) = given.commit().map_err(fatal)?;
         if !is_same(&state.conf_state(), &self.group.conf_state()) {
             return Err(Fatal("this member had gone wrong about who the others are; start it again".into()));

@@ -7,7 +7,7 @@ use cetera_state::State;
 use cetera_storage::wal::WalReader;
 
 use super::{StartError, storage};
-use crate::history::{History, HistoryFile};
+use crate::history::{History, HistoryFile, REPLAYED_ORIGIN};
 
 /// The term of the entries that add the founders. Elected leaders have higher terms.
 const FOUNDING_TERM: u64 = 1;
@@ -21,39 +21,66 @@ pub(super) fn founding_end(log: &WalReader) -> u64 {
     terms.iter().find(|(_, term)| *term > FOUNDING_TERM).map_or(log.range().1, |(first, _)| first - 1)
 }
 
-/// Returns the stored history, or derives and stores one. `state` must have applied the founding entries and, unless it
-/// comes from a later checkpoint, nothing else.
-pub(super) fn identify(
-    file: &HistoryFile,
-    member_id: u64,
-    state: &State,
-    log: &WalReader,
-    hard_state: &HardState,
-    random: u64,
-) -> Result<History, StartError> {
-    if let Some(history) = file.read().map_err(storage)? {
-        return Ok(history);
-    }
-    let is_founder = state.applied_term() == FOUNDING_TERM && state.membership().get(member_id).is_some();
-    let undecided = History { origin: if is_founder { state.origin() } else { 0 }, ..History::default() };
-    let history = if has_taken_part(member_id, state, log, hard_state) {
-        History { id: History::LEGACY.id, ..undecided }
-    } else if is_founder && state.members().len() == 1 {
-        undecided.decided(random)
-    } else {
-        undecided
-    };
-    match file.write(history) {
-        // A full disk must not prevent an upgrade. The next start derives the history again.
-        Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) && history.is_legacy() => Ok(history),
-        written => written.map(|()| history).map_err(storage),
-    }
+/// What a start found in the data directory.
+pub(super) struct Found<'a> {
+    pub(super) member_id: u64,
+    pub(super) log: &'a WalReader,
+    pub(super) hard_state: HardState,
+    /// The index of the checkpoint and the number of its revision log.
+    pub(super) checkpoint: Option<(u64, u32)>,
 }
 
-/// Whether the member ever led, followed or voted for another member. Without a history file, it did so in an older release.
-fn has_taken_part(member_id: u64, state: &State, log: &WalReader, hard_state: &HardState) -> bool {
-    let has_followed = hard_state.term > FOUNDING_TERM && hard_state.vote != member_id;
-    has_followed || state.applied_term() > FOUNDING_TERM || log.range().1 > founding_end(log)
+impl Found<'_> {
+    /// Returns the stored history, or derives and stores one. `state` must have applied the founding entries and, unless it
+    /// comes from a later checkpoint, nothing else.
+    pub(super) fn identify(&self, file: &HistoryFile, state: &State, random: u64) -> Result<History, StartError> {
+        if let Some(history) = file.read().map_err(storage)? {
+            // The state may have been replaced by an older release, or just before a crash.
+            let is_outdated = history.origin == REPLAYED_ORIGIN && self.has_received_snapshot();
+            return Ok(if is_outdated { History { origin: 0, ..history } } else { history });
+        }
+        let is_founder = state.applied_term() == FOUNDING_TERM && state.membership().get(self.member_id).is_some();
+        let undecided = History { origin: if is_founder { state.origin() } else { 0 }, ..History::default() };
+        if self.has_taken_part(state) {
+            return self.store_legacy(undecided, file);
+        }
+        let history = if is_founder && state.members().len() == 1 { undecided.decided(random) } else { undecided };
+        file.write(history).map(|()| history).map_err(storage)
+    }
+
+    /// Only an older release publishes a member's attributes before the history has an ID. That happens if the member was
+    /// downgraded before it first reached its cluster.
+    pub(super) fn after_replay(
+        &self,
+        history: History,
+        file: &HistoryFile,
+        state: &State,
+    ) -> Result<History, StartError> {
+        let has_published = state.membership().get(self.member_id).is_some_and(|own| !own.client_urls.is_empty());
+        if has_published && !history.is_decided() { self.store_legacy(history, file) } else { Ok(history) }
+    }
+
+    fn store_legacy(&self, undecided: History, file: &HistoryFile) -> Result<History, StartError> {
+        let has_replayed = undecided.origin == 0 && self.checkpoint.is_none();
+        let origin = if has_replayed { REPLAYED_ORIGIN } else { undecided.origin };
+        let history = History { origin, ..History::LEGACY };
+        match file.write(history) {
+            // A full disk must not prevent an upgrade. The next start derives the history again.
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => Ok(history),
+            written => written.map(|()| history).map_err(storage),
+        }
+    }
+
+    fn has_received_snapshot(&self) -> bool {
+        self.checkpoint.is_some_and(|(_, log)| log > 0)
+    }
+
+    /// Whether the member ever led, followed or voted for another member. Without a history file, it did so in an older
+    /// release.
+    fn has_taken_part(&self, state: &State) -> bool {
+        let has_followed = self.hard_state.term > FOUNDING_TERM && self.hard_state.vote != self.member_id;
+        has_followed || state.applied_term() > FOUNDING_TERM || self.log.range().1 > founding_end(self.log)
+    }
 }
 
 /// The first entry that a member with a checkpoint may send to others.

@@ -26,6 +26,7 @@ use cetera_storage::wal::Wal;
 use prost::Message as _;
 
 use super::StartError;
+use crate::history::HistoryFile;
 
 /// Name of the file in `member` that identifies the log.
 pub const WAL_ID_FILE: &str = "wal-id";
@@ -148,6 +149,8 @@ pub(super) fn open(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError
         remove_if_present(vfs.as_ref(), &wal_dir.join(OWNER_FILE))
             .and_then(|()| vfs.sync_dir(&wal_dir))
             .map_err(|error| failed(&wal_dir, &error))?;
+        // Nor does the next log continue its history.
+        HistoryFile::new(vfs.clone(), data_dir.member_dir()).remove().map_err(text)?;
     }
     Ok(data_dir)
 }

@@ -1,10 +1,12 @@
 //! Members of different histories keep their data and stay apart; members of one history always get its whole state.
 
+use std::path::Path;
+
 use cetera_node::history::Conflict;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode};
-use cetera_storage::vfs::MemoryVfs;
+use cetera_storage::vfs::{MemoryVfs, Vfs as _, read_file, replace_file};
 
 use crate::harness::{Cluster, seconds};
 
@@ -167,7 +169,7 @@ fn two_wiped_members_do_not_overwrite_the_survivor() {
 }
 
 #[test]
-fn a_forced_member_ignores_the_members_it_gave_up() {
+fn a_forced_member_ignores_the_members_it_removed() {
     let mut cluster = Cluster::new(3);
     serve(&mut cluster, &[0, 1, 2], "a");
     (0..3).for_each(|at| cluster.crash(at));
@@ -214,6 +216,57 @@ fn a_majority_on_old_copies_does_not_overwrite_the_newer_member() {
         assert_eq!((keys(&cluster, 0), keys(&cluster, 2)), (vec!["a", "new"], before));
         assert_eq!(isolated(&cluster), [2]);
     }
+}
+
+#[test]
+fn a_founder_that_was_downgraded_before_it_had_an_id_joins_the_legacy_history() {
+    let mut cluster = restored(&["a"; 3]);
+    let path = Path::new("/data/member/history");
+    let undecided = read_file(&cluster.hosts[0].vfs, path).expect("readable").expect("a history file");
+    serve(&mut cluster, &[0, 1, 2], "b");
+    (0..3).for_each(|at| cluster.forget_history(at));
+    replace_file(&cluster.hosts[0].vfs, Path::new("/data/member"), "history", &undecided).expect("written");
+    (0..3).for_each(|at| cluster.start(at));
+    serve(&mut cluster, &[0, 1, 2], "new");
+}
+
+#[test]
+fn a_leftover_history_file_does_not_identify_a_new_log() {
+    let mut cluster = restored(&["a"; 3]);
+    serve(&mut cluster, &[0, 1, 2], "b");
+    let member = Path::new("/data/member");
+    let history = read_file(&cluster.hosts[0].vfs, &member.join("history")).expect("readable").expect("a history file");
+    cluster.wipe(0);
+    let vfs = &cluster.hosts[0].vfs;
+    vfs.create_dir_all(member).expect("a directory");
+    replace_file(vfs, member, "format", b"cetera 1\n").expect("written");
+    replace_file(vfs, member, "history", &history).expect("written");
+    cluster.start(0);
+    run_unfenced(&mut cluster);
+    assert_eq!((isolated(&cluster), keys(&cluster, 0)), (vec![0], vec![]));
+}
+
+#[test]
+fn a_damaged_member_with_unapplied_entries_is_not_taken_for_a_fork() {
+    let mut cluster = Cluster::with_checkpoints(3, 1 << 10);
+    serve(&mut cluster, &[0, 1, 2], "a");
+    let leader = cluster.elect(None);
+    cluster.put(leader, "filler", &format!("precious{:02000}", 0));
+    cluster.tick(3);
+    let (next, damaged) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.transfer(leader, Some(next));
+    cluster.tick(3);
+    for value in ["first", "second", "third"] {
+        cluster.put(next, "b", value);
+        cluster.settle();
+    }
+    cluster.crash(damaged);
+    cluster.rot(damaged, "precious");
+    cluster.start(damaged);
+    assert!(cluster.published(damaged).fenced);
+    cluster.tick(seconds(20));
+    assert!(!cluster.published(damaged).fenced && conflicts(&cluster, damaged).is_empty());
+    cluster.assert_equal();
 }
 
 #[test]

@@ -193,20 +193,19 @@ fn members_that_disagree_about_compaction_are_compared() {
     assert_eq!(fenced(&cluster), [(leader + 1) % 3]);
 }
 
-/// An older release produced this by letting members join a restored cluster without its snapshot.
+/// An older release may have let the majority join a restored cluster without its snapshot, or the leader may be a stale
+/// member of the cluster before the restore. Nothing tells which, so both states are kept.
 #[test]
-fn after_an_upgrade_a_majority_that_lacks_a_compaction_is_repaired() {
+fn after_an_upgrade_a_member_with_a_later_compaction_stops_serving_and_is_not_overwritten() {
     let mut cluster = Cluster::new(3);
     cluster.elect(None);
     (0..3).for_each(|at| cluster.forget_history(at));
     (0..3).for_each(|at| cluster.start(at));
     let leader = cluster.elect(None);
     compact_without(&mut cluster, leader, &[(leader + 1) % 3, (leader + 2) % 3]);
-    for _ in 0..4 * REPORTS {
-        cluster.tick(1);
-        assert!(!cluster.published(leader).fenced);
-    }
-    assert!(fenced(&cluster).is_empty() && (0..3).all(|at| cluster.published(at).state_hash.finished == 2));
+    cluster.tick(4 * REPORTS);
+    assert_eq!((fenced(&cluster), cluster.chunks), (vec![leader], 0));
+    assert!((0..3).all(|at| (cluster.published(at).state_hash.finished == 2) == (at == leader)));
 }
 
 #[test]

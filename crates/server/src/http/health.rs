@@ -44,9 +44,8 @@ impl Check {
             let serializable = pairs().any(|pair| pair == ("serializable", "true"));
             return Some(Check::Health { serializable, exclude });
         }
-        let (page, all) =
-            [("livez", LIVE), ("readyz", READY)].into_iter().find(|(page, _)| path[1..].starts_with(page))?;
-        let rest = &path[1 + page.len()..];
+        let below = |(page, all)| Some((page, all, path.strip_prefix('/')?.strip_prefix(page)?));
+        let (page, all, rest) = [("livez", LIVE), ("readyz", READY)].into_iter().find_map(below)?;
         let verbose = pairs().any(|(name, _)| name == "verbose");
         match rest.strip_prefix('/') {
             None if rest.is_empty() => {
@@ -137,7 +136,7 @@ impl Asked<'_> {
             let _ = writeln!(lines, "[-]write_ahead_log failed: {LOG_FAILED}");
         }
         for name in checks {
-            let outcome = self.check(name).await;
+            let outcome = self.check(page, name).await;
             METRICS.probed(page, name, outcome.is_ok());
             match outcome {
                 Ok(()) => {
@@ -156,9 +155,11 @@ impl Asked<'_> {
         }
     }
 
-    async fn check(&self, name: &str) -> Result<(), String> {
+    async fn check(&self, page: &str, name: &str) -> Result<(), String> {
         let published = (self.published)();
         match name {
+            // Restarting an isolated member does not help.
+            _ if published.history.isolated && page == "livez" => Ok(()),
             "serializable_read" | "linearizable_read" if published.history.isolated => {
                 Err(HISTORY_CONFLICT.to_string())
             }

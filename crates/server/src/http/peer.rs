@@ -23,6 +23,7 @@ use http::{Method, Request, Response, StatusCode};
 use prost::Message as _;
 
 use crate::node_thread::{NodeHandle, WorkKind};
+use crate::peer::TRANSPORT_PATHS;
 use crate::peer::http::{PeerHttp, json, text};
 use crate::rpc::Settings;
 use crate::rpc::promote::promote_as_leader;
@@ -72,9 +73,6 @@ const ROUTES: &[(&str, Handler)] = &[
     ("/leases/internal", PeerEndpoints::time_to_live),
     (PROMOTE, |peer, request| peer.promote(request.method(), &request.uri().path()[PROMOTE.len()..])),
 ];
-
-/// Paths that the peer transport answers before a request reaches [`ROUTES`].
-const TRANSPORT_PATHS: [&str; 2] = ["/cetera/peer", "/raft/probing"];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
     ROUTES.iter().map(|(path, _)| *path).chain(TRANSPORT_PATHS)

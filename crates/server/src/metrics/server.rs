@@ -35,7 +35,7 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
         ),
         (
             "cetera_server_state_fenced",
-            "Whether this member's state differs from a majority's, and it serves nobody. 1 if so, 0 otherwise.",
+            "Whether this member rejects requests because its state is corrupt or differs from the majority's. 1 if so, 0 otherwise.",
             u64::from(published.fenced),
         ),
         (

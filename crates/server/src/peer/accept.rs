@@ -39,6 +39,8 @@ use crate::open_files;
 use crate::patience::within;
 use crate::socket::{Either, Listener, Socket, Stream};
 
+/// The paths that the transport serves itself.
+pub(crate) const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];
 /// Open connections of the peer port at most; others wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 4_096;
 /// Pause after a failed accept (out of file descriptors, say), and between looks for a free place.
@@ -170,14 +172,16 @@ async fn respond(
 ) -> Response<Full<Bytes>> {
     let cluster_id = format!("{:x}", net.cluster_id());
     let mut response = match request.uri().path() {
+        path if !TRANSPORT_PATHS.contains(&path) => handled(request, &net).await,
         PATH => introduced(request, ip, &net, upgrade),
-        "/raft/probing" => json(probe()),
-        _ => handled(request, &net).await,
+        _ => json(probe()),
     };
     let headers = response.headers_mut();
     headers.insert(HeaderName::from_static("x-server-version"), HeaderValue::from_static(VERSION));
-    if let Ok(value) = HeaderValue::try_from(cluster_id) {
-        headers.insert(HeaderName::from_static("x-etcd-cluster-id"), value);
+    for (name, value) in [("x-etcd-cluster-id", cluster_id), (HISTORY_HEADER, net.history().to_string())] {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(HeaderName::from_static(name), value);
+        }
     }
     response.map(Full::new)
 }
@@ -223,9 +227,6 @@ fn introduced(
         Err((StatusCode::GONE, _)) => {
             let mut gone = Response::new(Bytes::new());
             *gone.status_mut() = StatusCode::GONE;
-            if let Ok(history) = HeaderValue::try_from(net.history().to_string()) {
-                gone.headers_mut().insert(HISTORY_HEADER, history);
-            }
             return gone;
         }
         Err((status, why)) => return text(status, why),
@@ -267,7 +268,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     // The node checks the history of each peer's messages. Any other caller from another history must not become
     // a peer, or be told of a removal that does not apply to it.
     let history = History::parse(value(HISTORY_HEADER)).unwrap_or(History::LEGACY);
-    let is_refused = if removed { !history.accepts_removal_by(net.history()) } else { !is_peer };
+    let is_refused = if removed { !is_for_me || !history.accepts_removal_by(net.history()) } else { !is_peer };
     if let Some(conflict) = net.history().conflict_with(history).filter(|_| is_refused) {
         log::warning!(
             "rejected stream from a member of a different cluster history; stop that member",

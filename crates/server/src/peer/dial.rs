@@ -80,7 +80,7 @@ impl std::fmt::Display for DialError {
                  a mistake, stop the peer and restart this member",
             ),
             Self::Removed { by_force: false } => f.write_str("the member has been permanently removed from the cluster"),
-            Self::Foreign => f.write_str("the peer belongs to a different cluster history"),
+            Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
             Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
             Self::Failed(error) => error.fmt(f),
         }
@@ -100,8 +100,11 @@ async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: Histo
     stream.write_all(introduction(url, hello, history).as_bytes()).await?;
     stream.flush().await?;
     let (head, body) = answer(&mut stream).await?;
-    let theirs = history_in(&head);
+    let named = history_in(&head);
+    let theirs = named.unwrap_or(History::LEGACY);
     match status(&head) {
+        // An older release does not check the history of the messages that it receives.
+        Some(101) if named.is_none() && history.conflict_with(theirs).is_some() => Err(DialError::Foreign),
         Some(101) if body.is_empty() => Ok(stream),
         Some(410) if history.accepts_removal_by(theirs) => {
             Err(DialError::Removed { by_force: history.conflict_with(theirs).is_some() })
@@ -148,10 +151,10 @@ async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
 }
 
 /// The history that the head of a response names.
-fn history_in(head: &[u8]) -> History {
+fn history_in(head: &[u8]) -> Option<History> {
     let head = String::from_utf8_lossy(head);
     let value = head.lines().filter_map(|line| line.split_once(':')).find(|(name, _)| *name == HISTORY_HEADER);
-    value.and_then(|(_, value)| History::parse(value.trim())).unwrap_or(History::LEGACY)
+    value.and_then(|(_, value)| History::parse(value.trim()))
 }
 
 fn status(head: &[u8]) -> Option<u16> {
