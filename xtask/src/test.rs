@@ -118,16 +118,19 @@ pub(crate) fn run(args: &[String]) -> Result {
     run("cetera-parity", &["check", "--server", &server])?;
     run("crash", &["--server", &server, "--rounds", CRASH_ROUNDS])?;
     run("clients", &["--server", &server, "--seconds", CLIENTS_SECONDS])?;
-    // A browser and Go's tests wait most of their time.
+    // The browser tests, the runbooks and the Go tests mostly wait, so they run concurrently.
     let browsed = server.clone();
     let browser = spawn(move || if console::has_node() { console::browser(&browsed, None) } else { Ok(()) });
     if let Some(etcd) = etcd {
+        let mut script = Command::new(shell::root().join("scripts/tests/runbooks"));
+        script.arg(&server);
+        let runbooks = spawn(move || shell::run(&mut script));
         let dir = shell::root().join("conformance/go");
         shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(dir).env("CETERA", &server))?;
         surface::command(&[])?;
         tutorial::programs(&server)?;
-        shell::run(Command::new(shell::root().join("scripts/tests/from-etcd")).arg(&server))?;
         tutorial::programs(&format!("{etcd}/etcd"))?;
+        done(runbooks)?;
     }
     done(browser)?;
     for chaos in CHAOS {

@@ -1,0 +1,151 @@
+"""Connects the documentation to a runbook's hosts, and checks the cluster that results."""
+
+import copy
+import re
+import signal
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from .data import PASSWORDS, Client, Contents
+from .hosts import Host, Site, eventually
+from .pages import Block, shows
+
+FENCING = re.compile("state of this member|fenced member|repair complete")
+CONFLICT = re.compile("different cluster history|no quorum within its cluster history")
+
+
+@dataclass
+class Programs:
+    """Values of PATH. Both have only the programs that the documentation uses."""
+
+    # `etcdctl` and `etcdutl` are Cetera.
+    cetera: str
+    # `etcd`, `etcdctl` and `etcdutl` are etcd's own.
+    etcd: str
+
+
+class Procedure:
+    """The blocks of one section, which must be used in the order in which they are printed."""
+
+    def __init__(self, blocks: list[Block], section: str) -> None:
+        self.section = section
+        self.blocks = [block for block in blocks if block.section == section]
+
+    def next(self, keyword: str) -> Block:
+        """Advances to the next block that contains `keyword`."""
+        while self.blocks:
+            block = self.blocks.pop(0)
+            if keyword in block.text:
+                return block
+        raise LookupError(f"{self.section} has no further block with `{keyword}`")
+
+    def run(self, keyword: str, *hosts: Host) -> None:
+        block = self.next(keyword)
+        for host in hosts:
+            for command in block.commands():
+                host.run(command)
+            block.used = True
+
+    def await_log(self, keyword: str, *hosts: Host) -> None:
+        """Waits until each host has logged the sample in the block."""
+        block = self.next(keyword)
+
+        def check() -> None:
+            for host in hosts:
+                assert shows(host.logged(), block.text), f"{host.name} did not log the sample in {block}"
+
+        eventually(check)
+        block.used = True
+
+
+class Cluster:
+    """The hosts of one runbook, and the contents that its members must have."""
+
+    # The snapshot of etcd that the runbook starts from.
+    seed: Path
+    expected: Contents
+
+    def __init__(self, site: Site, blocks: list[Block], programs: Programs) -> None:
+        self.site = site
+        self.blocks = blocks
+        self.programs = programs
+        self.hosts: list[Host] = []
+        # Conditions that must hold after the members have been replaced.
+        self.final_checks: list[Callable[[], None]] = []
+        # The length of the start of each log in which a pattern is expected.
+        self.provoked: dict[tuple[Host, re.Pattern[str]], int] = {}
+        self.members = [self.add_host(number) for number in (1, 2, 3)]
+
+    def add_host(self, number: int) -> Host:
+        environment = {
+            "PATH": self.programs.cetera,
+            "ETCD_BCRYPT_COST": "4",
+            "ETCDCTL_USER": f"root:{PASSWORDS['root']}",
+            "ETCDCTL_DIAL_TIMEOUT": "20s",
+            "ETCDCTL_COMMAND_TIMEOUT": "20s",
+        }
+        usual_start = self.follow("cluster.md#bootstrap-a-cluster").next("cetera --name").commands()[0].text
+        host = Host(self.site, number, environment, usual_start)
+        self.hosts.append(host)
+        self.follow("cluster.md#set-up-the-shell").run("NAME=", host)
+        host.variables.update(NAME=host.name, IP=host.ip)
+        return host
+
+    def use_seed(self, seed: Path, contents: Contents) -> None:
+        self.seed = seed
+        self.expected = copy.deepcopy(contents)
+
+    def follow(self, section: str) -> Procedure:
+        return Procedure(self.blocks, section)
+
+    def write(self, key: str, value: str = "written during the runbook") -> None:
+        Client(self.members[0], "root").put(key, value)
+        self.expected.add(key, value)
+
+    def await_health(self, *hosts: Host, reason: str = "") -> None:
+        """Waits for /health, which costs less than running the documented check repeatedly."""
+
+        def check() -> None:
+            for host in hosts:
+                if not host.process or host.process.poll() is not None:
+                    raise ChildProcessError(f"{host.name} is not running")
+                health = Client(host).request("/health")
+                assert health == {"health": str(not reason).lower(), "reason": reason}, f"{host.name}: {health}"
+
+        eventually(check)
+
+    def check_contents(self) -> None:
+        for member in self.members:
+            self.expected.check(member)
+
+    def check_states(self) -> None:
+        """Checks that the members are the cluster's only members, are all voters, and have the same state."""
+        listed = Client(self.members[0], "root").call("cluster/member/list", linearizable=True)["members"]
+        voters = sorted((member.get("name"), member["peerURLs"], "isLearner" in member) for member in listed)
+        assert voters == [(it.name, [it.localize("http://$IP:2380")], False) for it in self.members], listed
+
+        def check() -> None:
+            states = [Client(member).request("/cetera/state") for member in self.members]
+            for field in ("applied_index", "finished_compaction", "state_hash", "history"):
+                assert len({state[field] for state in states}) == 1, f"{field} differs: {states}"
+            for field in ("fenced", "isolated", "foreign_members", "unverified_members"):
+                assert not any(state[field] for state in states), f"{field} is set: {states}"
+
+        eventually(check)
+
+    def check_logs(self) -> None:
+        for host in self.hosts:
+            log = host.logged()
+            for pattern in (FENCING, CONFLICT):
+                match = pattern.search(log, self.provoked.get((host, pattern), 0))
+                assert not match, f"{host.name} logged: {log[match.start() :].splitlines()[0]}"
+
+    def accept_logged(self, pattern: re.Pattern[str], *hosts: Host) -> None:
+        """Accepts the log lines that the runbook has provoked so far. A later occurrence still fails it."""
+        assert any(pattern.search(host.logged()) for host in hosts), f"no log matches `{pattern.pattern}`"
+        self.provoked.update({(host, pattern): len(host.logged()) for host in hosts})
+
+    def kill(self) -> None:
+        for host in self.hosts:
+            host.stop(signal.SIGKILL)

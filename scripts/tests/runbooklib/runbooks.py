@@ -1,0 +1,388 @@
+"""Defines the runbooks. Each one follows sections of the documentation and leaves a running cluster."""
+
+import shutil
+import signal
+from collections.abc import Callable
+from pathlib import Path
+
+from .cluster import CONFLICT, FENCING, Cluster, Procedure
+from .data import Client, encode, populate
+from .hosts import DEADLINE_S, Host, eventually
+
+RESTORE = "backup.md#restore-a-cluster-from-a-snapshot"
+GROW = "backup.md#restore-one-member-then-grow-to-three"
+SALVAGE = "backup.md#salvage-a-quarantined-state-or-a-stopped-member"
+MIRROR = "backup.md#mirror-the-keys"
+RESOLVE = "cluster.md#resolve-a-history-conflict"
+TO_ETCD = "from-etcd.md#move-the-data-back-to-etcd"
+
+# Sections whose blocks cannot run on one machine without root.
+NOT_RUN = {
+    "cluster.md#discover-the-founders-through-dns": "SRV records need a DNS server that the system resolver uses",
+    "from-etcd.md#replace-the-program": "a unit file needs systemd and the installed package",
+}
+
+RUNBOOKS: dict[str, Callable[[Cluster], None]] = {}
+
+
+def runbook(function: Callable[[Cluster], None]) -> Callable[[Cluster], None]:
+    RUNBOOKS[function.__name__] = function
+    return function
+
+
+# Procedures that several runbooks share.
+
+
+def publish(cluster: Cluster, snapshot: Path, name: str = "snapshot.db") -> None:
+    """Copies a snapshot to where the documented commands read it."""
+    shutil.copy(snapshot, cluster.site.root / "backup" / name)
+
+
+def restore(cluster: Cluster, *hosts: Host, bump: bool = False) -> Procedure:
+    """Restores and starts the hosts, without waiting for them."""
+    steps = cluster.follow(RESTORE)
+    steps.run("mv ", *(host for host in hosts if host.path("/var/lib/cetera").exists()))
+    (cluster.follow("backup.md#keep-revisions-from-going-backwards") if bump else steps).run("snapshot restore", *hosts)
+    steps.run("systemctl start", *hosts)
+    return steps
+
+
+def restore_all(cluster: Cluster, snapshot: Path | None = None, bump: bool = False) -> None:
+    if snapshot:
+        publish(cluster, snapshot)
+    steps = restore(cluster, *cluster.members, bump=bump)
+    cluster.await_health(*cluster.members)
+    steps.run("endpoint health", cluster.members[0])
+
+
+def join(cluster: Cluster, steps: Procedure, host: Host) -> None:
+    steps.run("member add", host)
+    host.read_output("MEMBERS", 'ETCD_INITIAL_CLUSTER="(.*)"')
+    steps.run("cetera --name", host)
+    cluster.await_health(host)
+    steps.run("endpoint health", host)
+
+
+def replace(cluster: Cluster, host: Host) -> None:
+    steps = cluster.follow("cluster.md#replace-a-member")
+    steps.run("member list", host)
+    host.read_output("ID", rf"(\w+), started, {host.name},")
+    steps.run("member remove", host)
+    if host.path("/var/lib/cetera").exists():
+        steps.run("mv ", host)
+    join(cluster, steps, host)
+
+
+def add_learner(cluster: Cluster, host: Host) -> None:
+    steps = cluster.follow("cluster.md#add-a-member")
+    steps.run("member add", host)
+    host.read_output("ID", r"Member +(\w+) added")
+    host.read_output("MEMBERS", 'ETCD_INITIAL_CLUSTER="(.*)"')
+    steps.run("cetera --name", host)
+    steps.run("member promote", host)
+
+
+def force_new_cluster(steps: Procedure, host: Host) -> None:
+    start = len(host.logged())
+    steps.run("--force-new-cluster", host)
+
+    def is_ready() -> None:
+        assert "ready to serve client requests" in host.logged()[start:]
+
+    eventually(is_ready)
+    host.stop(signal.SIGINT)
+    steps.run("systemctl start", host)
+
+
+def lose_disk(host: Host) -> None:
+    host.stop(signal.SIGKILL)
+    shutil.rmtree(host.path("/var/lib/cetera"))
+
+
+def start_standalone_server(cluster: Cluster) -> Host:
+    host = cluster.add_host(9)
+    del host.environment["ETCDCTL_USER"]
+    cluster.follow(MIRROR).run("cetera --name", host)
+    cluster.await_health(host)
+    return host
+
+
+def start_etcd(cluster: Cluster, steps: Procedure) -> None:
+    steps.run("snapshot restore", *cluster.members)
+    steps.run("etcd --name", *cluster.members)
+    cluster.await_health(*cluster.members)
+    steps.run("endpoint health", cluster.members[0])
+
+
+# docs/cluster.md
+
+
+@runbook
+def bootstrap(cluster: Cluster) -> None:
+    m1 = cluster.members[0]
+    cluster.follow("cluster.md#bootstrap-a-cluster").run("cetera --name", *cluster.members)
+    cluster.await_health(*cluster.members)
+    populate(m1)
+    cluster.follow("cluster.md#check-the-cluster").run("put greeting hello", m1)
+    cluster.expected.add("greeting", "hello")
+    cluster.follow("cluster.md#inspect-a-members-state").run("curl", *cluster.members)
+
+
+@runbook
+def registry_discovery(cluster: Cluster) -> None:
+    registry = start_standalone_server(cluster)
+    steps = cluster.follow("cluster.md#discover-the-founders-through-a-registry")
+    steps.run("put", registry)
+    steps.run("cetera --name", *cluster.members)
+    cluster.await_health(*cluster.members)
+    registry.stop()
+    populate(cluster.members[0])
+
+
+@runbook
+def rolling_restart(cluster: Cluster) -> None:
+    restore_all(cluster, cluster.seed)
+    for member in cluster.members:
+        cluster.follow("cluster.md#restart-or-upgrade-the-members").run("systemctl stop", member)
+        cluster.write(f"after the restart of {member.name}")
+
+
+@runbook
+def replace_after_disk_loss(cluster: Cluster) -> None:
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the loss")
+    lose_disk(cluster.members[1])
+    cluster.await_health(cluster.members[0])
+    replace(cluster, cluster.members[1])
+
+
+@runbook
+def add_and_promote_learner(cluster: Cluster) -> None:
+    restore_all(cluster, cluster.seed)
+    cluster.members.append(cluster.add_host(4))
+    add_learner(cluster, cluster.members[3])
+
+
+@runbook
+def loss_of_majority(cluster: Cluster) -> None:
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the loss")
+    cluster.check_states()
+    m1, m2, m3 = cluster.members
+    lose_disk(m1)
+    lose_disk(m3)
+    steps = cluster.follow("cluster.md#recover-from-the-loss-of-a-majority")
+    steps.await_log("last-index", m2)
+    steps.run("systemctl stop", m2)
+    force_new_cluster(steps, m2)
+    add_learner(cluster, m1)
+    add_learner(cluster, m3)
+
+
+def provoke_conflict(cluster: Cluster, *restored: Host) -> None:
+    """Restores only some members, while the others have newer data. m3 ends up on the side without a quorum."""
+    restore_all(cluster, cluster.seed)
+    cluster.write("newer than the snapshot")
+    cluster.check_states()
+    m1, m2, m3 = cluster.members
+    restore(cluster, *restored)
+    steps = cluster.follow(RESOLVE)
+    steps.await_log("different cluster history", m1, m2)
+    cluster.await_health(m1, m2)
+    cluster.await_health(m3, reason="CLUSTER HISTORY CONFLICT")
+    steps.run("curl", m3)
+    serving, isolated = (Client(host).request("/cetera/state") for host in (m1, m3))
+    assert isolated["isolated"] and not serving["isolated"] and serving["foreign_members"] == [isolated["member_id"]]
+
+
+@runbook
+def conflict_keep_majority(cluster: Cluster) -> None:
+    m3 = cluster.members[2]
+    provoke_conflict(cluster, m3)
+    all_endpoints = m3.environment["ETCDCTL_ENDPOINTS"]
+    m3.environment["ETCDCTL_ENDPOINTS"] = m3.localize("10.0.0.1:2379,10.0.0.2:2379")
+    replace(cluster, m3)
+    m3.environment["ETCDCTL_ENDPOINTS"] = all_endpoints
+    cluster.accept_logged(CONFLICT, *cluster.members)
+
+
+@runbook
+def conflict_keep_minority(cluster: Cluster) -> None:
+    m1, m2, m3 = cluster.members
+    provoke_conflict(cluster, m1, m2)
+    for member in cluster.members:
+        member.stop()
+    cluster.accept_logged(CONFLICT, *cluster.members)
+    cluster.follow(SALVAGE).run("salvage /var/lib/cetera /", m3)
+    restore_all(cluster, m3.path("/backup/salvaged.db"))
+
+
+# docs/backup.md
+
+
+def save(cluster: Cluster) -> None:
+    """Saves a snapshot that differs from both the seed and the cluster's final state."""
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the snapshot")
+    cluster.check_states()
+    cluster.follow("backup.md#save-a-snapshot").run("snapshot save", cluster.members[1])
+    Client(cluster.members[0], "root").put("after the snapshot", "is lost")
+
+
+@runbook
+def save_and_restore(cluster: Cluster) -> None:
+    save(cluster)
+    restore_all(cluster)
+
+
+@runbook
+def restore_with_bumped_revision(cluster: Cluster) -> None:
+    save(cluster)
+    restore_all(cluster, bump=True)
+    cluster.expected.revision += 1_000_000_000
+    cluster.expected.drop_history()
+
+
+@runbook
+def restore_one_and_grow(cluster: Cluster) -> None:
+    publish(cluster, cluster.seed)
+    cluster.follow(GROW).run("snapshot restore", cluster.members[0])
+    for member in cluster.members[1:]:
+        join(cluster, cluster.follow(GROW), member)
+
+
+def copy_member(cluster: Cluster) -> None:
+    """Copies the data directory of m2."""
+    restore_all(cluster, cluster.seed)
+    cluster.write("before the copy")
+    cluster.check_states()
+    steps = cluster.follow("backup.md#copy-a-data-directory")
+    steps.run("systemctl stop", cluster.members[1])
+    steps.run("tar -tzf", cluster.members[1])
+
+
+@runbook
+def cold_copy(cluster: Cluster) -> None:
+    m1 = cluster.members[0]
+    copy_member(cluster)
+    Client(m1, "root").put("after the copy", "is lost")
+    steps = cluster.follow("backup.md#restore-a-cluster-from-a-copy")
+    steps.run("systemctl stop", *cluster.members)
+    steps.run("tar ", m1)
+    if m1.wal_dir:
+        steps.run("/wal/restored", m1)
+        m1.wal_dir = "/wal/restored"
+    force_new_cluster(steps, m1)
+    m1.read_output("ID", r"(\w+), started, m1,")
+    steps.run("member update", m1)
+    for member in cluster.members[1:]:
+        join(cluster, cluster.follow(GROW), member)
+
+
+@runbook
+def cold_copy_with_wal_dir(cluster: Cluster) -> None:
+    for member in cluster.members:
+        member.wal_dir = "/wal/cetera"
+    cold_copy(cluster)
+    m3 = cluster.members[2]
+    cluster.follow("backup.md#move-a-data-directory-or-a-wal").run("mv ", m3)
+    m3.wal_dir = "/wal/moved"
+    m3.start(m3.unit)
+    cluster.await_health(*cluster.members)
+
+
+@runbook
+def replace_after_rollback(cluster: Cluster) -> None:
+    m2 = cluster.members[1]
+    copy_member(cluster)
+    cluster.write("after the copy")
+    cluster.check_states()
+    steps = cluster.follow("backup.md#restore-a-cluster-from-a-copy")
+    steps.run("systemctl stop", m2)
+    steps.run("tar ", m2)
+    m2.start(m2.unit)
+    cluster.follow("backup.md#never-roll-back-a-single-member").await_log("knows that entry", m2)
+    assert m2.process and m2.process.wait(DEADLINE_S) != 0
+    m2.process = None
+    replace(cluster, m2)
+
+
+@runbook
+def salvage_quarantined_state(cluster: Cluster) -> None:
+    m1 = cluster.members[0]
+    restore_all(cluster, cluster.seed)
+    cluster.write("damaged", "a value that the disk damages")
+    cluster.write("intact")
+    cluster.check_states()
+    client = Client(m1, "root")
+    for segment in m1.path("/var/lib/cetera/member").glob("log*/segment-*"):
+        with segment.open("r+b") as file:
+            offset = file.read(1 << 20).find(b"a value that the disk damages")
+            if offset >= 0:
+                file.seek(offset)
+                file.write(b"A")
+
+    def is_repaired() -> None:
+        client.error("kv/range", key=encode("damaged"))
+        assert "repair complete" in m1.logged()
+
+    eventually(is_repaired)
+    cluster.await_health(m1)
+    cluster.check_contents()
+    cluster.accept_logged(FENCING, m1)
+    cluster.follow(SALVAGE).run("wrong-state", m1)
+    # The WAL still has the damaged write, so the snapshot must be complete.
+    restore_all(cluster, m1.path("/backup/salvaged.db"))
+
+
+@runbook
+def mirror(cluster: Cluster) -> None:
+    restore_all(cluster, cluster.seed)
+    destination, operator = start_standalone_server(cluster), cluster.add_host(10)
+    cluster.follow(MIRROR).run("make-mirror", operator)
+
+    def is_current() -> None:
+        assert Client(destination).values() == {key: kv["value"] for key, kv in cluster.expected.keys.items()}
+
+    eventually(is_current)
+    cluster.write("after the first copy")
+    Client(cluster.members[0], "root").call("kv/deleterange", key=encode("app/1"))
+    del cluster.expected.keys[encode("app/1")]
+    cluster.expected.revision += 1
+    eventually(is_current)
+    # The mirror must also keep up while the members are replaced.
+    cluster.final_checks.append(is_current)
+
+
+# docs/from-etcd.md
+
+
+def migrate_to_cetera(cluster: Cluster) -> None:
+    cluster.write(f"written to etcd at {cluster.expected.revision}")
+    steps = cluster.follow("from-etcd.md#move-the-data-to-cetera")
+    steps.run("snapshot save", cluster.members[0])
+    steps.run("snapshot restore", *cluster.members)
+    steps.run("cetera --name", *cluster.members)
+    cluster.await_health(*cluster.members)
+    steps.run("endpoint health", cluster.members[0])
+
+
+@runbook
+def from_etcd_and_back(cluster: Cluster) -> None:
+    for member in cluster.members:
+        member.environment["PATH"] = cluster.programs.etcd
+    publish(cluster, cluster.seed, "cetera.db")
+    start_etcd(cluster, cluster.follow(TO_ETCD))
+    migrate_to_cetera(cluster)
+    cluster.check_contents()
+    cluster.write("written to Cetera")
+    for member in cluster.members:
+        shutil.rmtree(member.path("/var/lib/etcd-restored"))
+    steps = cluster.follow(TO_ETCD)
+    steps.run("snapshot save", cluster.members[0])
+    start_etcd(cluster, steps)
+    cluster.check_contents()
+    # Migrate once more, so that the members that get replaced are Cetera's.
+    for member in cluster.members:
+        shutil.rmtree(member.path("/var/lib/cetera"))
+    migrate_to_cetera(cluster)
