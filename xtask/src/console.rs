@@ -9,8 +9,6 @@ use crate::shell::{self, Result, say};
 const INSTALLED: &str = "node_modules/.package-lock.json";
 /// Older ones do not run the packages.
 const NODE_MIN: u32 = 20;
-/// There only with the packages that check the page; it is built without them.
-const CHECKS: &str = "node_modules/eslint";
 
 pub(crate) fn command(args: &[String]) -> Result {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -25,20 +23,19 @@ pub(crate) fn command(args: &[String]) -> Result {
 
 /// Checks and builds the page, and compares it with the server's copy, or puts it there.
 fn page(write: bool) -> Result {
-    install(true)?;
+    install()?;
     for script in ["check", "test"] {
         shell::run(npm().args(["run", "--silent", script]))?;
     }
     build(write)
 }
 
-/// Whether it was found out that the server's copy is current: not without Node. An error if it is not.
-pub(crate) fn is_current() -> Result<bool> {
+/// Lints, type-checks and tests the page, and checks that the server's copy is current. Returns false without Node.
+pub(crate) fn check() -> Result<bool> {
     if !has_node() {
         return Ok(false);
     }
-    install(false)?;
-    build(false)?;
+    page(false)?;
     Ok(true)
 }
 
@@ -56,7 +53,7 @@ pub(crate) fn browser(server: &str, only: Option<[&str; 3]>) -> Result {
         say("\n*** NOT RUN: the console in a browser (no chromium on PATH) ***\n");
         return Ok(());
     }
-    install(true)?;
+    install()?;
     let server = std::path::absolute(server).map_err(|error| error.to_string())?;
     let mut tests = npm();
     tests.args(["run", "--silent", "browser"]).env("CETERA", server);
@@ -71,13 +68,13 @@ fn build(write: bool) -> Result {
     shell::run(Command::new("node").current_dir(dir()).arg("bundle.js").args(write.then_some("--write")))
 }
 
-/// Puts the packages there, unless they are: those that the page is built with, or all.
-fn install(all: bool) -> Result {
+/// Installs the npm packages, unless they are up to date.
+fn install() -> Result {
     let changed = |name: &str| dir().join(name).metadata().and_then(|file| file.modified()).ok();
-    if changed(INSTALLED) >= changed("package-lock.json") && (!all || dir().join(CHECKS).exists()) {
+    if changed(INSTALLED) >= changed("package-lock.json") && dir().join("node_modules/eslint").exists() {
         return Ok(());
     }
-    shell::run(npm().args(["ci", "--no-audit", "--no-fund"]).args((!all).then_some("--omit=dev")))
+    shell::run(npm().args(["ci", "--no-audit", "--no-fund"]))
 }
 
 fn npm() -> Command {

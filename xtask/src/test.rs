@@ -33,21 +33,6 @@ pub(crate) const PLANTS_PAGE: &str = "docs/internals/planted-bugs.md";
 /// Stories of the simulator, etcd's own history among them, each with a planted bug that it must find.
 const STORIES: [&str; 8] = ["test", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];
 
-/// Compiles the simulator while the tests run, which mostly wait: politely, because some measure time.
-const SIMULATOR: [&str; 11] = [
-    "-n",
-    "19",
-    env!("CARGO"),
-    "build",
-    "--profile=sim",
-    "--quiet",
-    "--locked",
-    "-p",
-    "cetera-sim",
-    "--features=plants",
-    "--bins",
-];
-
 /// Every test, with a server that lets them put faults into it. Nothing is built twice: the lints have seen the server
 /// without, and the steps after the tests take the programs that were built for them.
 const TESTS: [&str; 4] = ["test", "--workspace", "--locked", FAULTS];
@@ -91,25 +76,17 @@ pub(crate) fn run(args: &[String]) -> Result {
         shell::run(&mut Command::new(shell::root().join(script)))?;
     }
     let mut left_out = Vec::new();
-    if !console::is_current()? {
+    if !console::check()? {
         left_out.push("whether the console's page is current (no Node here)");
     }
     let etcd = done(etcd)?;
     if etcd.is_none() {
         left_out.push("what needs a real etcd or Go's client (no Go 1.26 or newer here)");
     }
-    let simulator = spawn(|| shell::run(Command::new("nice").current_dir(shell::root()).args(SIMULATOR)));
+    let simulator = spawn(simulate);
     let mut tests = Command::new(env!("CARGO"));
     tests.current_dir(shell::root()).args(TESTS);
     shell::run(tests.envs(etcd.iter().map(|programs| ("REAL_ETCD", programs))))?;
-    done(simulator)?;
-    shell::cargo(&PLANTS, &["--known", PLANTS_PAGE].map(str::to_owned))?;
-    let stories = ["--test", "history", "--test", "membership", "--test", "snapshots"];
-    shell::cargo(&STORIES, &stories.map(str::to_owned))?;
-    for (members, count) in SIM_SEEDS {
-        shell::cargo(&SIM, &["--members", members, "--count", count, "--twice"].map(str::to_owned))?;
-    }
-    shell::cargo(&SIM, &["--runbooks", "--count", RUNBOOK_SEEDS, "--twice"].map(str::to_owned))?;
     shell::cargo(&PROGRAMS, &[])?;
     let programs = shell::target_dir().join("debug");
     let run =
@@ -136,6 +113,7 @@ pub(crate) fn run(args: &[String]) -> Result {
     for chaos in CHAOS {
         run("chaos", &chaos)?;
     }
+    done(simulator)?;
     if left_out.is_empty() {
         say("every test ran and passed\n");
         return Ok(());
@@ -146,6 +124,20 @@ pub(crate) fn run(args: &[String]) -> Result {
     }
     say(&format!("\n*** {text} ***\n"));
     Ok(())
+}
+
+/// Builds and runs the simulator at the lowest priority. It only needs CPU, which the other tests mostly leave idle.
+fn simulate() -> Result {
+    let run = |command: &[&str], args: &[&str]| {
+        let mut nice = Command::new("nice");
+        shell::run(nice.current_dir(shell::root()).args(["-n", "19", env!("CARGO")]).args(command).args(args))
+    };
+    run(&PLANTS, &["--known", PLANTS_PAGE])?;
+    run(&STORIES, &["--test", "history", "--test", "membership", "--test", "snapshots"])?;
+    for (members, count) in SIM_SEEDS {
+        run(&SIM, &["--members", members, "--count", count, "--twice"])?;
+    }
+    run(&SIM, &["--runbooks", "--count", RUNBOOK_SEEDS, "--twice"])
 }
 
 /// What a step that ran beside others came to.

@@ -5,6 +5,9 @@ cetera=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 work=$(mktemp -d)
 members=()
+# Set by the caller: extra flags for `start`, and the member that `ctl` contacts.
+flags=()
+endpoint=
 trap 'kill -9 "${members[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 
 # Starts the member NAME, who listens on ADDRESS, with more flags and variables; its data lies in a directory of its name.
