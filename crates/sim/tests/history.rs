@@ -289,6 +289,10 @@ fn issue_17780_a_crash_during_compaction_does_not_lower_the_revision() {
 fn interrupted_compactions(script: &mut Script, times: u64, load: bool) -> Told {
     let member = 0;
     let mut seen = 0;
+    // A watcher on another member tells the checkers which of the unanswered writes took effect, and in which order.
+    if let Some(&witness) = script.others(&[member]).first() {
+        script.watch(witness, everything_from(1), None);
+    }
     for operations in (0..times).map(|time| 3 * time) {
         let lives = script.lives(member);
         for at in 0..24 {
