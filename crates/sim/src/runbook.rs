@@ -30,6 +30,8 @@ const ACTIONS: (u64, u64) = (3, 6);
 const LOOK_US: u64 = 5_000;
 /// Long enough for members to exchange and compare their state reports.
 const COMPARISON_US: u64 = 2 * limits::REPORT_EVERY_MS * 1_000 + 500_000;
+/// A checkpoint interval that no run reaches.
+const NO_CHECKPOINTS: u64 = 64 << 20;
 /// In a build with planted bugs, one seed in this many begins with a cluster that an older release has damaged.
 const SEEDS_PER_DAMAGED_UPGRADE: u64 = 7;
 
@@ -98,7 +100,7 @@ impl Runbook {
             machines: MACHINES,
             tick_ms: 100,
             election_ms: dice.pick(&[500, 1_000]),
-            checkpoint_log_bytes: dice.pick(&[1 << 10, 8 << 10, 64 << 20, 64 << 20]),
+            checkpoint_log_bytes: dice.pick(&[1 << 10, 8 << 10, NO_CHECKPOINTS, NO_CHECKPOINTS]),
             job_us: dice.pick(&[(100, 5_000), (1_000, 200_000)]),
             fronts: 1,
             token_ttl_ms: Some(300_000),

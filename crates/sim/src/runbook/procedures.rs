@@ -3,7 +3,7 @@
 use cetera_plant::Bug;
 
 use super::machines::{TOKEN, founder_id, founding};
-use super::{COMPARISON_US, Cluster, MACHINES, Runbook, SIZES, Step};
+use super::{COMPARISON_US, Cluster, MACHINES, NO_CHECKPOINTS, Runbook, SIZES, Step};
 use crate::plan::Plan;
 use crate::run::plant;
 
@@ -161,7 +161,8 @@ impl Runbook {
     }
 
     /// Upgrades a restored cluster whose joiners an older release has left without the snapshot's data. At least one
-    /// restored member remains, and all the others must be repaired from it. This is the only action that allows repairs.
+    /// restored member remains, and the others must be repaired from it. After a checkpoint, they may report the
+    /// divergence instead. This is the only action that allows repairs.
     pub(super) fn upgrade_damaged(&mut self) -> Step {
         let machine = self.any_member();
         self.compact(machine)?;
@@ -194,8 +195,17 @@ impl Runbook {
         plant(&self.plan);
         self.script.world.core.drops_reports = false;
         self.start(&self.cluster.machines.clone());
-        self.await_repair()?;
-        self.script.world.core.checks.set_diverged(intact, false);
+        match self.await_repair() {
+            Ok(()) => self.script.world.core.checks.set_diverged(intact, false),
+            // A checkpoint hides how a member got its state, so the members cannot prove which side is right.
+            Err(_) if self.script.world.core.options.checkpoint_log_bytes < NO_CHECKPOINTS => {
+                self.note("left-to-operator", intact);
+                self.verify_divergence_reported(intact)?;
+                self.release(&self.cluster.machines.clone());
+                self.bootstrap()?;
+            }
+            Err(stuck) => return Err(stuck),
+        }
         Ok(())
     }
 }

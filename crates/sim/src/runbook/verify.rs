@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cetera_check::history::{Outcome, Request};
-use cetera_node::Published;
 use cetera_node::history::History;
 use cetera_node::recovery::{self, Start};
+use cetera_node::{Published, limits};
 use cetera_proto::etcdserverpb as pb;
 use cetera_storage::vfs::Vfs;
 
@@ -56,6 +56,15 @@ impl Runbook {
         self.await_members("the damaged members are repaired", &machines, |script| {
             Self::agree(script, &machines) && machines.iter().all(|machine| check(script, *machine, &model).is_ok())
         })
+    }
+
+    /// The `intact` member has kept all data, and has fenced itself or sees the CORRUPT alarm.
+    pub(super) fn verify_divergence_reported(&mut self, intact: usize) -> Step {
+        self.script.wait_us(limits::UNDECIDED_MS_MAX * 1_000);
+        self.await_members("the divergence is reported", &self.cluster.machines.clone(), |script| {
+            published(script, intact).is_some_and(|state| state.fenced || !state.alarms.is_empty())
+        })?;
+        self.verify_recoverable(&Cluster { machines: vec![intact], ..self.cluster.clone() })
     }
 
     pub(super) fn check_members(&self) -> Step {
