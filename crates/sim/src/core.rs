@@ -55,7 +55,7 @@ pub(crate) enum Happening {
     /// A thread of a member's life has something to do.
     Thread { host: usize, life: u32, thread: Thread },
     /// A message arrives at a member.
-    Peer { from: usize, to: usize, message: PeerMessage },
+    Peer { from: usize, to: usize, message: Box<PeerMessage> },
     /// Something arrives over the line of a snapshot.
     Wire { line: Line, at: usize, wire: Wire },
     /// A member learns that its connection to another was reset, or refused.
@@ -211,10 +211,10 @@ impl Core {
         }
         let last = arrivals.pop();
         for at_us in arrivals {
-            self.at(at_us, Happening::Peer { from, to, message: message.clone() });
+            self.at(at_us, Happening::Peer { from, to, message: Box::new(message.clone()) });
         }
         if let Some(at_us) = last {
-            self.at(at_us, Happening::Peer { from, to, message });
+            self.at(at_us, Happening::Peer { from, to, message: Box::new(message) });
         }
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use crate::plan::{Plan, Report};
-use crate::run::run;
+use crate::seed::run;
 
 /// The source of this build.
 pub const SOURCE: &str = env!("CETERA_SOURCE");

@@ -431,7 +431,7 @@ impl Host {
             return;
         }
         if self.paused {
-            return self.backlog.push(Happening::Peer { from, to: self.index, message });
+            return self.backlog.push(Happening::Peer { from, to: self.index, message: Box::new(message) });
         }
         core.trace.say(core.now_us, &self.name(), || format!("from m{from}: {}", crate::core::show(&message)));
         self.hear(message, core);

@@ -27,6 +27,7 @@ mod probe;
 mod rotted;
 pub mod run;
 mod runbook;
+mod seed;
 pub mod shrink;
 mod task;
 mod trace;
@@ -36,4 +37,5 @@ pub mod workload;
 mod world;
 
 pub use plan::{FaultKind, Options, Plan, Report};
-pub use run::{run, run_with};
+pub use run::run_with;
+pub use seed::run;

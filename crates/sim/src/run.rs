@@ -14,15 +14,13 @@ use cetera_check::history::{News, Outcome};
 use cetera_node::limits;
 
 use crate::actors::PAUSE_US_MAX;
+use crate::client::Client;
 use crate::core::Happening;
 use crate::dice::{Dice, Stream};
-use crate::directed::Stuck;
 use crate::plan::{Plan, Report};
 use crate::probe::Probe;
 use crate::rotted;
-use crate::runbook::Runbook;
 use crate::world::{World, nemesis};
-use crate::{cast, client::Client};
 
 /// Time between looks at where a run stands.
 const LOOK_US: u64 = 50_000;
@@ -43,25 +41,6 @@ const JOBS_THAT_FOLLOW: u64 = 16;
 const DRAIN_US: u64 = 1_500_000;
 /// A run that is longer than this went wrong.
 const RUN_US_MAX: u64 = 1_200_000_000;
-
-/// Runs the plan: its runbook, or its faults with the usual clients.
-pub fn run(plan: &Plan) -> Report {
-    if !plan.runbook {
-        return run_with(plan, &mut cast::usual);
-    }
-    plant(plan);
-    let mut runbook = Runbook::new(plan);
-    let played = listened(|| runbook.play());
-    let mut world = runbook.into_world();
-    match played {
-        Ok(Ok(())) => {}
-        Ok(Err(Stuck(what))) => world.core.checks.violated(format!("runbook: {what}")),
-        Err(what) => world.core.checks.violated(format!("panic: {what}")),
-    }
-    let mut report = Report { seed: plan.seed, members: plan.members, ..Report::default() };
-    finish(world, &mut report);
-    report
-}
 
 /// Makes the clients of a run.
 pub type Cast<'a> = &'a mut dyn FnMut(&Plan, &mut Dice) -> Vec<Box<dyn Client>>;
@@ -320,7 +299,7 @@ fn restart(world: &mut World) {
     world.compare_stores();
 }
 
-fn finish(world: World, report: &mut Report) {
+pub(crate) fn finish(world: World, report: &mut Report) {
     let World { core, hosts, nemesis, operator, .. } = world;
     let history = &core.connections.history;
     report.trace_hash = core.trace.hash();

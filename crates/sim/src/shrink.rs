@@ -1,7 +1,7 @@
 //! From a seed that fails to the least of it that fails.
 
 use crate::plan::{FaultKind, Plan, Report};
-use crate::run::run;
+use crate::seed::run;
 
 /// What a failure needs.
 #[derive(Clone, Debug)]

@@ -115,7 +115,7 @@ impl World {
                 let content = digest(&message.encode_to_vec());
                 self.core.trace.note(self.core.now_us, Kind::Peer, from as u64, to as u64, content);
                 if self.handshake(from, to, &message) {
-                    self.hosts[to].peer(from, message, &mut self.core);
+                    self.hosts[to].peer(from, *message, &mut self.core);
                 }
             }
             Happening::Wire { line, at, wire } => self.hosts[at].wire(line, wire, &mut self.core),

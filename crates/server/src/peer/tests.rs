@@ -359,7 +359,7 @@ fn a_damaged_snapshot_ends_its_connection_and_is_wanted_from_its_start() {
         id: 9,
         message: Some(offer),
         files: vec![SnapshotFile { segment: None, bytes: 64 }],
-        resync: false,
+        ..Default::default()
     };
     let start = SnapshotPosition::default();
     for _ in 0..2 {
