@@ -12,8 +12,8 @@ use cetera_storage::revlog::RevLog;
 use crate::file::{Database, ReadAt, ReadError};
 use crate::schema::{Record, Records, Tables};
 
-/// Reads the state in `snapshot` into the empty revision log `log`, for a new cluster founded by `members`. A `bump` above
-/// zero raises the revision by that much and marks it as compacted.
+/// Reads the state in `snapshot` into the empty revision log `log`, for a new cluster that consists of `members`. A `bump`
+/// above zero raises the revision by that much and marks it as compacted.
 ///
 /// # Errors
 /// The snapshot is damaged or inconsistent, or `bump` overflows the revision.

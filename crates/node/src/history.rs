@@ -6,9 +6,10 @@
 //!
 //! A history gets its ID in one of three ways:
 //!
-//! - A sole founder picks a random ID at startup.
-//! - Among several founders, the first leader commits a no-op request with a random value. Its fingerprint is the ID.
-//! - A member without an ID (a joiner or a late founder) adopts the ID of the first compatible member that contacts it.
+//! - A sole initial member picks a random ID at startup.
+//! - Among several initial members, the first leader commits a no-op request with a random value. Its fingerprint is the ID.
+//! - A member without an ID (a joiner or a late initial member) adopts the ID of the first compatible member that contacts
+//!   it.
 //!
 //! `--force-new-cluster` keeps the ID and starts a new branch, which is a different history.
 //!

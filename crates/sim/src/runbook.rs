@@ -106,7 +106,7 @@ impl Runbook {
             token_ttl_ms: Some(300_000),
             ..drawn
         };
-        // The runbook seats the founders itself.
+        // The runbook seats the initial members itself.
         let mut script = Script::new(World::with(&Plan { members: 0, ..plan.clone() }, options));
         script.look_us = LOOK_US;
         script.world.core.checks.forbids_repairs = true;

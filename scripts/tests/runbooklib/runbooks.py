@@ -18,7 +18,7 @@ TO_ETCD = "from-etcd.md#move-the-data-back-to-etcd"
 
 # Sections whose blocks cannot run on one machine without root.
 NOT_RUN = {
-    "cluster.md#discover-the-founders-through-dns": "SRV records need a DNS server that the system resolver uses",
+    "cluster.md#discover-the-initial-members-through-dns": "SRV records need a DNS server behind the system resolver",
     "from-etcd.md#replace-the-program": "a unit file needs systemd and the installed package",
 }
 
@@ -131,7 +131,7 @@ def bootstrap(cluster: Cluster) -> None:
 @runbook
 def registry_discovery(cluster: Cluster) -> None:
     registry = start_standalone_server(cluster)
-    steps = cluster.follow("cluster.md#discover-the-founders-through-a-registry")
+    steps = cluster.follow("cluster.md#discover-the-initial-members-through-a-registry")
     steps.run("put", registry)
     steps.run("cetera --name", *cluster.members)
     cluster.await_health(*cluster.members)

@@ -67,7 +67,8 @@ fn a_member_that_is_restored_alone_keeps_its_data_until_the_others_are_restored(
     places.iter().for_each(assert_restored);
 }
 
-/// The old cluster removed a founder, whose ID the restore brings back. That removal must not stop the restored member.
+/// The old cluster removed an initial member, whose ID the restore brings back. That removal must not stop the restored
+/// member.
 #[test]
 fn a_member_of_the_old_cluster_does_not_disturb_the_restored_one() {
     let dir = tempfile::tempdir().expect("a directory");

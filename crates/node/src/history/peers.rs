@@ -118,8 +118,8 @@ impl Peers {
         }
     }
 
-    /// Whether this member may help to start a new history. Empty founders must not outvote a founder that has data, and a
-    /// joiner waits for the cluster that added it.
+    /// Whether this member may help to start a new history. Empty initial members must not outvote an initial member that
+    /// has data, and a joiner waits for the cluster that added it.
     fn may_bootstrap(&self) -> bool {
         self.history.is_restored() || (self.history.origin != 0 && self.conflicts.is_empty())
     }

@@ -32,7 +32,7 @@ impl Node {
         PeerMessage { from: self.config.member_id, to, body, history: Some(self.peers.stamp(to, &self.state)) }
     }
 
-    /// A founder without an ID greets the others on every tick, so that conflicts surface before the first election.
+    /// An initial member without an ID greets the others on every tick, so that conflicts surface before the first election.
     pub(super) fn greet_founders(&self, effects: &mut Effects) {
         if !self.peers.history().is_decided() {
             for member in self.state.members().iter().filter(|member| member.id != self.config.member_id) {

@@ -107,7 +107,8 @@ impl Node {
     fn hear(&mut self, message: PeerMessage, effects: &mut Effects) {
         let PeerMessage { from, body, history, .. } = message;
         if !self.admits(from, history.as_ref()) {
-            // Answer the greeting of a founder without an ID, so that it adopts this history or learns of the conflict.
+            // Answer the greeting of an initial member without an ID, so that it adopts this history or learns of the
+            // conflict.
             if body.is_none() && self.peers.history().is_decided() && !History::of(history.as_ref()).is_decided() {
                 self.greet(from, effects);
             }

@@ -9,10 +9,10 @@ use cetera_storage::wal::WalReader;
 use super::{StartError, storage};
 use crate::history::{History, HistoryFile, REPLAYED_ORIGIN};
 
-/// The term of the entries that add the founders. Elected leaders have higher terms.
+/// The term of the entries that add the initial members. Elected leaders have higher terms.
 const FOUNDING_TERM: u64 = 1;
 
-/// The index of the last founding entry in the write-ahead log, or 0 if the log has none.
+/// The index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
 pub(super) fn founding_end(log: &WalReader) -> u64 {
     let terms = log.terms();
     if !terms.iter().any(|(_, term)| *term == FOUNDING_TERM) {
@@ -31,7 +31,7 @@ pub(super) struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// Returns the stored history, or derives and stores one. `state` must have applied the founding entries and, unless it
+    /// Returns the stored history, or derives and stores one. `state` must have applied the bootstrap entries and, unless it
     /// comes from a later checkpoint, nothing else.
     pub(super) fn identify(&self, file: &HistoryFile, state: &State, random: u64) -> Result<History, StartError> {
         if let Some(history) = file.read().map_err(storage)? {
@@ -86,7 +86,7 @@ impl Found<'_> {
 /// The first entry that a member with a checkpoint may send to others.
 ///
 /// The checkpoint may hold restored data that no entry describes, so a joiner must not replay the log onto an empty state: it
-/// needs a snapshot. In a legacy history of unknown origin, the same applies to a founder that starts late.
+/// needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts late.
 pub(super) fn first_offered(history: History, log: &WalReader) -> u64 {
     founding_end(log) + if history.origin == 0 { 2 } else { 1 }
 }

@@ -221,7 +221,8 @@ impl Cluster {
         self.hosts[at] = host();
     }
 
-    /// Stops a founder and restores a snapshot in which `key` has the value `restored` at revision 5, compacted there.
+    /// Stops an initial member and restores a snapshot in which `key` has the value `restored` at revision 5, compacted
+    /// there.
     pub(crate) fn restore(&mut self, at: usize, key: &str) {
         self.wipe(at);
         let vfs: Arc<dyn Vfs> = Arc::new(self.hosts[at].vfs.clone());

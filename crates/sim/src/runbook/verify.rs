@@ -116,8 +116,8 @@ impl Runbook {
         Ok(())
     }
 
-    /// Wiped members report the conflict. They may found an empty cluster instead only if they could not hear a founder with
-    /// data: it was replaced, or the survivors were down (not `were_heard`).
+    /// Wiped members report the conflict. They may bootstrap an empty cluster instead only if they could not hear an initial
+    /// member with data: it was replaced, or the survivors were down (not `were_heard`).
     pub(super) fn verify_wiped(&mut self, wiped: &[usize], were_heard: bool) -> Step {
         let survivors = self.cluster.machines.clone();
         self.await_members("the wiped members are isolated", &[wiped, &survivors].concat(), |script| {
