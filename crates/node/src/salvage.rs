@@ -1,6 +1,6 @@
 //! Reads the state out of a quarantine directory or the data directory of a stopped member, without changing either.
 //!
-//! The state is the newest checkpoint plus the committed entries of the write-ahead log (WAL), replayed in memory. Where
+//! The state is the newest checkpoint plus the entries of the write-ahead log (WAL), replayed in memory. Where
 //! those end early, because the WAL is missing or something is damaged, the later records of the revision log still provide
 //! the keys. Everything that could not be read is reported.
 
@@ -29,8 +29,8 @@ use crate::replay::{apply_again, each_logged};
 pub struct Options<'a> {
     /// The WAL of a data directory, if it is not at `member/wal`.
     pub wal_dir: Option<&'a Path>,
-    /// Also applies the entries that a stopped member did not know to be committed.
-    pub uncommitted: bool,
+    /// Leaves out the entries that a stopped member did not know to be committed. Some of them may have been acknowledged.
+    pub committed_only: bool,
 }
 
 /// A salvaged state.
@@ -186,7 +186,7 @@ fn replay(
             || entry.index <= commit
             || state.store().revision() < last_revision
             || state.conf_state().voters == [member_id];
-        if entry.index == applied + 1 && (is_committed || options.uncommitted) {
+        if entry.index == applied + 1 && (is_committed || !options.committed_only) {
             apply_again(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", entry.index))?;
             applied = entry.index;
         }
@@ -204,7 +204,7 @@ fn replay(
     if applied < through {
         problems.push(format!(
             "entries {} to {through} of the write-ahead log are left out because this member did not know them to be \
-             committed; --include-uncommitted applies them",
+             committed; some may have been acknowledged",
             applied + 1
         ));
     }

@@ -20,10 +20,7 @@ pub(super) const COMMAND: Command = Command {
     short: "Saves a quarantined state, or the data directory of a stopped member, as a snapshot",
     flags: &[
         Flag::text("wal-dir", "", "Path to the WAL of the data directory, if member/wal does not lead to it"),
-        Flag::bool(
-            "include-uncommitted",
-            "Also apply WAL entries that the stopped member did not know to be committed",
-        ),
+        Flag::bool("committed-only", "Leave out WAL entries that the stopped member did not know to be committed"),
     ],
     run: Some(run),
     ..Command::EMPTY
@@ -39,7 +36,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let options = Options {
         wal_dir: Some(invocation.flags.text("wal-dir")).filter(|text| !text.is_empty()).map(Path::new),
-        uncommitted: invocation.flags.bool("include-uncommitted"),
+        committed_only: invocation.flags.bool("committed-only"),
     };
     let salvaged = salvage::salvage(&RealVfs, dir, options).map_err(Exit::error)?;
     for problem in &salvaged.problems {

@@ -73,7 +73,9 @@ impl Source {
         let wal_dir = wal_dir.map_or_else(|| member.join("wal"), Path::to_owned);
         Ok(Self {
             segments: open_segments(vfs, &member.join(datadir::log_name(log.unwrap_or(0))), "")?,
-            wal: read_wal(vfs, &wal_dir).and_then(|wal| ownership::check(vfs, dir, &wal_dir).map(|()| wal)),
+            wal: read_wal(vfs, &wal_dir)
+                .and_then(|wal| ownership::check(vfs, dir, &wal_dir).map(|()| wal))
+                .map_err(|error| format!("{error} (if the log was moved, pass --wal-dir)")),
             checkpoint_dir,
             checkpoints,
             applied: None,

@@ -207,14 +207,15 @@ fn a_stopped_member_is_read_as_far_as_it_is_intact() {
 }
 
 #[test]
-fn entries_that_are_not_known_to_be_committed_are_reported() {
+fn entries_that_are_not_known_to_be_committed_are_salvaged_by_default() {
     let (mut cluster, leader, _) = cluster_with(3);
     cluster.isolate(leader, true);
     cluster.put(leader, "undecided", "1");
     cluster.settle();
     let vfs = cluster.hosts[leader].vfs.outlive();
     let (found, problems) = read(&vfs, "/data");
-    assert!(found.len() == 3 && problems.contains("--include-uncommitted"), "{found:?} {problems}");
-    let all = salvage(&vfs, Path::new("/data"), Options { uncommitted: true, ..Options::default() }).expect("a state");
-    assert_eq!((all.revision, all.problems.len()), (5, 0));
+    assert!(found.len() == 4 && problems.is_empty(), "{found:?} {problems}");
+    let options = Options { committed_only: true, ..Options::default() };
+    let committed = salvage(&vfs, Path::new("/data"), options).expect("a state");
+    assert!(committed.revision == 4 && committed.problems.concat().contains("left out"), "{:?}", committed.problems);
 }
