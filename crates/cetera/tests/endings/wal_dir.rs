@@ -114,6 +114,16 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 /// Makes the directories look as they did before the ownership files existed.
 const MAKE_LEGACY: &str = "rm data/member/wal-id wal/owner wal/lock";
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_copy_does_not_take_the_log_of_a_running_older_release() {
+    let site = Site::new();
+    site.sh(&format!("{MAKE_LEGACY}; cp -a data copy"));
+    // An older release holds no lock on its log, only the open segment.
+    let _segment = fs::File::open(site.path(site.sh("ls wal/*.wal | head -n 1").trim())).expect("a segment");
+    site.assert_refused("copy", None, "another process is using this write-ahead log");
+}
+
 #[test]
 fn a_copy_never_uses_the_log_of_the_original() {
     let site = Site::new();

@@ -104,7 +104,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
     match owner.filter(|_| !is_stale) {
         Some(Owner { data_dir, .. }) => {
             let problem = format!(
-                "it is an outdated copy: the write-ahead log in {wal} has since been used with {}",
+                "it is an outdated copy: the write-ahead log in {wal} has since been used with a later state of {}",
                 data_dir.display()
             );
             refuse(problem, "Start with the current data directory, or restore both directories from the same backup")

@@ -87,10 +87,25 @@ fn verify(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> 
             wal_dir.display()
         ));
     }
-    if is_locked(wal_dir) {
+    // Older releases neither lock their log nor record its owner.
+    if is_locked(wal_dir) || (ownership::last_owner(vfs, wal_dir)?.is_none() && has_open_segment(wal_dir)) {
         return Err(ownership::in_use(wal_dir));
     }
     Ok(())
+}
+
+/// Whether another process has a segment in `wal_dir` open, as far as `/proc` shows.
+fn has_open_segment(wal_dir: &Path) -> bool {
+    let Ok(wal_dir) = fs::canonicalize(wal_dir) else { return false };
+    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let is_other = |process: &PathBuf| {
+        let id = process.file_name().and_then(|name| name.to_str()?.parse::<u32>().ok());
+        id.is_some_and(|id| id != std::process::id())
+    };
+    let descriptors = entries("/proc".into()).filter(is_other).flat_map(|process| entries(process.join("fd")));
+    descriptors
+        .filter_map(|descriptor| fs::read_link(descriptor).ok())
+        .any(|file| file.parent() == Some(&wal_dir) && file.extension().is_some_and(|extension| extension == "wal"))
 }
 
 /// Checks that `member/wal` may be pointed at `wal_dir`, to which it does not lead now.
@@ -111,12 +126,19 @@ fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), Str
             return Ok(());
         }
         let own = fs::canonicalize(&link).unwrap_or_else(|_| link.clone());
+        // Without a link, the directory holds the log itself.
+        let if_copied = match link.is_symlink() {
+            true => format!(
+                ". If {} is a copy and that log belongs to the original, remove the link {} first",
+                data_dir.display(),
+                link.display()
+            ),
+            false => String::new(),
+        };
         return refuse(&format!(
             "the write-ahead log of this member lies in {}; move its files while no server runs on them, or leave the flag \
-             out. If {} is a copy and that log belongs to the original, remove {} first",
-            own.display(),
-            data_dir.display(),
-            link.display()
+             out{if_copied}",
+            own.display()
         ));
     }
     if named.is_none() {
