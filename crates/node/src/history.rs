@@ -164,7 +164,7 @@ impl fmt::Display for Conflict {
             Self::Forked => {
                 "the logs have forked, because members were started on old copies of their data directories"
             }
-            Self::Reported => "the members reject each other's history; the log of one of them gives the reason",
+            Self::Reported => "the other member rejects this member's history and logs the reason, or it runs an older release",
         })
     }
 }

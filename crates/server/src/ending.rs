@@ -92,10 +92,20 @@ pub(crate) fn may_leave(known_for: Duration, let_go: bool, election_timeout: Dur
     known_for >= if let_go { REMOVED_STAYS } else { REMOVED_HELPS.max(election_timeout * REMOVED_HELPS_TIMEOUTS) }
 }
 
-/// Says that this member was removed, in etcd's words.
-pub(crate) fn say_removed() {
+/// Logs that this member was removed, in etcd's words. After a removal `by_force`, its directory may hold the only copy of
+/// recent writes, so the advice to delete it is replaced.
+pub(crate) fn say_removed(by_force: bool) {
     log::warning!("server error", "error" = "the member has been permanently removed from the cluster");
-    log::warning!("data-dir used by this member must be removed");
+    if by_force {
+        log::error!(
+            "another member was started with --force-new-cluster and belongs to a different cluster history; this member \
+             stops and keeps its data, which may be newer",
+            "remedy" = "if the flag was a mistake, stop that member, restart this one, and replace that member; otherwise \
+                        move this data directory aside and add this member to the new cluster"
+        );
+    } else {
+        log::warning!("data-dir used by this member must be removed");
+    }
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ impl Member {
                 };
                 let timeout = Duration::from_millis(self.config.election_ms);
                 if ending::may_leave(since.elapsed(), self.peers_handle.is_let_go(), timeout) {
-                    ending::say_removed();
+                    ending::say_removed(self.peers_handle.is_removed_by_force());
                     return Ok(None);
                 }
             }

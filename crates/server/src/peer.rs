@@ -219,6 +219,11 @@ impl PeersHandle {
         lock(&self.0.facts).removed
     }
 
+    /// Whether it was removed by a member that was started with `--force-new-cluster`.
+    pub fn is_removed_by_force(&self) -> bool {
+        lock(&self.0.facts).removed_by_force
+    }
+
     /// Why this member must not take part in its cluster, if so.
     pub fn refused(&self) -> Option<String> {
         lock(&self.0.facts).refused.clone()

@@ -183,6 +183,10 @@ fn the_last_member_goes_on_alone_when_it_is_forced() {
         member.says("the member was removed from its cluster");
         ctl(&place.client, &["put", "side", "value"]).expect_err("a removed member takes nothing");
     }
+    for (_, member) in others {
+        let (_, log) = member.ended();
+        assert!(log.contains("stops and keeps its data") && !log.contains("must be removed"), "{log}");
+    }
 }
 
 /// Its host took a snapshot, say. Another member leads by then, and is given what waits.

@@ -74,12 +74,12 @@ impl std::fmt::Display for DialError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Refused => f.write_str("connection refused"),
-            Self::Removed { by_force: true } => f.write_str(
-                "the peer belongs to a different cluster history, started with --force-new-cluster, which has removed this \
-                 member; this member keeps its data: add it to that cluster on an empty data directory, or, if the flag was \
-                 a mistake, stop the peer and restart this member",
-            ),
-            Self::Removed { by_force: false } => f.write_str("the member has been permanently removed from the cluster"),
+            Self::Removed { by_force: true } => {
+                f.write_str("the peer was started with --force-new-cluster, which removed this member")
+            }
+            Self::Removed { by_force: false } => {
+                f.write_str("the member has been permanently removed from the cluster")
+            }
             Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
             Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
             Self::Failed(error) => error.fmt(f),

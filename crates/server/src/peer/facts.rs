@@ -10,6 +10,8 @@ pub(super) struct Facts {
     peers: BTreeMap<u64, Peer>,
     /// This member was removed, as its own log or another member says.
     pub(super) removed: bool,
+    /// The removal came from a member that was started with `--force-new-cluster`.
+    pub(super) removed_by_force: bool,
     /// Which members said so.
     removed_by: BTreeSet<u64>,
     /// A majority of the remaining voters has: they can go on without this member, whoever of them is lost for a while.

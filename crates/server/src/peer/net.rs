@@ -470,7 +470,8 @@ impl Net {
             // Somebody who is heard from is there, whatever the port says.
             DialError::Refused if !lock(&self.shared.0.facts).is_heard(peer) => self.node.send(Event::PeerGone(peer)),
             DialError::Foreign => self.node.send(Event::PeerForeign(peer)),
-            DialError::Removed { .. } => {
+            DialError::Removed { by_force } => {
+                lock(&self.shared.0.facts).removed_by_force |= by_force;
                 let me = self.options.member_id;
                 let roster = self.roster.borrow();
                 let others = roster.members.iter().filter(|member| member.id != me && !member.is_learner);
