@@ -155,9 +155,9 @@ impl Health {
         Finding::Sound
     }
 
-    /// The revision that `member` last reported to be compacted to, or -1.
-    pub(crate) fn compaction_of(&self, member: u64) -> i64 {
-        self.reports.compaction_of(member)
+    /// The revision that `member` reported to be compacted to at or before log index `through`, or -1.
+    pub(crate) fn compaction_of(&self, member: u64, through: u64) -> i64 {
+        self.reports.compaction_of(member, through)
     }
 
     /// Updates the list of unverified members. Returns whether it changed.

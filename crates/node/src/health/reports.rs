@@ -129,9 +129,10 @@ impl Reports {
         self.others.retain(|member, _| is_member(*member));
     }
 
-    pub(super) fn compaction_of(&self, member: u64) -> i64 {
-        let current = self.others.get(&member).and_then(|report| report.states.last());
-        current.map_or(-1, |it| if it.outline == 0 { it.finished } else { it.compacted })
+    pub(super) fn compaction_of(&self, member: u64, through: u64) -> i64 {
+        let states = self.others.get(&member).into_iter().flat_map(|report| &report.states);
+        let compaction = |it: &StateAt| if it.outline == 0 { it.finished } else { it.compacted };
+        states.filter(|it| it.index <= through).map(compaction).max().unwrap_or(-1)
     }
 
     /// The most recent proof that `member` has the same state as this member.

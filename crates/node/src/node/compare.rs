@@ -33,7 +33,7 @@ impl Node {
             return false;
         }
         match self.health.judge(self.config.member_id, &self.state, is_there, self.now_ms) {
-            Finding::Sound => false,
+            Finding::Sound => self.has_unrepairable_member() && self.raise_corrupt(),
             Finding::Wrong => {
                 self.fence(Trust::Wrong, effects);
                 false
@@ -78,10 +78,21 @@ impl Node {
             && !self.health.is_fenced()
             && let Some((fenced, mut asking)) = self.health.take_asking()
         {
-            let compacted = self.state.store().compacted();
-            asking.retain(|member| self.may_repair(compacted, self.health.compaction_of(*member)));
+            asking.retain(|member| !self.is_unrepairable(*member));
             self.outgoing.replace(&fenced, &asking, self.group.last_index());
         }
+    }
+
+    /// Whether a running member is fenced with a state that may be the only complete one. Then this member's state is in doubt
+    /// too.
+    fn has_unrepairable_member(&self) -> bool {
+        let mut running = self.heard_ms.iter().filter(|(_, at)| self.now_ms < **at + limits::REPORT_STALE_MS);
+        running.any(|(member, _)| self.health.is_known_fenced(*member) && self.is_unrepairable(*member))
+    }
+
+    fn is_unrepairable(&self, member: u64) -> bool {
+        let theirs = self.health.compaction_of(member, self.state.applied_index());
+        !self.may_repair(self.state.store().compacted(), theirs)
     }
 
     /// Whether a state compacted to revision `source` may replace one compacted to `target`. In a legacy history, a majority

@@ -206,6 +206,7 @@ fn after_an_upgrade_a_member_with_a_later_compaction_stops_serving_and_is_not_ov
     cluster.tick(4 * REPORTS);
     assert_eq!((fenced(&cluster), cluster.chunks), (vec![leader], 0));
     assert!((0..3).all(|at| (cluster.published(at).state_hash.finished == 2) == (at == leader)));
+    assert!((0..3).all(|at| cluster.published(at).alarms.iter().any(|it| it.alarm == AlarmType::Corrupt as i32)));
 }
 
 #[test]
