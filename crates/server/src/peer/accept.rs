@@ -41,6 +41,8 @@ use crate::socket::{Either, Listener, Socket, Stream};
 
 /// The paths that the transport serves itself.
 pub(crate) const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];
+/// etcd's response to a caller that is not a member.
+const SENDER_NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "error sender not found\n");
 /// Open connections of the peer port at most; others wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 4_096;
 /// Pause after a failed accept (out of file descriptors, say), and between looks for a free place.
@@ -276,6 +278,9 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
             "reason" = log::Shown(conflict)
         );
         net.tell(Event::PeerForeign(from));
+        if !removed && !headers.contains_key(HISTORY_HEADER) {
+            return Err(SENDER_NOT_FOUND);
+        }
         return Err((StatusCode::CONFLICT, "cluster history mismatch\n"));
     }
     if removed {
@@ -291,7 +296,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
             net.learn(from, urls);
         }
         log::warning!("failed to find remote peer in cluster", "remote-peer-id-from" = log::Hex(from));
-        return Err((StatusCode::NOT_FOUND, "error sender not found\n"));
+        return Err(SENDER_NOT_FOUND);
     }
     if !is_for_me {
         log::warning!("ignored streaming request; ID mismatch", "remote-peer-id-header" = value("x-raft-to"));

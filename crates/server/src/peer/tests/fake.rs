@@ -131,7 +131,8 @@ fn read(mut stream: TcpStream, heard: &(Mutex<Heard>, Condvar)) {
         splitter.space().extend_from_slice(&piece[..count]);
         let mut all = heard.0.lock().expect("no panic");
         while let Some(message) = splitter.next().expect("good frames") {
-            all.messages.push(message);
+            // A member without a history ID sends an empty greeting on every tick.
+            all.messages.extend(message.body.is_some().then_some(message));
         }
         heard.1.notify_all();
     }
