@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cetera_proto::authpb::{Permission, UserAddOptions, permission::Type};
 use cetera_proto::etcdserverpb as pb;
@@ -192,6 +193,9 @@ impl Player {
                 let remove = pb::MemberRemoveRequest { id };
                 let removed = self.ask("/etcdserverpb.Cluster/MemberRemove", &remove).await;
                 let pb::MemberRemoveResponse { .. } = removed.expect("it is gone");
+                // A member's ID depends on its URL and the current second, and a removed ID cannot be added again.
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock after 1970");
+                tokio::time::sleep(Duration::from_secs(now.as_secs() + 1) - now).await;
             }
             (None, false) => {}
         }
