@@ -117,8 +117,10 @@ fn damage_is_told() {
 fn without_users_it_is_written_as_before_there_were_any() {
     const META: &str = "080110e00418012204080110022a16080112100a0e687474703a2f2f6d313a323338301a00\
                         2a18080212120a0e687474703a2f2f6d323a3233383010011a003a040801100160ac026963bb40c9c641adc3";
+    // Field 14, which released versions skip. It does not change the hash.
+    const EPOCHS: &str = "720d08011001191edd5b819eb90b2c";
     let chunks = machine().checkpoint();
     let meta = &chunks.iter().find(|(kind, _)| *kind == 0x20).unwrap().1;
-    assert_eq!(meta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), META);
+    assert_eq!(meta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), [META, EPOCHS].concat());
     assert!(chunks.iter().all(|(kind, _)| *kind <= 0x21));
 }
