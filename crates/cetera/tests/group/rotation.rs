@@ -106,6 +106,9 @@ struct Load {
     answered: watch::Sender<u64>,
     failed: Mutex<Vec<String>>,
     ends: AtomicBool,
+    /// Held for writing while the clients' certificate and key are replaced. A client that reads them between the two renames
+    /// cannot connect.
+    identity: tokio::sync::RwLock<()>,
 }
 
 impl Load {
@@ -157,6 +160,7 @@ fn start(places: &[Place], files: &Files, load: &Arc<Load>) -> JoinSet<()> {
                 if !load.goes_on() {
                     return;
                 }
+                let _unchanged = load.identity.read().await;
                 load.take(match client(&all[member..=member], tls.clone()) {
                     Ok(client) => put(&client).await,
                     Err(error) => Err(error),
@@ -195,8 +199,10 @@ async fn renew(places: &[Place], members: &[Files], clients: &Files, load: &Load
     until_all(places, true, old, &stolen).await;
     load.some_more().await;
 
-    let serials = 101..;
-    members.iter().chain([clients]).zip(serials).for_each(|(files, serial)| files.show(&signed(&new, serial)));
+    members.iter().zip(101..).for_each(|(files, serial)| files.show(&signed(&new, serial)));
+    let replacing = load.identity.write().await;
+    clients.show(&signed(&new, 101 + members.len() as u64));
+    drop(replacing);
     until_all(places, true, &new, &stolen).await;
     load.some_more().await;
 
