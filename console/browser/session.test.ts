@@ -1,6 +1,6 @@
 /** Checks that nothing a user has seen or typed reaches the next user of the same tab. */
 import type { Browser, Page, Route } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { browse, expectNoComplaint, open } from "./page";
 import { base64, Server } from "./server";
 
@@ -77,13 +77,23 @@ async function expectNoSecret(page: Page): Promise<void> {
   expect(`${visible}\n${await page.content()}`.match(/.{0,40}secret.{0,40}/g)).toBeNull();
 }
 
+/**
+ * Intercepts the request for `path` that `send` causes. Later requests pass through. The route stays installed, because
+ * removing it turns interception off while the page is making other requests.
+ */
+async function holdRequest(page: Page, path: string, send: () => Promise<void>): Promise<Route> {
+  let held: Route | undefined;
+  await page.route(`**${path}`, async (route) => {
+    if (held) await route.continue();
+    else held = route;
+  });
+  await send();
+  return vi.waitUntil(() => held, { timeout: 20_000 });
+}
+
 /** Holds back the response to the next request for `path`. Resolves to a function that delivers it. */
 async function holdResponse(page: Page, path: string, send: () => Promise<void>): Promise<() => Promise<void>> {
-  let onRequest: (route: Route) => void;
-  const requested = new Promise<Route>((resolve) => (onRequest = resolve));
-  await page.route(`**${path}`, (route) => onRequest(route), { times: 1 });
-  await send();
-  const route = await requested;
+  const route = await holdRequest(page, path, send);
   const response = await route.fetch();
   return async () => {
     await route.fulfill({ response });
@@ -188,13 +198,10 @@ test("an expired token keeps the open key and the edit for the same user, and a 
 test("a late rejection of the expired token does not end the new login", async () => {
   const page = await openAsAnn("#/keys");
   await row(page, "one").waitFor();
-  const held: Route[] = [];
-  await page.route("**/keys/search", (route) => void held.push(route), { times: 1 });
-  await page.getByRole("searchbox").fill("one");
-  await expect.poll(() => held.length).toBe(1);
+  const held = await holdRequest(page, "/keys/search", () => page.getByRole("searchbox").fill("one"));
   await expire(page);
   await logIn(page, "ann");
-  await held[0]?.continue();
+  await held.continue();
   await page.getByText("invalid auth token").waitFor();
   expect(await button(page, "Log in").count()).toBe(0);
 });
