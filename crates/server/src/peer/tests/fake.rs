@@ -132,9 +132,11 @@ fn read(mut stream: TcpStream, heard: &(Mutex<Heard>, Condvar)) {
         let mut all = heard.0.lock().expect("no panic");
         while let Some(message) = splitter.next().expect("good frames") {
             // A member without a history ID sends an empty greeting on every tick.
-            all.messages.extend(message.body.is_some().then_some(message));
+            if message.body.is_some() {
+                all.messages.push(message);
+                heard.1.notify_all();
+            }
         }
-        heard.1.notify_all();
     }
 }
 
