@@ -13,13 +13,13 @@ use crate::shell::{self, Result, say};
 /// Where the rows are.
 const PAGES: &str = "docs/contract/";
 /// Where ids are cited, beside the pages at the root.
-const PLACES: [&str; 7] = ["conformance", "crates", "docs", "fuzz", "scripts", "testscripts", "xtask"];
+const PLACES: [&str; 8] = ["conformance", "crates", "docs", "fuzz", "scripts", "testscripts", "tools", "xtask"];
 /// Not ours, or no text.
 const NOT_READ: [&str; 3] = ["corpus", "findings", "target"];
 /// What looks like an id and is a name.
 const NAMES: [&str; 4] = ["SHA-1", "SSH-2", "UTF-8", "UTF-16"];
 /// The tests of the script runner cite rows to show how that is done, and show none.
-const RUNNER: &str = "crates/parity/";
+const RUNNER: &str = "tools/parity/";
 /// The tests of this file cite what is not there.
 const MYSELF: &str = "xtask/src/contract.rs";
 

@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_line_is_one_that_a_member_logs() {
-        assert!(include_str!("../../server/src/node_thread/notices.rs").contains(FENCED_LINE));
+        assert!(include_str!("../../../crates/server/src/node_thread/notices.rs").contains(FENCED_LINE));
     }
 
     #[test]
