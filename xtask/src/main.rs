@@ -33,7 +33,7 @@ cargo xtask COMMAND
   clients [--minutes N] programs that use the crate cetera-etcd, while their servers are killed and cut off, judged
                         (--server PATH: any program with etcd's flags)
   seeds --count N       crash seeds in memory
-  plants                every planted bug, until the simulator finds it; writes docs/internals/planted-bugs.md
+  plants                every planted bug, until the simulator finds it; writes docs/internals/injected-bugs.md
                         (--bug NAME, --limit SEEDS: no file)
   sim --seed N          a whole cluster and its clients from one seed (--members, --trace, --twice, --shrink, ...)
   sim --runbooks        random sequences of restores, replacements and operator mistakes (--seed, --count, --trace)
@@ -48,8 +48,8 @@ cargo xtask COMMAND
   gate [--gib N]        the store under N GiB of live data
   fuzz [TARGET]... [--seconds N] [--jobs N] [--deep] [--keep]
                         fuzz targets, N seconds each (60); --keep adds what was new to fuzz/corpus
-  surface [--write]     that docs/clientv3.md accounts for all that Go's client offers; --write: makes the page
-  tutorial [--write]    that docs/tutorial*.md show the programs as they are; --write: brings them up to date
+  surface [--write]     that docs/reference/clientv3.md accounts for all that Go's client offers; --write: makes the page
+  tutorial [--write]    that docs/getting-started/tutorial*.md show the programs as they are; --write: brings them up to date
   tutorial run --server PATH
                         that the programs print what the pages show, in Go and in Rust, against any server with etcd's flags
 ";

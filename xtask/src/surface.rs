@@ -1,4 +1,4 @@
-//! The table of clientv3's surface against ours: `docs/clientv3.md`, made of `conformance/surface/map.txt`.
+//! The table of clientv3's surface against ours: `docs/reference/clientv3.md`, made of `conformance/surface/map.txt`.
 //!
 //! Go says what its client offers; each of it must stand in the map once, with what does the same here and a test that shows
 //! it, or with the reason why there is nothing. A line of the map:
@@ -15,7 +15,7 @@ use std::process::Command;
 use crate::shell::{self, Result, say};
 
 const MAP: &str = "conformance/surface/map.txt";
-const PAGE: &str = "docs/clientv3.md";
+const PAGE: &str = "docs/reference/clientv3.md";
 /// Where the tests of the client are.
 const TESTS: &str = "crates/etcd/tests";
 

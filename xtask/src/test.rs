@@ -28,7 +28,7 @@ pub(crate) const PLANTS: [&str; 11] = planted("plants");
 pub(crate) const SIM: [&str; 11] = planted("sim");
 
 /// What found them when it was made.
-pub(crate) const PLANTS_PAGE: &str = "docs/internals/planted-bugs.md";
+pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
 /// Stories of the simulator, etcd's own history among them, each with a planted bug that it must find.
 const STORIES: [&str; 8] = ["test", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];

@@ -12,7 +12,7 @@ use std::{fs, thread};
 
 use crate::shell::{self, FAULTS, Result, say};
 
-const PAGES: [&str; 2] = ["docs/tutorial.md", "docs/tutorial.zh-CN.md"];
+const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
 const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
 
 /// A server that takes longer to start does not start.

@@ -1,7 +1,7 @@
 """Runs documented commands on simulated hosts, each with its own loopback address and scratch directory.
 
 Commands run as printed, apart from their addresses, ports and paths. `systemctl start` and `systemctl stop` are
-emulated as docs/cluster.md defines them. A command that could reach anything outside its runbook fails before it runs.
+emulated as cluster.md defines them. A command that could reach anything outside its runbook fails before it runs.
 """
 
 import re

@@ -114,7 +114,7 @@ def start_etcd(cluster: Cluster, steps: Procedure) -> None:
     steps.run("endpoint health", cluster.members[0])
 
 
-# docs/cluster.md
+# docs/operations/cluster.md
 
 
 @runbook
@@ -217,7 +217,7 @@ def conflict_keep_minority(cluster: Cluster) -> None:
     restore_all(cluster, m3.path("/backup/salvaged.db"))
 
 
-# docs/backup.md
+# docs/operations/backup.md
 
 
 def save(cluster: Cluster) -> None:
@@ -354,7 +354,7 @@ def mirror(cluster: Cluster) -> None:
     cluster.final_checks.append(is_current)
 
 
-# docs/from-etcd.md
+# docs/operations/from-etcd.md
 
 
 def migrate_to_cetera(cluster: Cluster) -> None:

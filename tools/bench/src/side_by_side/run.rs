@@ -99,8 +99,8 @@ impl Options {
             window: Duration::from_secs_f64(args.get("seconds", 3.0)?),
             only: args.text("only").map_or_else(Vec::new, |only| only.split(',').map(str::to_owned).collect()),
             dir: args.dir(),
-            out: args.get("out", PathBuf::from("docs/benchmarks"))?,
-            page: args.get("page", PathBuf::from("docs/benchmarks.md"))?,
+            out: args.get("out", PathBuf::from("docs/reference/benchmarks"))?,
+            page: args.get("page", PathBuf::from("docs/reference/benchmarks.md"))?,
         })
     }
 }
