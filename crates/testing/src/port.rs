@@ -1,27 +1,28 @@
-//! A port that stays this server's while the server does not run.
+//! Reserves a loopback port for a server, including while the server is stopped.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::OwnedFd;
 
-use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, getsockname, socket_with, sockopt};
+use socket2::{Domain, Socket, Type};
 
-/// A loopback port, held by a socket that is bound and does not listen: the system gives the port to nobody who asks for a
-/// free one, whoever connects to it is refused, and the server may listen there at any time.
+/// A loopback port held by a socket that is bound but not listening.
+///
+/// The kernel does not hand the port to anyone else and refuses connections to it, but the server can still listen on
+/// it. Only Linux allows that, so on other systems the port is released as soon as it has been chosen.
 pub(crate) struct Port {
     number: u16,
-    _socket: OwnedFd,
+    _socket: Option<Socket>,
 }
 
 impl Port {
-    /// Takes this port, or a free one for 0.
+    /// Reserves the given port, or a free one if `number` is 0.
     pub(crate) fn take(number: u16) -> io::Result<Port> {
-        let socket = socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-        // What std's listeners set, too: both must have it to share the port.
-        sockopt::set_socket_reuseaddr(&socket, true)?;
-        bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, number))?;
-        let address = SocketAddrV4::try_from(getsockname(&socket)?)?;
-        Ok(Port { number: address.port(), _socket: socket })
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        // The server's listener sets this too; both sockets need it to share the port.
+        socket.set_reuse_address(true)?;
+        socket.bind(&SocketAddrV4::new(Ipv4Addr::LOCALHOST, number).into())?;
+        let number = socket.local_addr()?.as_socket().expect("an IP address").port();
+        Ok(Port { number, _socket: cfg!(target_os = "linux").then_some(socket) })
     }
 
     pub(crate) fn number(&self) -> u16 {

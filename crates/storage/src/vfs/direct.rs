@@ -4,14 +4,7 @@
 //! second has come back. Opened with `O_DIRECT` and `O_DSYNC`, the file takes the data and the flush as one request. What
 //! is written that way is whole blocks of the disk, so the bytes that already stand in the first one are kept here.
 
-use std::{
-    fs::{self, OpenOptions},
-    io,
-    os::{
-        fd::{AsFd as _, AsRawFd as _},
-        unix::fs::{FileExt as _, OpenOptionsExt as _},
-    },
-};
+use std::{fs, io, os::unix::fs::FileExt as _};
 
 /// Offsets, lengths and addresses are multiples of it: the largest block of a disk in use. A file system that wants
 /// more refuses, and is then written to as ever.
@@ -93,8 +86,17 @@ impl Direct {
     }
 }
 
-/// The same file once more, whatever its name is by now.
+/// Reopens `file` for direct, synchronous writes. This works even if the file has been renamed.
+#[cfg(target_os = "linux")]
 fn open(file: &fs::File) -> io::Result<fs::File> {
-    let path = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
-    OpenOptions::new().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path)
+    use std::os::{fd::AsRawFd as _, unix::fs::OpenOptionsExt as _};
+
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    fs::OpenOptions::new().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path)
+}
+
+/// Always fails: on macOS, `O_DSYNC` does not flush the drive's cache, so every append needs an explicit sync.
+#[cfg(not(target_os = "linux"))]
+fn open(_: &fs::File) -> io::Result<fs::File> {
+    Err(io::ErrorKind::Unsupported.into())
 }

@@ -11,8 +11,6 @@
 use std::{
     fs::{self, DirBuilder, OpenOptions, TryLockError},
     io::{self, IoSlice},
-    num::NonZeroU64,
-    os::fd::AsRawFd as _,
     os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _},
     path::Path,
     sync::{
@@ -22,7 +20,6 @@ use std::{
 };
 
 use memmap2::{Advice, Mmap, MmapOptions};
-use rustix::fs::FallocateFlags;
 
 use super::{File, Lock, Vfs, direct::Direct, unreadable::GuardedMap};
 
@@ -206,6 +203,8 @@ impl File for RealFile {
 
     #[cfg(target_os = "linux")]
     fn write_out(&self, offset: u64, len: u64) {
+        use std::os::fd::AsRawFd as _;
+
         let all = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
         // SAFETY: takes a descriptor that is open and numbers.
         let done = unsafe { libc::sync_file_range(self.file.as_raw_fd(), offset as i64, len as i64, all) };
@@ -221,6 +220,7 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        // On macOS, the standard library uses `F_FULLFSYNC`, which flushes the drive's cache. A plain `fsync` does not.
         self.file.sync_data()?;
         match self.lost.load(Ordering::Acquire) {
             0 => Ok(()),
@@ -239,7 +239,12 @@ impl File for RealFile {
         if len == 0 {
             return Ok(());
         }
-        match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
+        // rustix emulates `fallocate` on macOS with `ftruncate`, which would shorten a longer file.
+        #[cfg(not(target_os = "linux"))]
+        let reserved: rustix::io::Result<()> = Err(rustix::io::Errno::NOSYS);
+        #[cfg(target_os = "linux")]
+        let reserved = rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, len);
+        match reserved {
             Ok(()) => {
                 self.len.fetch_max(len, Ordering::Release);
                 Ok(())
@@ -258,9 +263,10 @@ impl File for RealFile {
         }
     }
 
+    #[cfg(target_os = "linux")]
     fn read_ahead(&self, offset: u64, len: u64) {
         // A hint that fails costs only time.
-        let _ = rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
+        let _ = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
     }
 
     fn prefetch(&self, offset: u64, len: usize) {
