@@ -54,8 +54,9 @@ fn written_again(file: &Path) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn there_and_back() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let (from, folder) = (etcd.endpoints[0].as_str(), tempfile::tempdir().expect("a folder"));
     let root = Some(("root", "secret"));
     fill(&etcd.client(), 7).await;
@@ -90,8 +91,9 @@ async fn there_and_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_empty_store() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let folder = tempfile::tempdir().expect("a folder");
     let theirs = folder.path().join("theirs");
     save(&etcd.endpoints[0], None, &theirs).await;

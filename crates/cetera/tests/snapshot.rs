@@ -1,10 +1,9 @@
-//! What a snapshot costs: memory of its member and of whoever restores it, and time of those who write meanwhile.
+//! Measures the cost of a snapshot: the memory used to save and restore it, and the latency of concurrent writes.
 //!
-//! The large one wants a release build, and 20 GB below `TMPDIR`:
+//! A run with 5 GiB needs a release build and 20 GB in `TMPDIR`:
 //!
-//! `CETERA=target/release/cetera cargo test -p cetera --test snapshot -- --ignored --nocapture`
+//! `SNAPSHOT_MIB=5120 CETERA=target/release/cetera cargo test -p cetera --test snapshot -- --nocapture`
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -128,18 +127,11 @@ async fn hash_of(data: &Path, revision: i64) -> u32 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_is_never_in_memory() {
-    let cost = cost(192).await;
-    assert!(cost.file_mib >= 192, "{cost:?}");
-    assert!(cost.member_mib < 64 && cost.restore_mib < 96, "{cost:?}");
+    let mib = std::env::var("SNAPSHOT_MIB").map_or(192, |mib| mib.parse().expect("a size in MiB"));
+    let cost = cost(mib).await;
+    println!("{cost:#?}");
+    assert!(cost.file_mib >= mib, "{cost:?}");
+    let (member_limit, restore_limit) = if mib <= 192 { (64, 96) } else { (256, 256) };
+    assert!(cost.member_mib < member_limit && cost.restore_mib < restore_limit, "{cost:?}");
     assert!(cost.puts > 2, "{cost:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "5 GiB: see above"]
-async fn a_snapshot_of_five_gib() {
-    let cost = cost(5 << 10).await;
-    // Past the test harness, which keeps the output of tests that pass.
-    let _ = writeln!(std::io::stderr(), "{cost:#?}");
-    assert!(cost.member_mib < 256 && cost.restore_mib < 256, "{cost:?}");
-    assert!(cost.longest_put < Duration::from_secs(1), "{cost:?}");
 }

@@ -5,8 +5,9 @@ use cetera_etcd::{Client, Error};
 use std::time::Duration;
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_learner_joins_is_promoted_and_leaves_again() {
-    let Some(mut etcd) = Etcd::start(1).await else { return };
+    let mut etcd = Etcd::start(1).await;
     let client = etcd.client();
     let first = client.members().await.expect("members").remove(0);
     assert!(first.has_started() && !first.is_learner);
@@ -42,8 +43,9 @@ async fn a_learner_joins_is_promoted_and_leaves_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
-    let Some(mut etcd) = Etcd::start_with(1, &["--bcrypt-cost=4"]).await else { return };
+    let mut etcd = Etcd::start_with(1, &["--bcrypt-cost=4"]).await;
     let (client, voter) = (etcd.client(), etcd.endpoints[0].clone());
     let peer = free_ports(1)[0];
     let url = format!("http://127.0.0.1:{peer}");
@@ -66,14 +68,16 @@ async fn a_learner_among_the_endpoints_does_not_fail_a_login() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn what_is_no_url_is_refused_by_name() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     assert_eq!(etcd.client().add_member("no url").await, Err(Error::MemberBadUrls));
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn the_endpoints_follow_the_members_that_serve() {
-    let Some(etcd) = Etcd::start(3).await else { return };
+    let etcd = Etcd::start(3).await;
     let mut all: Vec<String> = etcd.endpoints.iter().map(|endpoint| format!("http://{endpoint}")).collect();
     all.sort();
     let sorted = |client: &Client| {

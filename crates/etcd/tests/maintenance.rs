@@ -7,8 +7,9 @@ use cetera_etcd::{AlarmKind, Client, Error};
 use std::sync::Arc;
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn members_tell_how_they_are_and_hand_on_the_leadership() {
-    let Some(etcd) = Etcd::start(3).await else { return };
+    let etcd = Etcd::start(3).await;
     let client = etcd.client();
     let written = client.put("a", "b").await.expect("written").revision();
 
@@ -43,8 +44,9 @@ async fn members_tell_how_they_are_and_hand_on_the_leadership() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
-    let Some(etcd) = Etcd::start_with(1, &["--quota-backend-bytes=200000"]).await else { return };
+    let etcd = Etcd::start_with(1, &["--quota-backend-bytes=200000"]).await;
     let client = etcd.client();
     let mut written = Ok(());
     while written.is_ok() {
@@ -58,8 +60,9 @@ async fn a_full_member_raises_an_alarm_until_it_is_disarmed() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_downgrade_is_validated_begun_and_given_up() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let client = etcd.client();
     let member = client.member_at(&etcd.endpoints[0]).expect("an address");
     let version = client.cancel_downgrade().await.expect("the version");
@@ -77,8 +80,9 @@ async fn a_downgrade_is_validated_begun_and_given_up() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_snapshot_is_saved_whole_and_etcd_restores_it() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let client = etcd.client();
     for i in 0..100 {
         client.put(format!("key{i}"), vec![b'x'; 10_000]).await.expect("written");
@@ -112,8 +116,9 @@ async fn a_snapshot_is_saved_whole_and_etcd_restores_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn what_cannot_be_saved_leaves_no_file() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let member = etcd.client().member_at(&etcd.endpoints[0]).expect("an address");
     let directory = tempfile::tempdir().expect("a directory");
 

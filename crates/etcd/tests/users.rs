@@ -12,7 +12,7 @@ async fn users_may_do_what_their_roles_allow() {
     let server = Server::start().expect("a server");
     let endpoints = [server.endpoint().to_string()];
     users_and_roles(&Client::new(&endpoints[..]).expect("an address"), &endpoints).await;
-    if let Some(etcd) = Etcd::start(1).await {
+    if let Some(etcd) = Etcd::if_available(&[]).await {
         users_and_roles(&etcd.client(), &etcd.endpoints).await;
     }
 }
@@ -78,7 +78,7 @@ async fn every_call_is_refused_as_by_etcd() {
     let server = Server::start().expect("a server");
     let ours = answers(server.endpoint()).await;
     assert!(ours.iter().any(|answer| answer.ends_with("permission denied")), "{ours:#?}");
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let Some(etcd) = Etcd::if_available(&[]).await else { return };
     let theirs = answers(&etcd.endpoints[0]).await;
     let differ: Vec<_> = ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs).collect();
     assert!(differ.is_empty() && ours.len() == theirs.len(), "ours and etcd's: {differ:#?}");
@@ -183,7 +183,7 @@ async fn signed_tokens_are_good_at_an_etcd_and_here() {
     let kind = format!("jwt,sign-method=ES256,priv-key={}", key.display());
     let server = Options::new().flag("auth-token", &kind).start().expect("a server");
     let mut endpoints = vec![server.endpoint().to_string()];
-    let etcd = Etcd::start_with(1, &["--auth-token", &kind]).await;
+    let etcd = Etcd::if_available(&["--auth-token", &kind]).await;
     endpoints.extend(etcd.iter().flat_map(|etcd| etcd.endpoints.clone()));
     let mut tokens = Vec::new();
     for endpoint in &endpoints {
@@ -215,8 +215,9 @@ async fn signed_tokens_are_good_at_an_etcd_and_here() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_member_alone_knows_its_users_too() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let auth = etcd.client().auth();
     auth.add_user("root", "root's").await.expect("a user");
     auth.grant_role("root", "root").await.expect("granted");

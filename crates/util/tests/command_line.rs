@@ -4,7 +4,6 @@
 mod common;
 
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -48,11 +47,9 @@ fn outcome(output: &Output) -> (Option<i32>, String, String) {
 }
 
 #[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 fn the_words_are_etcds() {
-    let Some(programs) = std::env::var_os("REAL_ETCD").map(PathBuf::from) else {
-        let _ = writeln!(std::io::stderr(), "LEFT OUT, because REAL_ETCD is not set: a test against a real etcdutl");
-        return;
-    };
+    let programs = std::env::var_os("REAL_ETCD").map(PathBuf::from).expect("REAL_ETCD=$(./scripts/etcd)");
     let (folder, good) = snapshot();
     let bytes = fs::read(&good).expect("it is there");
     fs::write(folder.path().join("without-sum"), &bytes[..bytes.len() - SUM_BYTES]).expect("a file");

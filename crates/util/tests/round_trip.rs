@@ -32,8 +32,9 @@ fn assert_same_words(etcd: &Etcd, file: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_member_becomes_an_etcd() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let folder = tempfile::tempdir().expect("a folder");
     for (seed, user) in [(1, None), (2, ROOT)] {
         let server = Server::start().expect("a server");
@@ -69,9 +70,10 @@ async fn go_round(etcd: &Etcd, user: Option<(&'static str, &'static str)>, folde
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_etcd_becomes_a_member_and_an_etcd_again() {
     for seed in 1..=3 {
-        let Some(etcd) = Etcd::start(1).await else { return };
+        let etcd = Etcd::start(1).await;
         let folder = tempfile::tempdir().expect("a folder");
         fill(&etcd.client(), seed).await;
         if seed > 1 {
@@ -81,21 +83,23 @@ async fn an_etcd_becomes_a_member_and_an_etcd_again() {
     }
 }
 
-/// The same with a million keys.
+/// The same with many keys. For a large run, set `ROUND_TRIP_KEYS=1000000` and use a release build.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes some minutes: cargo test --release -p cetera-util --test round_trip -- --ignored"]
-async fn a_million_keys_go_round() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+#[ignore = "needs etcd: run ./scripts/test --all"]
+async fn many_keys_survive_a_round_trip() {
+    let keys = std::env::var("ROUND_TRIP_KEYS").map_or(5_000, |keys| keys.parse().expect("a number of keys"));
+    let etcd = Etcd::start(1).await;
     let folder = tempfile::tempdir().expect("a folder");
-    fill_many(&etcd.client(), 1_000_000).await;
+    fill_many(&etcd.client(), keys).await;
     guard(&etcd.endpoints[0], 1).await;
     go_round(&etcd, ROOT, folder.path()).await;
 }
 
 /// `--bump-revision`: clients never see a revision twice. Both tools do the same, and each reads what the other made.
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn a_raised_revision() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let folder = tempfile::tempdir().expect("a folder");
     let theirs = folder.path().join("theirs");
     etcd.client().put("a", "1").await.expect("a key");

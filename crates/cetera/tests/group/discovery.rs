@@ -1,7 +1,5 @@
 //! Members that no flag tells of each other: they meet in a registry, or in DNS.
 
-use std::io::Write as _;
-
 use super::member::{Member, Place, ctl, until};
 use super::three;
 
@@ -58,11 +56,9 @@ fn members_meet_in_a_registry() {
 
 /// An etcd and a member of ours read the same from the registry: the order and the ids are the same.
 #[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 fn etcd_meets_ours_in_a_registry() {
-    let Some(programs) = std::env::var_os("REAL_ETCD") else {
-        let _ = writeln!(std::io::stderr(), "LEFT OUT, because REAL_ETCD is not set: a test against a real etcd");
-        return;
-    };
+    let programs = std::env::var_os("REAL_ETCD").expect("REAL_ETCD=$(./scripts/etcd)");
     let etcd = std::path::Path::new(&programs).join("etcd").to_string_lossy().into_owned();
     let dir = tempfile::tempdir().expect("a directory");
     let real = |name| Place { binary: etcd.clone().leak(), ..Place::new(name, dir.path()) };

@@ -3,7 +3,6 @@
 #![allow(dead_code, unreachable_pub)] // Each test program needs its part.
 
 use cetera_etcd::Client;
-use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -24,18 +23,20 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// A new cluster. None, and said loudly, if `REAL_ETCD` does not name the directory that the programs are in.
-    pub async fn start(members: usize) -> Option<Etcd> {
+    /// Starts a cluster from the binaries in `REAL_ETCD`. Tests that call this are `#[ignore]`d.
+    pub async fn start(members: usize) -> Etcd {
         Etcd::start_with(members, &[]).await
     }
 
-    /// The same, with more flags for each member.
-    pub async fn start_with(members: usize, flags: &[&str]) -> Option<Etcd> {
-        let Some(programs) = std::env::var_os("REAL_ETCD").map(PathBuf::from) else {
-            // Past the test harness, which keeps the output of tests that pass.
-            let _ = writeln!(std::io::stderr(), "LEFT OUT, because REAL_ETCD is not set: a test against a real etcd");
-            return None;
-        };
+    /// Starts one member if `REAL_ETCD` is set, for tests that always check Cetera and optionally compare it with etcd.
+    pub async fn if_available(flags: &[&str]) -> Option<Etcd> {
+        std::env::var_os("REAL_ETCD")?;
+        Some(Etcd::start_with(1, flags).await)
+    }
+
+    /// Starts a cluster with extra flags for each member.
+    pub async fn start_with(members: usize, flags: &[&str]) -> Etcd {
+        let programs = PathBuf::from(std::env::var_os("REAL_ETCD").expect("REAL_ETCD=$(./scripts/etcd)"));
         let data = tempfile::tempdir().expect("a scratch directory");
         let flags = flags.iter().map(|flag| flag.to_string()).collect();
         let mut etcd = Etcd { endpoints: Vec::new(), members: Vec::new(), programs, flags, data };
@@ -46,7 +47,7 @@ impl Etcd {
             etcd.start_member(&format!("m{i}"), client, peer, &peers.join(","), "new");
         }
         etcd.client().get("ready").await.expect("etcd serves");
-        Some(etcd)
+        etcd
     }
 
     /// Starts a member that was added with this peer URL.

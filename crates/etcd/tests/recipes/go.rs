@@ -14,9 +14,9 @@ async fn add_one(file: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn etcdctl_and_a_mutex_never_hold_a_lock_together() -> Result<(), Error> {
-    // Set by `cargo xtask test`, where there is a Go to build it with.
-    let Some(programs) = std::env::var_os("REAL_ETCD") else { return Ok(()) };
+    let programs = std::env::var_os("REAL_ETCD").expect("REAL_ETCD=$(./scripts/etcd)");
     let etcdctl = Path::new(&programs).join("etcdctl");
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, "0").unwrap();

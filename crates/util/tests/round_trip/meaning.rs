@@ -43,7 +43,7 @@ async fn revision(endpoint: &str) -> i64 {
 
 #[tokio::test]
 async fn a_compaction_above_the_last_record_sets_the_revision() {
-    let (folder, etcd) = (tempfile::tempdir().expect("a folder"), Etcd::start(1).await);
+    let (folder, etcd) = (tempfile::tempdir().expect("a folder"), Etcd::if_available(&[]).await);
     // The last record, and the scheduled and finished compactions. The store was at revision 6.
     let cases = [
         (4, Some(6), Some(4)),
@@ -83,7 +83,7 @@ async fn an_empty_store_keeps_the_revision_of_its_compacted_deletion() {
     let restored = restore(&file, &[]);
     assert_eq!(revision(restored.endpoint()).await, 3);
     assert_eq!(revision(restore(&file, &["--bump-revision=1", "--mark-compacted"]).endpoint()).await, 4);
-    if let Some(etcd) = Etcd::start(1).await {
+    if let Some(etcd) = Etcd::if_available(&[]).await {
         assert_same((restored.endpoint(), None), (&Restored::start(&etcd, &file).endpoint, None)).await;
     }
 }
@@ -104,7 +104,7 @@ async fn a_lease_with_a_remaining_ttl_renews_in_full() {
     save(server.endpoint(), None, &exported).await;
     assert_eq!(tables(&exported).leases, [Lease { id: 7, ttl: 600, remaining_ttl: 0 }]);
     assert_renews(server.endpoint()).await;
-    if let Some(etcd) = Etcd::start(1).await {
+    if let Some(etcd) = Etcd::if_available(&[]).await {
         assert_renews(&Restored::start(&etcd, &exported).endpoint).await;
     }
 }
