@@ -1,23 +1,29 @@
-//! What must hold before a test is worth running.
+//! Runs the static checks.
 
 use std::process::Command;
 
-use crate::circles;
-use crate::contract;
 use crate::shell::{self, Result};
+use crate::{circles, contract, links, tutorial};
 
 /// Crates that must build without a runtime, a socket or an RPC library.
 const PURE: [&str; 7] =
     ["cetera-proto", "cetera-raft", "cetera-storage", "cetera-mvcc", "cetera-state", "cetera-node", "cetera-services"];
-/// What a pure crate must not depend on, directly or not.
+/// Crates that a pure crate must not depend on, even indirectly.
 const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "async-std", "rustls", "cetera-server"];
 
-/// Formatting, the contract's rows, modules in a line, lints, purity.
+/// Runs rustfmt, the repository checks and Clippy.
 pub(crate) fn run() -> Result {
     shell::cargo(&["fmt", "--all", "--check"], &[])?;
+    repository()?;
+    shell::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"], &[])
+}
+
+/// Runs the checks that compile nothing: contract rows, links, tutorial listings, module cycles and purity.
+pub(crate) fn repository() -> Result {
     contract::check()?;
+    links::check()?;
+    tutorial::pages(false)?;
     circles::check()?;
-    shell::cargo(&["clippy", "--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"], &[])?;
     purity()
 }
 

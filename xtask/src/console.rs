@@ -3,12 +3,10 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::shell::{self, Result, say};
+use crate::shell::{self, Result};
 
 /// Written by npm when it has put the packages there.
 const INSTALLED: &str = "node_modules/.package-lock.json";
-/// Older ones do not run the packages.
-const NODE_MIN: u32 = 20;
 
 pub(crate) fn command(args: &[String]) -> Result {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -22,7 +20,7 @@ pub(crate) fn command(args: &[String]) -> Result {
 }
 
 /// Checks and builds the page, and compares it with the server's copy, or puts it there.
-fn page(write: bool) -> Result {
+pub(crate) fn page(write: bool) -> Result {
     install()?;
     for script in ["check", "test"] {
         shell::run(npm().args(["run", "--silent", script]))?;
@@ -30,28 +28,11 @@ fn page(write: bool) -> Result {
     build(write)
 }
 
-/// Lints, type-checks and tests the page, and checks that the server's copy is current. Returns false without Node.
-pub(crate) fn check() -> Result<bool> {
-    if !has_node() {
-        return Ok(false);
-    }
-    page(false)?;
-    Ok(true)
-}
-
-/// Whether the page can be built here: by Node 20 or newer.
-pub(crate) fn has_node() -> bool {
-    let version = shell::output(Command::new("node").arg("--version")).unwrap_or_default();
-    let major = version.trim_start_matches('v').split('.').next().and_then(|major| major.parse().ok());
-    major.is_some_and(|major: u32| major >= NODE_MIN) && shell::has("npm", "--version")
-}
-
 /// Runs the tests that use the page, on servers of this program. `only`: those of one file, and the variable with its value
 /// that the file wants to be set.
 pub(crate) fn browser(server: &str, only: Option<[&str; 3]>) -> Result {
     if !shell::has("chromium", "--version") {
-        say("\n*** NOT RUN: the console in a browser (no chromium on PATH) ***\n");
-        return Ok(());
+        return Err("the browser tests need `chromium` on PATH".to_owned());
     }
     install()?;
     let server = std::path::absolute(server).map_err(|error| error.to_string())?;

@@ -44,7 +44,7 @@ fn read() -> Result<Contract> {
 /// The texts of the project by their path from its root.
 type Files = BTreeMap<String, String>;
 
-fn files() -> io::Result<Files> {
+pub(crate) fn files() -> io::Result<Files> {
     let (root, mut files) = (shell::root(), Files::new());
     for place in PLACES {
         collect(&root, place, &mut files)?;

@@ -1,11 +1,8 @@
-//! `cargo xtask dist`: the server as it is meant to be installed.
+//! Builds the server for distribution, with fat LTO and profile-guided optimization.
 //!
-//! Compiled twice. The first build counts what it does under the loads of the benchmarks; the second is laid out by those
-//! counts. A request wakes one thread after another, each with cold caches, so that it matters much how little code lies
-//! on its way.
-//!
-//! It is a static program, which runs on any Linux and in an empty image, if there is `musl-gcc` (Debian's `musl-tools`);
-//! otherwise one that needs a C library as new as this machine's.
+//! The first build is instrumented and runs the benchmark workloads; the second is optimized with the resulting profile.
+//! A request wakes several threads in turn, each with cold caches, so a compact hot path matters. The binary needs a
+//! glibc at least as new as the build machine's.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,9 +22,6 @@ const COUNTING: [&str; 3] = ["-Cprofile-generate", "-Cllvm-args=-runtime-counter
 
 /// Kinds of values cannot be kept there. Both builds are told, or the second one warns that it misses them.
 const NO_VALUES: &str = "-Cllvm-args=-disable-vp";
-
-/// Compiles C for a static program.
-const MUSL_GCC: &str = "musl-gcc";
 
 /// The command.
 pub(crate) fn run(args: &[String]) -> Result {
@@ -58,16 +52,14 @@ pub(crate) fn server() -> Result<String> {
 
 /// Compiles the server into a target directory of its own. The flags are not for build scripts, so the target is named.
 fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
-    let target = target()?;
-    let args = ["build", "--release", "--locked", "--quiet", "-p", "cetera", "--bin", "cetera", "--target", &target];
+    let target = host()?;
+    let args =
+        ["build", "--profile=dist", "--locked", "--quiet", "-p", "cetera", "--bin", "cetera", "--target", &target];
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(shell::root()).args(args).arg("--target-dir").arg(target_dir);
-    if target.ends_with("-musl") {
-        cargo.env(format!("CC_{}", target.replace('-', "_")), MUSL_GCC);
-    }
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CARGO_PROFILE_RELEASE_STRIP", "debuginfo");
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     shell::run(&mut cargo)?;
-    Ok(target_dir.join(target).join("release/cetera"))
+    Ok(target_dir.join(target).join("dist/cetera"))
 }
 
 /// Loads the server, and merges what it counted into `profile/merged`.
@@ -96,21 +88,8 @@ fn merger() -> Result<PathBuf> {
     Ok(path)
 }
 
-/// What the server is compiled for.
-fn target() -> Result<String> {
-    let host = host()?;
-    if !host.ends_with("-linux-gnu") || !shell::has(MUSL_GCC, "--version") {
-        return Ok(host);
-    }
-    let target = host.replace("-gnu", "-musl");
-    if !libraries(&target)?.is_dir() {
-        shell::run(Command::new("rustup").args(["target", "add", &target]))?;
-    }
-    Ok(target)
-}
-
 /// Where this rustc has what belongs to a target.
-fn libraries(target: &str) -> Result<PathBuf> {
+pub(crate) fn libraries(target: &str) -> Result<PathBuf> {
     let root = output(Command::new("rustc").args(["--print", "sysroot"]))?;
     Ok(Path::new(root.trim()).join("lib/rustlib").join(target))
 }

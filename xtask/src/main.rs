@@ -1,4 +1,4 @@
-//! Every chore of the project: `cargo xtask help`.
+//! Runs the development tasks. `cargo xtask help` lists them.
 
 mod check;
 mod circles;
@@ -7,8 +7,10 @@ mod console;
 mod contract;
 mod dist;
 mod fuzz;
+mod links;
 mod shell;
 mod surface;
+mod targets;
 mod test;
 mod tutorial;
 
@@ -19,39 +21,37 @@ use shell::Result;
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  check                 formatting, lints, modules in a line, and that the pure crates stay pure
-  contract              each row of docs/contract with the tests that show it; an error if an id is cited that is no row
-  test [--all]          check, every test, recorded scripts, a short crash run, the Go clients;
-                        --all: an error if any of it cannot run here
-  dist                  the server as it is meant to be installed, compiled twice and laid out by how it is used; takes some
-                        ten minutes and says where it is
-  parity [ARGS]         recorded scripts against a server (ARGS go to cetera-parity; default: check our server)
-  crash --rounds N      kill -9 under load, N times, and look at what came back
-  chaos [--minutes N] [--members N]
-                        one, three or five servers under kills, pauses, partitions, bad disks and clocks, and what their
-                        clients saw, judged (--binary PATH: any program with etcd's flags)
-  clients [--minutes N] programs that use the crate cetera-etcd, while their servers are killed and cut off, judged
-                        (--server PATH: any program with etcd's flags)
-  seeds --count N       crash seeds in memory
-  plants                every planted bug, until the simulator finds it; writes docs/internals/injected-bugs.md
-                        (--bug NAME, --limit SEEDS: no file)
-  sim --seed N          a whole cluster and its clients from one seed (--members, --trace, --twice, --shrink, ...)
-  sim --runbooks        random sequences of restores, replacements and operator mistakes (--seed, --count, --trace)
-  soak --minutes M      as many seeds of 1, 3 and 5 members as fit; evidence adds up in target/sim-evidence.jsonl
-  bench --peer PATH     what `dist` builds (or --server PATH), side by side with another etcd-compatible server; with
-                        --cluster three members of each
-  compat --server PATH  the tests and examples of the package etcd-client with cetera-compat in its place, beside any
-                        server with etcd's flags
-  console [--write]     that the server's copy of its page is what console/ builds, which needs Node; --write: brings it up to date
-  console browser --server PATH
-                        uses the page in Chromium, on servers of this program (--screenshots: makes the docs' pictures)
-  gate [--gib N]        the store under N GiB of live data
+  check                 Run rustfmt, Clippy and the repository checks (contract, links, module cycles, purity)
+  test [--all]          Run the tests; normally called through ./scripts/test
+  targets               Type-check the client crates for macOS and Windows, and the server for macOS
+  contract              List each row of docs/contract with its tests
+  dist                  Build the server with fat LTO and profile-guided optimization, and print its path
+  parity [ARGS]         Replay the recorded scripts; ARGS go to cetera-parity (default: check the release build)
+  crash --rounds N      Kill a server under load N times, and verify the recovered data
+  chaos [--minutes N] [--members N] [--binary PATH]
+                        Inject process, network, disk and clock faults, and check the client histories
+  clients [--minutes N] [--server PATH]
+                        Check cetera-etcd while its servers are killed and partitioned
+  seeds --count N       Run crash-recovery seeds on an in-memory disk
+  plants [--bug NAME] [--limit SEEDS]
+                        Verify that the simulator finds each injected bug; without options, also update
+                        docs/internals/injected-bugs.md
+  sim --seed N          Simulate a cluster and its clients (--members, --trace, --twice, --shrink, ...)
+  sim --runbooks        Simulate restores, replacements and operator mistakes (--seed, --count, --trace)
+  soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
+  bench --peer PATH [--cluster] [--server PATH]
+                        Benchmark the dist build against another etcd-compatible server
+  compat --server PATH  Run etcd-client's own tests and examples on cetera-compat
+  console [--write]     Check or regenerate the embedded console bundle (needs Node)
+  console browser --server PATH [--screenshots]
+                        Run the console's tests in Chromium, or regenerate the screenshots in the docs
+  gate [--gib N]        Measure the store with N GiB of live data
   fuzz [TARGET]... [--seconds N] [--jobs N] [--deep] [--keep]
-                        fuzz targets, N seconds each (60); --keep adds what was new to fuzz/corpus
-  surface [--write]     that docs/reference/clientv3.md accounts for all that Go's client offers; --write: makes the page
-  tutorial [--write]    that docs/getting-started/tutorial*.md show the programs as they are; --write: brings them up to date
+                        Run each fuzz target for N seconds (default 60); --keep adds new inputs to fuzz/corpus
+  surface [--write]     Check or regenerate docs/reference/clientv3.md
+  tutorial [--write]    Check or regenerate the program listings in the tutorial
   tutorial run --server PATH
-                        that the programs print what the pages show, in Go and in Rust, against any server with etcd's flags
+                        Check that the tutorial's Go and Rust programs print the documented output
 ";
 
 fn main() -> ExitCode {
@@ -67,6 +67,7 @@ fn main() -> ExitCode {
         "check" => check::run(),
         "contract" => contract::command(rest),
         "test" => test::run(rest),
+        "targets" => targets::check(),
         "compat" => compat::run(rest),
         "console" => console::command(rest),
         "dist" => dist::run(rest),
@@ -125,7 +126,7 @@ fn clients(rest: &[String]) -> Result {
 
 fn plants(rest: &[String]) -> Result {
     let table = ["--markdown", test::PLANTS_PAGE].map(str::to_owned);
-    shell::cargo(&test::PLANTS, if rest.is_empty() { &table } else { rest })
+    shell::cargo(&test::simulator("plants"), if rest.is_empty() { &table } else { rest })
 }
 
 fn soak(rest: &[String]) -> Result {
@@ -139,7 +140,7 @@ fn soak(rest: &[String]) -> Result {
 fn sim(rest: &[String]) -> Result {
     // One runbook plants a bug temporarily, to reproduce the damage that an older release did.
     if rest.iter().any(|arg| arg == "--runbooks") {
-        return shell::cargo(&test::SIM, rest);
+        return shell::cargo(&test::simulator("sim"), rest);
     }
     shell::cargo(&SIM, rest)
 }

@@ -8,9 +8,10 @@ use std::time::Instant;
 /// What a chore comes to; the text is for a person.
 pub(crate) type Result<T = ()> = std::result::Result<T, String>;
 
-/// Builds the workspace with a server that lets tests put faults into it. Whatever is built for tests needs it, or the server is
-/// compiled once more.
-pub(crate) const FAULTS: &str = "--features=cetera/fault-hooks";
+/// The cargo arguments of every debug build in a test run. Other packages or features would recompile dependencies.
+/// The simulator is too slow without optimization, so it has its own profile.
+pub(crate) const WORKSPACE: [&str; 4] =
+    ["--locked", "--workspace", "--exclude=cetera-sim", "--features=cetera/fault-hooks"];
 
 /// The project's root.
 pub(crate) fn root() -> PathBuf {

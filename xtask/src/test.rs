@@ -1,51 +1,27 @@
-//! The one test command.
+//! Implements `./scripts/test` and `./scripts/test --all`.
 
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread::{JoinHandle, spawn};
 
-use crate::shell::{self, FAULTS, Result};
-use crate::{check, console, shell::say, surface, tutorial};
+use crate::shell::{self, Result, WORKSPACE, say};
+use crate::{check, console, surface, tutorial};
 
-/// Rounds of the short crash run.
-const CRASH_ROUNDS: &str = "6";
-
-/// Seconds of the short run of clients whose servers are killed.
-const CLIENTS_SECONDS: &str = "15";
-
-/// The short chaos runs: two rounds each.
+/// Two short chaos runs, of two rounds each.
 const CHAOS: [[&str; 6]; 2] =
     [["--members", "1", "--seconds", "16", "--round", "8"], ["--members", "3", "--seconds", "30", "--round", "15"]];
 
-/// A program of the simulator, from the build with the planted bugs in it.
-const fn planted(program: &str) -> [&str; 11] {
-    ["run", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants", "--bin", program, "--"]
-}
+/// Selects the simulator with the injected bugs compiled in. They stay inactive unless a run asks for one.
+const SIMULATOR: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];
 
-/// Looks for each planted bug.
-pub(crate) const PLANTS: [&str; 11] = planted("plants");
-/// Runs seeds without any: another build would take as long as the runs.
-pub(crate) const SIM: [&str; 11] = planted("sim");
-
-/// What found them when it was made.
+/// The page that records which seed finds each injected bug.
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
-/// Stories of the simulator, etcd's own history among them, each with a planted bug that it must find.
-const STORIES: [&str; 8] = ["test", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--features=plants"];
+/// The number of simulator seeds for each cluster size.
+const SIM_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "100"), ("5", "50")];
 
-/// Every test, with a server that lets them put faults into it. Nothing is built twice: the lints have seen the server
-/// without, and the steps after the tests take the programs that were built for them.
-const TESTS: [&str; 4] = ["test", "--workspace", "--locked", FAULTS];
-
-/// Programs of the steps after the tests, the server among them. Built with the features that the tests had: on its own
-/// each would have its dependencies compiled once more. So would all of them without a test beside them, because what only
-/// tests depend on has features, too.
-const PROGRAMS: [&str; 12] = [
-    "build",
-    "--quiet",
-    "--locked",
-    "--workspace",
-    FAULTS,
+/// The binaries that the end-to-end steps run. Including one test target makes cargo resolve the same features as it
+/// did for the tests, so that no dependency is compiled twice.
+const BINARIES: [&str; 7] = [
     "--bin=cetera",
     "--bin=cetera-faults",
     "--bin=cetera-parity",
@@ -55,110 +31,109 @@ const PROGRAMS: [&str; 12] = [
     "--test=endings",
 ];
 
-/// Seeds of whole clusters, by members.
-const SIM_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "100"), ("5", "50")];
-
-/// Seeds of random operator runbooks.
-const RUNBOOK_SEEDS: &str = "120";
-
-/// Runs everything; what cannot run here is named at the end, or is an error with `--all`.
 pub(crate) fn run(args: &[String]) -> Result {
-    let all = match args {
-        [] => false,
-        [flag] if flag == "--all" => true,
-        _ => return Err("test takes no argument but --all".to_owned()),
-    };
-    // Go's compiler leaves half of the machine to cargo, and cargo at times most of it to Go's.
-    let etcd = spawn(real_etcd);
-    check::run()?;
-    tutorial::pages(false)?;
-    for script in ["scripts/tests/toolchain", "scripts/tests/memory", "scripts/tests/etcd", "scripts/tests/outside"] {
-        shell::run(&mut Command::new(shell::root().join(script)))?;
+    match args {
+        [] => quick(),
+        [flag] if flag == "--all" => all(),
+        _ => Err("usage: ./scripts/test [--all]".to_owned()),
     }
-    let mut left_out = Vec::new();
-    if !console::check()? {
-        left_out.push("whether the console's page is current (no Node here)");
-    }
-    let etcd = done(etcd)?;
-    if etcd.is_none() {
-        left_out.push("what needs a real etcd or Go's client (no Go 1.26 or newer here)");
-    }
-    let simulator = spawn(simulate);
-    let mut tests = Command::new(env!("CARGO"));
-    tests.current_dir(shell::root()).args(TESTS);
-    shell::run(tests.envs(etcd.iter().map(|programs| ("REAL_ETCD", programs))))?;
-    shell::cargo(&PROGRAMS, &[])?;
-    let programs = shell::target_dir().join("debug");
-    let run =
-        |name: &str, args: &[&str]| shell::run(Command::new(programs.join(name)).current_dir(shell::root()).args(args));
-    let server = programs.join("cetera").to_string_lossy().into_owned();
-    run("cetera-parity", &["check", "--server", &server])?;
-    run("crash", &["--server", &server, "--rounds", CRASH_ROUNDS])?;
-    run("clients", &["--server", &server, "--seconds", CLIENTS_SECONDS])?;
-    // The browser tests, the runbooks and the Go tests mostly wait, so they run concurrently.
-    let browsed = server.clone();
-    let browser = spawn(move || if console::has_node() { console::browser(&browsed, None) } else { Ok(()) });
-    if let Some(etcd) = etcd {
-        let mut script = Command::new(shell::root().join("scripts/tests/runbooks"));
-        script.arg(&server);
-        let runbooks = spawn(move || shell::run(&mut script));
-        let dir = shell::root().join("conformance/go");
-        shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(dir).env("CETERA", &server))?;
-        surface::command(&[])?;
-        tutorial::programs(&server)?;
-        tutorial::programs(&format!("{etcd}/etcd"))?;
-        done(runbooks)?;
-    }
-    done(browser)?;
-    for chaos in CHAOS {
-        run("chaos", &chaos)?;
-    }
-    done(simulator)?;
-    if left_out.is_empty() {
-        say("every test ran and passed\n");
-        return Ok(());
-    }
-    let text = format!("NOT RUN: {}", left_out.join(", "));
-    if all {
-        return Err(text);
-    }
-    say(&format!("\n*** {text} ***\n"));
+}
+
+/// Runs the tests that need only Rust.
+fn quick() -> Result {
+    check::repository()?;
+    rust_tests(None)?;
+    say(
+        "The Rust tests passed. `./scripts/test --all` adds lints, real etcd, Go, browser, simulator and chaos runs.\n",
+    );
     Ok(())
 }
 
-/// Builds and runs the simulator at the lowest priority. It only needs CPU, which the other tests mostly leave idle.
+/// Runs every test. A missing prerequisite is an error.
+fn all() -> Result {
+    // Neither cargo nor the Go compiler keeps every core busy all the time, so they run concurrently.
+    let etcd = spawn(|| shell::output(&mut script("etcd")));
+    shell::run(&mut script("lint"))?;
+    check::run()?;
+    for name in ["tests/toolchain", "tests/etcd", "tests/outside"] {
+        shell::run(&mut script(name))?;
+    }
+    console::page(false)?;
+    let etcd = join(etcd)?.trim().to_owned();
+    let simulator = spawn(simulate);
+    rust_tests(Some(&etcd))?;
+
+    let server = binary("cetera");
+    tool("crash", &["--server", &server, "--rounds", "6"])?;
+    tool("clients", &["--server", &server, "--seconds", "15"])?;
+    // The browser tests, the runbooks and the Go tests mostly wait, so they run concurrently.
+    let browser = spawn(|| console::browser(&binary("cetera"), None));
+    let runbooks = spawn(|| shell::run(script("tests/runbooks").arg(binary("cetera"))));
+    let go_tests = shell::root().join("conformance/go");
+    shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(go_tests).env("CETERA", &server))?;
+    surface::command(&[])?;
+    tutorial::programs(&server)?;
+    tutorial::programs(&format!("{etcd}/etcd"))?;
+    join(runbooks)?;
+    join(browser)?;
+    CHAOS.iter().try_for_each(|args| chaos(args))?;
+    join(simulator)?;
+    say("every test ran and passed\n");
+    Ok(())
+}
+
+/// Runs `cargo test` and the recorded scripts. Given the directory of etcd's binaries, includes the tests that need them.
+fn rust_tests(etcd: Option<&str>) -> Result {
+    let mut tests = Command::new(env!("CARGO"));
+    tests.current_dir(shell::root()).args(["test", "--no-fail-fast"]).args(WORKSPACE);
+    if let Some(etcd) = etcd {
+        tests.args(["--", "--include-ignored"]).env("REAL_ETCD", etcd);
+    }
+    shell::run(&mut tests)?;
+    shell::cargo(&[&["build", "--quiet"], &WORKSPACE[..], &BINARIES].concat(), &[])?;
+    tool("cetera-parity", &["check", "--server", &binary("cetera")])
+}
+
+/// Runs the chaos test with every kind of fault. It needs network namespaces, so users other than root get a user
+/// namespace first.
+fn chaos(args: &[&str]) -> Result {
+    let is_root = shell::output(Command::new("id").arg("-u"))?.trim() == "0";
+    let wrapper: &[&str] = if is_root { &[] } else { &["unshare", "--user", "--map-root-user"] };
+    let mut command = Command::new("env");
+    shell::run(command.current_dir(shell::root()).args(wrapper).arg(binary("chaos")).arg("--all-faults").args(args))
+}
+
+/// Builds and runs the simulator at the lowest priority, on the CPU time that the other tests leave idle.
 fn simulate() -> Result {
     let run = |command: &[&str], args: &[&str]| {
         let mut nice = Command::new("nice");
         shell::run(nice.current_dir(shell::root()).args(["-n", "19", env!("CARGO")]).args(command).args(args))
     };
-    run(&PLANTS, &["--known", PLANTS_PAGE])?;
-    run(&STORIES, &["--test", "history", "--test", "membership", "--test", "snapshots"])?;
+    run(&simulator("plants"), &["--known", PLANTS_PAGE])?;
+    run(&["test", "--lib", "--test=*"], &SIMULATOR)?;
     for (members, count) in SIM_SEEDS {
-        run(&SIM, &["--members", members, "--count", count, "--twice"])?;
+        run(&simulator("sim"), &["--members", members, "--count", count, "--twice"])?;
     }
-    run(&SIM, &["--runbooks", "--count", RUNBOOK_SEEDS, "--twice"])
+    run(&simulator("sim"), &["--runbooks", "--count", "120", "--twice"])
 }
 
-/// What a step that ran beside others came to.
-fn done<T>(step: JoinHandle<Result<T>>) -> Result<T> {
+/// Returns the cargo arguments that run one of the simulator's binaries with the injected bugs compiled in.
+pub(crate) fn simulator(binary: &str) -> Vec<&str> {
+    [&["run"], &SIMULATOR[..], &["--bin", binary, "--"]].concat()
+}
+
+fn script(name: &str) -> Command {
+    Command::new(shell::root().join("scripts").join(name))
+}
+
+fn binary(name: &str) -> String {
+    shell::target_dir().join("debug").join(name).to_string_lossy().into_owned()
+}
+
+fn tool(name: &str, args: &[&str]) -> Result {
+    shell::run(Command::new(binary(name)).current_dir(shell::root()).args(args))
+}
+
+fn join<T>(step: JoinHandle<Result<T>>) -> Result<T> {
     step.join().map_err(|_| "a step panicked".to_owned())?
-}
-
-/// The directory with the programs of a real etcd, built if it is missing. None: there is no Go to build them with.
-fn real_etcd() -> Result<Option<String>> {
-    if !go_fits(&shell::root().join("conformance/go")) {
-        return Ok(None);
-    }
-    let programs = shell::output(&mut Command::new(shell::root().join("scripts/etcd")))?;
-    Ok(Some(programs.trim().to_owned()))
-}
-
-/// Whether the `go` here can build a module that wants Go 1.26; one that is older fetches a newer one, if it can.
-fn go_fits(dir: &Path) -> bool {
-    let version = Command::new("go").args(["env", "GOVERSION"]).current_dir(dir).stderr(Stdio::null()).output();
-    let version = version.map_or_else(|_| String::new(), |out| String::from_utf8_lossy(&out.stdout).into_owned());
-    let minor =
-        version.split("go1.").nth(1).and_then(|rest| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok());
-    minor.is_some_and(|minor: u32| minor >= 26)
 }

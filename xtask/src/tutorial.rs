@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use crate::shell::{self, FAULTS, Result, say};
+use crate::shell::{self, Result, WORKSPACE, say};
 
 const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
 const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
@@ -52,7 +52,7 @@ pub(crate) fn programs(server: &str) -> Result {
     let module = shell::root().join("conformance/tutorial");
     shell::run(Command::new("go").current_dir(module).args(["build", "-o"]).arg(&go).arg("./..."))?;
     let examples = PROGRAMS.map(|program| format!("--example={program}"));
-    shell::cargo(&["build", "--quiet", "--locked", "--workspace", FAULTS, "--bin=cetera"], &examples)?;
+    shell::cargo(&[&["build", "--quiet", "--bin=cetera"], &WORKSPACE[..]].concat(), &examples)?;
 
     let both = thread::scope(|scope| {
         let pairs = [("Go", &go, &rust), ("Rust", &rust, &go)];
