@@ -1,4 +1,4 @@
-# Completes cetera in bash. The program itself says what fits: its table of flags, and that of each command.
+# Completes cetera commands in bash. Flags come from the binary's help output and its __complete command.
 _cetera() {
     local typed=${COMP_LINE:0:COMP_POINT} line last
     local -a words
@@ -8,7 +8,7 @@ _cetera() {
     COMPREPLY=()
     if [[ ${words[1]} == ctl || ${words[1]} == util ]] && (( ${#words[@]} > 2 )); then
         while IFS= read -r line; do
-            # The last line says whether files may follow.
+            # Skip the final ":N" line, which is a completion directive.
             [[ $line == :* ]] || COMPREPLY+=("${line%%$'\t'*}")
         done < <("${words[0]}" "${words[1]}" __complete "${words[@]:2}" 2>/dev/null)
     elif [[ $last == -* ]]; then

@@ -1,9 +1,9 @@
-# Completes cetera in fish. The program itself says what fits: its table of flags, and that of each command.
+# Completes cetera commands in fish. Flags come from the binary's help output and its __complete command.
 function __cetera_complete
     set -l words (commandline -opc)
     set -l last (commandline -ct)
     if test (count $words) -gt 1; and contains -- $words[2] ctl util
-        # The last line says whether files may follow.
+        # Skip the final ":N" line, which is a completion directive.
         $words[1] $words[2] __complete $words[3..-1] "$last" 2>/dev/null | string match -v ':*'
     else if string match -q -- '-*' "$last"
         $words[1] --help 2>/dev/null | string replace -rf '^  (--[a-z-]+) .*' '$1'

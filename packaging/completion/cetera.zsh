@@ -1,11 +1,11 @@
 #compdef cetera
-# Completes cetera in zsh. The program itself says what fits: its table of flags, and that of each command.
+# Completes cetera commands in zsh. Flags come from the binary's help output and its __complete command.
 _cetera() {
     local line
     local -a found
     if [[ ${words[2]} == (ctl|util) ]] && (( CURRENT > 2 )); then
         while IFS= read -r line; do
-            # The last line says whether files may follow.
+            # Skip the final ":N" line, which is a completion directive.
             [[ $line == :* ]] && continue
             found+=("${${line%%$'\t'*}//:/\\:}:${line#*$'\t'}")
         done < <("${words[1]}" "${words[2]}" __complete "${(@)words[3,CURRENT]}" 2>/dev/null)
