@@ -18,8 +18,8 @@ const FILES: &[&str] = &[
     "proto/v3lockpb.proto",
 ];
 
-/// Message fields of `InternalRaftRequest`. It is made and matched once per entry and one of them is set, so it is
-/// kept small. The header stays inline: every entry of a cluster with auth has one.
+/// Fields of `InternalRaftRequest` that are boxed. The message is built and matched once per entry with only one of
+/// them set, so boxing keeps it small. The header stays inline because every entry has one when auth is enabled.
 const BOXED: &[&str] = &[
     "range",
     "put",

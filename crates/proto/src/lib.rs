@@ -1,15 +1,16 @@
-//! The wire messages of etcd 3.7 and the table of its calls.
+//! Defines the wire messages of etcd 3.7 and the table of its RPCs.
 //!
-//! Holds data types with their encoding, [`services::METHODS`], and [`wire`] for code that writes bytes itself. Every `bytes` field is a [`bytes::Bytes`] that
-//! shares the buffer it was decoded from. Never holds logic, and builds without a runtime or an RPC library.
+//! The crate contains the generated message types, [`services::METHODS`], and the [`wire`] helpers for code that
+//! encodes messages by hand. Every `bytes` field is a [`bytes::Bytes`] that shares the buffer it was decoded from. The
+//! crate has no protocol logic and builds without an async runtime, sockets or an RPC library.
 
 #![allow(unreachable_pub)] // generated code
 
 pub mod services;
 pub mod wire;
 
-/// What members say to each other, and calls that etcd does not have.
-#[allow(clippy::large_enum_variant)] // nearly all of them are the large one
+/// Cetera's peer protocol, and the RPCs that Cetera adds to etcd's.
+#[allow(clippy::large_enum_variant)] // nearly all messages use the large variant
 pub mod ceterapb {
     include!(concat!(env!("OUT_DIR"), "/ceterapb.rs"));
 
@@ -33,42 +34,42 @@ pub mod authpb {
     include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
 }
 
-/// The client calls and what a log entry carries.
+/// Client RPC messages and Raft log entry payloads.
 pub mod etcdserverpb {
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
 }
 
-/// gRPC's own health check (`grpc.health.v1`).
+/// The standard gRPC health check (`grpc.health.v1`).
 pub mod health {
     include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
 }
 
-/// Leases as kept, and the members' own lease calls.
+/// Stored leases and etcd's internal lease requests.
 pub mod leasepb {
     include!(concat!(env!("OUT_DIR"), "/leasepb.rs"));
 }
 
-/// Membership facts that travel in the log.
+/// Membership and version requests in the Raft log.
 pub mod membershippb {
     include!(concat!(env!("OUT_DIR"), "/membershippb.rs"));
 }
 
-/// Keys and changes.
+/// Key-value pairs and watch events.
 pub mod mvccpb {
     include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
 }
 
-/// Consensus messages.
+/// Raft messages.
 pub mod raftpb {
     include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
 }
 
-/// The server-side election.
+/// The Election service.
 pub mod v3electionpb {
     include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
 }
 
-/// The server-side lock.
+/// The Lock service.
 pub mod v3lockpb {
     include!(concat!(env!("OUT_DIR"), "/v3lockpb.rs"));
 }

@@ -1,8 +1,8 @@
-//! The table of all gRPC calls a member answers, and the lookup of a call by its path.
+//! Lists every gRPC method that a member serves, and looks methods up by path.
 
 use std::fmt;
 
-/// Which sides of a call send a stream of messages.
+/// The streaming mode of a method.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
     /// One request, one response.
@@ -15,25 +15,25 @@ pub enum Kind {
     Bidi,
 }
 
-/// One call.
+/// A gRPC method.
 #[derive(Debug)]
 pub struct Method {
-    /// The call, for a `match`.
+    /// Identifies the method in a `match`.
     pub id: MethodId,
     /// `/<service>/<name>`, as in HTTP/2's `:path`.
     pub path: &'static str,
-    /// The service, for a `match`.
+    /// Identifies the service in a `match`.
     pub service_id: ServiceId,
     /// The full service name, e.g. `etcdserverpb.KV`.
     pub service: &'static str,
     /// The name within the service, e.g. `Range`.
     pub name: &'static str,
-    /// Who streams.
+    /// The streaming mode.
     pub kind: Kind,
 }
 
 impl Method {
-    /// Whether it may go on for ever: a stream, or a call that waits for what other clients do.
+    /// Returns whether the RPC may run indefinitely, because it is a stream or waits for other clients.
     pub fn is_open_ended(&self) -> bool {
         self.kind != Kind::Unary || matches!(self.id, MethodId::Lock | MethodId::Campaign)
     }
@@ -47,18 +47,18 @@ impl fmt::Display for Method {
 
 macro_rules! methods {
     ($($service_id:ident $service:literal { $($id:ident $name:literal $kind:ident,)* })*) => {
-        /// Every service.
+        /// Identifies a service.
         #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         #[allow(missing_docs)]
         pub enum ServiceId { $($service_id,)* }
 
-        /// Every call, in the order of [`METHODS`].
+        /// Identifies a method. The variants are in the order of [`METHODS`].
         #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         #[repr(u8)]
         #[allow(missing_docs)]
         pub enum MethodId { $($($id,)*)* }
 
-        /// Every call; the one with [`MethodId`] `id` stands at `id as usize`.
+        /// All methods, indexed by [`MethodId`] (`id as usize`).
         pub const METHODS: &[Method] = &[$($(Method {
             id: MethodId::$id,
             path: concat!("/", $service, "/", $name),
@@ -151,13 +151,13 @@ methods! {
 }
 
 impl MethodId {
-    /// The call's row.
+    /// Returns the method's entry in the table.
     pub fn method(self) -> &'static Method {
         &TABLE[self as usize]
     }
 }
 
-/// The call at this `:path`, if there is one.
+/// Returns the method with this `:path`, if there is one.
 pub fn method(path: &str) -> Option<&'static Method> {
     let mut slot = slot_of(path.as_bytes());
     while SLOTS[slot] != EMPTY {
@@ -170,10 +170,11 @@ pub fn method(path: &str) -> Option<&'static Method> {
     None
 }
 
-/// [`METHODS`] at one address.
+/// A copy of [`METHODS`] with a fixed address.
 static TABLE: &[Method] = METHODS;
 
-/// An open hash table over [`METHODS`], made at compile time; at a quarter full most lookups compare one path.
+/// An open-addressing hash table over [`METHODS`], built at compile time. It is at most a quarter full, so most lookups
+/// compare a single path.
 static SLOTS: [u8; SLOT_COUNT] = slots();
 
 const SLOT_COUNT: usize = 256;
@@ -194,7 +195,7 @@ const fn slots() -> [u8; SLOT_COUNT] {
     slots
 }
 
-/// FNV-1a, folded to a slot.
+/// Hashes a path to a slot with FNV-1a.
 const fn slot_of(path: &[u8]) -> usize {
     let mut hash: u32 = 0x811c_9dc5;
     let mut index = 0;

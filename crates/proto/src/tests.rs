@@ -1,4 +1,4 @@
-//! Wire bytes, worked out by hand from tags and types, against ours.
+//! Checks the generated encoding against bytes derived from field numbers and types.
 
 use crate::etcdserverpb::{
     self, FeatureLevelSetRequest, InternalRaftRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestHeader,
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use std::fmt::Debug;
 
-/// The tag numbers of the top-level fields of `bytes`, in order of appearance.
+/// Returns the numbers of the top-level fields of `bytes`, in order of appearance.
 fn field_numbers(bytes: &[u8]) -> Vec<u64> {
     let mut rest = bytes;
     let mut numbers = Vec::new();

@@ -1,9 +1,9 @@
-//! The few pieces of protobuf with which hot paths write and read messages without the generated types: varints, the keys
-//! of fields, and the field numbers of a log entry.
+//! Provides the protobuf primitives that hot paths use instead of the generated types: varints, field keys, and the
+//! field numbers of a log entry.
 
 use bytes::BufMut;
 
-/// Bytes of `value` as a varint.
+/// Returns the length of `value` encoded as a varint.
 #[inline]
 pub const fn varint_len(value: u64) -> usize {
     (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
@@ -19,7 +19,8 @@ pub fn put_varint(out: &mut impl BufMut, mut value: u64) {
     out.put_u8(value as u8);
 }
 
-/// Takes a varint off the front of `input`. None, and nothing taken, if it is cut short or longer than ten bytes.
+/// Consumes a varint from the start of `input`. Returns `None` and consumes nothing if the varint is truncated or
+/// longer than ten bytes.
 #[inline]
 pub fn take_varint(input: &mut &[u8]) -> Option<u64> {
     let mut value = 0u64;
@@ -33,18 +34,18 @@ pub fn take_varint(input: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// The key of an integer field whose number is below 16: one byte.
+/// Returns the one-byte key of an integer field. `number` must be below 16.
 pub const fn int_key(number: u8) -> u8 {
-    assert!(0 < number && number < 16, "its key takes more than a byte");
+    assert!(0 < number && number < 16, "the field number must be from 1 to 15 to fit a one-byte key");
     number << 3
 }
 
-/// The key of a field with a length (bytes, a string, a message) whose number is below 16: one byte.
+/// Returns the one-byte key of a length-delimited field (bytes, string or message). `number` must be below 16.
 pub const fn bytes_key(number: u8) -> u8 {
     int_key(number) | 2
 }
 
-/// Appends an integer field with a key of one byte; 0 is omitted, as Go omits it.
+/// Appends an integer field with a one-byte key. Omits a zero value, as Go does.
 #[inline]
 pub fn put_int_field(out: &mut impl BufMut, key: u8, value: u64) {
     if value != 0 {
@@ -53,13 +54,14 @@ pub fn put_int_field(out: &mut impl BufMut, key: u8, value: u64) {
     }
 }
 
-/// Bytes that [`put_int_field`] appends.
+/// Returns the number of bytes that [`put_int_field`] appends.
 #[inline]
 pub const fn int_field_len(value: u64) -> usize {
     if value == 0 { 0 } else { 1 + varint_len(value) }
 }
 
-/// Field numbers of [`InternalRaftRequest`](crate::etcdserverpb::InternalRaftRequest), which a log entry carries (D-7).
+/// Field numbers of [`InternalRaftRequest`](crate::etcdserverpb::InternalRaftRequest), the payload of a log entry
+/// (D-7).
 #[allow(missing_docs)]
 pub mod raft_request {
     pub const ID: u32 = 1;
@@ -92,7 +94,7 @@ pub mod raft_request {
     pub const FEATURE_LEVEL_SET: u32 = 20_001;
 }
 
-/// Nanoseconds of a unit of a `grpc-timeout`; `None` if there is no such unit.
+/// Returns the length of a `grpc-timeout` unit in nanoseconds, or `None` if the unit is unknown.
 pub const fn grpc_unit_ns(unit: u8) -> Option<u64> {
     Some(match unit {
         b'H' => 3_600_000_000_000,
