@@ -1,5 +1,5 @@
-//! The process around the services, as they see it: a trait, so that tests and the simulator can drive them without
-//! threads.
+//! Defines the interface from the services to the rest of the process. It is a trait so that tests and the simulator
+//! can drive the services without threads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,81 +15,83 @@ use crate::logins::Logins;
 use crate::seam::{Made, Status};
 use crate::status::Error;
 
-/// An answer that is worked out on a background thread, over the state published when its turn comes.
+/// A job that builds a response on a background thread. It receives the latest published view when it starts.
 pub type Work = Box<dyn FnOnce(&View) -> Result<Made, Status> + Send>;
 
-/// What kind of work it is: a hash reads all there is, and no answer is to wait for that, nor for a password.
+/// The class of a background job. Classes are scheduled separately so that responses never queue behind a hash of the
+/// whole store or behind password hashing.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum WorkKind {
-    /// An answer that reads much.
+    /// A response that reads a lot of data.
     Answer,
-    /// A hash of the store, or a question to other members.
+    /// A hash of the store, or a request to other members.
     Hash,
-    /// Hashing a password, which takes a processor for long.
+    /// CPU-intensive password hashing.
     Password,
 }
 
-/// What services need of the node, of the clocks and of other threads. What they have to tell about themselves goes the
-/// same way, and is lost unless somebody takes it.
+/// Gives the services access to the node, clocks and background threads. Metrics and log lines use the same interface;
+/// the default implementations discard them.
 pub trait NodeAccess {
-    /// Queues an event.
+    /// Queues an event for the node.
     fn send(&self, event: Event);
-    /// The state published last.
+    /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
-    /// Says whether front thread `front` is to be told of changes; not, unless it said so. Once it said so, it is told of
-    /// every one that is not in a published state it takes from then on.
+    /// Subscribes frontend thread `front` to change batches, or unsubscribes it. Threads start unsubscribed. A
+    /// subscribed thread receives every change that is missing from any published state that it loads after
+    /// subscribing.
     fn want_changes(&self, front: u16, wanted: bool);
-    /// Whether the reserve of free disk is being used up.
+    /// Returns whether free disk space has fallen below the reserve.
     fn disk_low(&self) -> bool;
-    /// Whether this member was removed from its cluster, as another one says.
+    /// Returns whether a peer has reported that this member was removed from the cluster.
     fn is_removed(&self) -> bool {
         false
     }
-    /// Runs work in the background; answered by [`Mail::Work`](crate::seam::Mail::Work).
+    /// Runs a job in the background. The result arrives as [`Mail::Work`](crate::seam::Mail::Work).
     fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work);
-    /// Has the leader promote a learner (C-6); answered by [`Mail::Work`](crate::seam::Mail::Work) with a
-    /// `MemberPromoteResponse` without header.
+    /// Forwards a learner promotion to the leader (C-6). The result arrives as [`Mail::Work`](crate::seam::Mail::Work)
+    /// with a `MemberPromoteResponse` that has no header.
     fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration);
-    /// Since when a member is connected to this one, by [`NodeAccess::now_ms`].
+    /// Returns the time, on the [`NodeAccess::now_ms`] clock, since which `member` has been connected to this member.
     fn connected_since_ms(&self, member: u64) -> Option<u64>;
-    /// Milliseconds of the node's clock, which never goes back.
+    /// Returns the node's monotonic clock in milliseconds.
     fn now_ms(&self) -> u64;
-    /// Time since any fixed moment, as fine as there is: for what is measured.
+    /// Returns a high-resolution time since an arbitrary origin, for measuring latency.
     fn elapsed(&self) -> Duration {
         Duration::from_millis(self.now_ms())
     }
-    /// Milliseconds since 1970.
+    /// Returns the Unix time in milliseconds.
     fn unix_ms(&self) -> u64;
 
-    /// What this member keeps of those who log in. Without anything nobody can.
+    /// Returns this member's login state. The default rejects every login.
     fn logins(&self) -> Arc<Logins> {
         Arc::default()
     }
-    /// Asks all members whether they know this level of our own features; answered by
-    /// [`Mail::Work`](crate::seam::Mail::Work), with an error unless all say so.
+    /// Checks that all members support a feature level. The result arrives as [`Mail::Work`](crate::seam::Mail::Work),
+    /// and is an error unless every member confirms.
     fn ask_feature_level(&self, ticket: Ticket, level: u64) {
         let _ = level;
         self.run_job(WorkKind::Answer, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 
-    /// Takes what a batch adds to this member's numbers.
+    /// Adds the counts of one batch to this member's metrics.
     fn count(&self, counts: &Counts) {
         let _ = counts;
     }
-    /// What this member counted in the last hour, the oldest sample first, and the seconds between two of them.
+    /// Returns the sampling interval in seconds and this member's samples for the last hour, oldest first.
     fn hour(&self) -> (i64, Vec<Sample>) {
         (1, Vec::new())
     }
-    /// Where the calls of clients are counted that speak this version of the API (G-7).
+    /// Returns the request counters for clients that report this API version (G-7).
     fn client_calls(&self, version: &str) -> Arc<ClientCalls> {
         let _ = version;
         Arc::default()
     }
-    /// This member as leader has promoted a learner, or has not.
+    /// Records the outcome of a learner promotion that this member handled as leader.
     fn promoted(&self, result: Result<(), Error>) {
         let _ = result;
     }
-    /// Writes a line to the log of the program.
+    /// Writes a line to the server log.
     fn log(&self, line: &LogLine) {
         let _ = line;
     }

@@ -1,5 +1,7 @@
-//! What every call must pass before its request is looked at, from whichever front it comes, and how long a stream may go
-//! on that requires a leader. Only what this process asks of itself is let in unseen.
+//! Admits or rejects an RPC before its request is decoded, and ends streams that require a leader when there is none.
+//!
+//! Every RPC passes through admission, whichever frontend it comes from, including in-process RPCs made on behalf of a
+//! client. Only the RPCs that the process makes for itself skip the checks.
 
 mod clients;
 
@@ -15,7 +17,7 @@ use crate::status::Error;
 /// Election timeouts without a leader after which streams that require one are ended (G-6).
 const LEADERLESS_POLLS_MAX: u32 = 3;
 
-/// The admission of one front thread.
+/// The admission state of one frontend thread.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     clients: Clients,
@@ -26,7 +28,7 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Lets a call in, and says who makes it. `Err` ends the call.
+    /// Admits an RPC and returns its caller. An error ends the RPC.
     pub(crate) fn admit<N: NodeAccess>(
         &mut self,
         cx: &Context<N>,
@@ -43,7 +45,7 @@ impl Admission {
         Ok(Caller::new(metadata))
     }
 
-    /// G-6, G-7.
+    /// Checks the member's state, the client's API version (G-7) and the leader requirement (G-6).
     fn check<N: NodeAccess>(&mut self, cx: &Context<N>, method: &Method, metadata: &CallMetadata) -> Result<(), Error> {
         check_member(cx, method)?;
         let counted = self.clients.count(metadata.client_api_version.as_ref(), method.kind == Kind::Unary, &cx.node);
@@ -54,7 +56,8 @@ impl Admission {
         Ok(())
     }
 
-    /// Streams that require a leader and had none for three election timeouts (G-6): they are to be ended.
+    /// Returns the streams that must be ended because they require a leader and there has been none for three election
+    /// timeouts (G-6).
     pub(crate) fn leaderless<N: NodeAccess>(&mut self, cx: &Context<N>, now_ms: u64) -> Vec<CallId> {
         if now_ms < self.next_leader_poll_ms {
             return Vec::new();
@@ -70,18 +73,19 @@ impl Admission {
     }
 }
 
-/// Whether this member may answer such a call now (G-9, G-10).
+/// Checks that this member can serve the method in its current state (G-9, G-10).
 pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> Result<(), Error> {
     // An isolated member may never learn a cluster version, and its status says why.
     let explains = cx.published.history.isolated && method.id == MethodId::Status;
     if cx.published.cluster_version.is_empty() && !explains {
         return Err(Error::NotCapable);
     }
-    // It goes on for the sake of the others. What clients wrote to several of its kind would be lost.
+    // A removed member keeps running only for the sake of its peers. Writes that clients sent to a group of removed
+    // members would be lost.
     if cx.is_removed {
         return Err(Error::Stopped);
     }
-    // Of ranges only when the request has come.
+    // A learner serves only serializable ranges. That is checked once the request has arrived.
     let learners_too = matches!(method.id, MethodId::Range | MethodId::Status | MethodId::Snapshot);
     if cx.published.is_learner && !learners_too {
         return Err(Error::NotSupportedForLearner);
@@ -96,8 +100,9 @@ pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> R
     Ok(())
 }
 
-/// Whether no leader has been known for an election timeout. Before that, others stand for election: who lost his streams
-/// with the leader and comes here at once is let in, and is served as soon as there is another.
+/// Returns whether no leader has been known for an election timeout. Until then an election is in progress, so a client
+/// that lost its streams with the old leader and reconnects here is admitted, and is served as soon as there is a new
+/// leader.
 fn is_leaderless<N: NodeAccess>(cx: &Context<N>) -> bool {
     let since = cx.published.no_leader_since_ms;
     since.is_some_and(|since| cx.node.now_ms().saturating_sub(since) >= cx.settings.election_ms)

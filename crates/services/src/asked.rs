@@ -1,4 +1,6 @@
-//! What a request asks for, as told to people who look after a cluster: keys, names and ids, never a value or a password.
+//! Summarizes a request for the audit log and the slow-request log.
+//!
+//! Invariant: a summary contains keys, names and IDs, but never a value or a password.
 
 use bytes::Bytes;
 use cetera_proto::authpb::permission::Type as PermissionType;
@@ -10,38 +12,38 @@ use cetera_proto::services::{Method, MethodId};
 use cetera_proto::{ceterapb, v3electionpb, v3lockpb};
 use prost::{DecodeError, Message};
 
-/// Requests up to this length are kept as they are.
+/// Requests up to this length are retained unmodified.
 const SHORT_BYTES: usize = 256;
 
-/// What is done to keys.
+/// An operation on a key or a range.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Keys {
-    /// `read`, `put`, `delete`; `grant`, `revoke` for the rights of a role.
+    /// `read`, `put` or `delete`, or `grant` or `revoke` for a role's permissions.
     pub verb: &'static str,
-    /// As sent.
+    /// The key, as sent.
     pub key: Bytes,
-    /// As sent; empty: one key.
+    /// The range end, as sent. Empty for a single key.
     pub range_end: Bytes,
-    /// Of a transaction: whether it is done if the comparisons hold, or if they do not.
+    /// In a transaction, whether the operation is in the success branch or the failure branch.
     pub if_succeeded: Option<bool>,
 }
 
-/// See the module.
+/// The summary of a request.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Asked {
-    /// Keys and ranges, in the request's order.
+    /// Keys and ranges, in request order.
     pub keys: Vec<Keys>,
-    /// Everything else that tells one request from another, by name.
+    /// Other identifying fields, as name-value pairs.
     pub more: Vec<(&'static str, String)>,
 }
 
 impl Asked {
-    /// Whether it only reads, as far as a transaction can tell.
+    /// Returns whether every key operation is a read. Intended for transactions.
     pub fn only_reads(&self) -> bool {
         self.keys.iter().all(|keys| keys.verb == "read")
     }
 
-    /// The same with more keys.
+    /// Adds an operation on a key or a range.
     pub fn keys(mut self, verb: &'static str, key: Bytes, range_end: Bytes) -> Self {
         self.keys.push(Keys { verb, key, range_end, if_succeeded: None });
         self
@@ -52,7 +54,7 @@ impl Asked {
         self
     }
 
-    /// An id of a lease or a member, as etcd's tools print it.
+    /// Adds a lease or member ID in hexadecimal, as etcd's tools print it.
     fn id(self, name: &'static str, id: u64) -> Self {
         self.more(name, format_args!("{id:x}"))
     }
@@ -64,7 +66,7 @@ impl Asked {
                 Op::RequestPut(put) => ("put", put.key, Bytes::new()),
                 Op::RequestDeleteRange(delete) => ("delete", delete.key, delete.range_end),
                 Op::RequestTxn(txn) => {
-                    // Which half is done is not told.
+                    // The summary does not record which branch of a nested transaction ran.
                     self.ops(txn.success, if_succeeded);
                     self.ops(txn.failure, if_succeeded);
                     continue;
@@ -75,8 +77,8 @@ impl Asked {
     }
 }
 
-/// The part of a request that [`asked`] looks at. Values that would take room are gone, and nothing keeps the buffer that the
-/// request came in.
+/// Copies the part of a request that [`asked`] needs. Values are stripped from long requests, and the copy does not
+/// keep the receive buffer alive.
 pub fn kept(method: &Method, body: &Bytes) -> Box<[u8]> {
     if body.len() <= SHORT_BYTES {
         return Box::from(&body[..]);
@@ -91,7 +93,7 @@ pub fn kept(method: &Method, body: &Bytes) -> Box<[u8]> {
             .map(|proclaim| v3electionpb::ProclaimRequest { value: Bytes::new(), ..proclaim }.encode_to_vec()),
         _ => Ok(body.to_vec()),
     };
-    // What cannot be read is refused, and asks for nothing.
+    // A malformed request is rejected, so there is nothing to summarize.
     pruned.unwrap_or_default().into()
 }
 
@@ -107,7 +109,7 @@ fn without_values(mut txn: TxnRequest) -> TxnRequest {
     txn
 }
 
-/// What a request asks for. Nothing, if it cannot be read.
+/// Returns the summary of a request. The summary is empty if the request cannot be decoded.
 pub fn asked(method: &Method, body: Bytes) -> Asked {
     read(method.id, body).unwrap_or_default()
 }
@@ -179,7 +181,7 @@ fn read(method: MethodId, body: Bytes) -> Result<Asked, DecodeError> {
     })
 }
 
-/// Locks and elections are told by name; their keys are below it.
+/// Adds the name of a lock or an election, which is the prefix of its keys.
 fn named(asked: Asked, name: Bytes) -> Asked {
     asked.more("name", String::from_utf8_lossy(&name))
 }
@@ -193,7 +195,7 @@ fn below(asked: Asked, prefix: Bytes) -> Asked {
     asked.more("prefix", String::from_utf8_lossy(&prefix))
 }
 
-/// Users and roles.
+/// Summarizes a request of the Auth service.
 fn of_users(asked: Asked, method: MethodId, body: Bytes) -> Result<Asked, DecodeError> {
     use MethodId as M;
     Ok(match method {
@@ -277,14 +279,14 @@ mod tests {
         assert!(!told.only_reads());
     }
 
-    /// Whatever a message's fields are: what stands where values and passwords stand is never told.
+    /// The contents of value and password fields never appear in a summary.
     #[test]
     fn values_and_passwords_are_told_of_no_method() {
         let tells = |method: MethodId, request: &dyn Fn() -> Vec<u8>| {
             let told = asked(method.method(), request().into());
             let text = format!("{told:?}");
             assert!(!text.contains("nobody"), "{method:?}: {text}");
-            assert_ne!(told, Asked::default(), "{method:?} tells nothing");
+            assert_ne!(told, Asked::default(), "{method:?} has an empty summary");
         };
         let secret = || String::from_utf8_lossy(SECRET).into_owned();
         tells(MethodId::Put, &|| put("a", SECRET).encode_to_vec());

@@ -1,8 +1,8 @@
-//! Auth: users and roles looked at and changed, and logins.
+//! Implements the Auth service: logins, and reading and changing users and roles.
 //!
-//! Questions are answered from this member's state once a read is confirmed; changes go into the raft log, with passwords
-//! hashed before. An older version of this server would stop at such an entry, so the first change asks all members whether
-//! they know it, and has the log say so: later ones need not ask.
+//! Queries are served from the local state after a read confirmation. Changes go through the Raft log, with passwords
+//! hashed beforehand. An older release would stop at such an entry, so the first change checks that all members support
+//! auth and raises the feature level in the log. Later changes skip that check.
 
 mod log_in;
 
@@ -29,7 +29,7 @@ use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
 
-/// The service.
+/// The Auth service.
 pub(crate) struct Auth;
 
 impl<N: NodeAccess> Service<N> for Auth {
@@ -46,7 +46,7 @@ impl<N: NodeAccess> Service<N> for Auth {
 }
 
 impl Auth {
-    /// The node's answer to a call that waits.
+    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -66,7 +66,7 @@ impl Auth {
         }
     }
 
-    /// What was worked out elsewhere for a call that waits.
+    /// Continues a waiting RPC with the result of a background job.
     pub(crate) fn worked<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -88,12 +88,15 @@ impl Auth {
                 result.inspect_err(|status| tell_refused(cx, &log_in.name, &status.message))?;
                 log_in::assign(cx, log_in)
             }
-            Wait::Read(_) | Wait::Raised(_) | Wait::LogIn(_) => Err(other(Code::Internal, "nothing was asked for")),
+            Wait::Read(_) | Wait::Raised(_) | Wait::LogIn(_) => {
+                Err(other(Code::Internal, "received a background job result that the RPC did not request"))
+            }
         }
     }
 }
 
-/// The read is confirmed: whoever asks is judged by the state that answers.
+/// Serves a query after its read is confirmed. The caller is authorized against the same state that produces the
+/// response.
 fn answer<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: Asked) -> Progress {
     let auth = Arc::clone(&cx.published.auth);
     let user = if auth.is_enabled() { Some(cx.identify(&call.caller)?) } else { None };
@@ -116,7 +119,7 @@ fn answer<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: Asked) -> Pr
     Ok(())
 }
 
-/// Orders a change, once all members are known to understand it.
+/// Proposes a change, once all members are known to support it.
 fn change<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
     if cx.published.feature_level < AUTH_FEATURE_LEVEL {
         let ticket = cx.ticket(asked.call.id);
@@ -153,7 +156,7 @@ fn read<M: Message + Default>(body: &Bytes, field: u32) -> Result<(u32, Vec<u8>)
     decode::<M>(body.clone()).map(|request| (field, request.encode_to_vec()))
 }
 
-/// A user that is added, or its new password: that is hashed first, where nobody waits for it.
+/// Handles UserAdd and UserChangePassword. A password is hashed on a background thread before the change is proposed.
 fn with_password<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
     let password = match asked.call.method.id {
         MethodId::UserAdd => {
@@ -182,7 +185,7 @@ fn with_password<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
     Ok(())
 }
 
-/// Orders the change with the hash, if there is one, and never with the password.
+/// Proposes the change with the password hash, if there is one. The plaintext password never enters the log.
 fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: &Asked, hash: &[u8]) -> Progress {
     let (field, request) = match call.method.id {
         MethodId::UserAdd => {
@@ -194,7 +197,7 @@ fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: &Ask
         _ => {
             let mut request: pb::AuthUserChangePasswordRequest = decode(body.clone())?;
             request.password.clear();
-            // Who sends no password may send the hash of one, as in etcd.
+            // As in etcd, a client may send a hash instead of a password.
             if !hash.is_empty() {
                 request.hashed_password = BASE64_STANDARD.encode(hash);
             }
@@ -204,7 +207,7 @@ fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: &Ask
     cx.propose(call, field, &request)
 }
 
-/// A login that was refused, for whoever watches the log.
+/// Logs a rejected login.
 fn tell_refused<N: NodeAccess>(cx: &Context<N>, user: &str, why: &str) {
     let line = LogLine::new(Level::Warning, "invalid authentication was requested");
     cx.node.log(&line.with("user", user).with("error", why));

@@ -1,6 +1,8 @@
-//! Browse: folders of keys, what is kept in them, keys by a part of their name, and the changes of one key. None of it is etcd's.
+//! Implements the Browse service, a Cetera extension that lists folders and their sizes, searches key names, and
+//! returns the history of a key.
 //!
-//! All of it is worked out on background threads, in pieces that hold up no other answer, from the state of this member.
+//! Requests are served from the local state. They run on background threads in bounded steps, so that they do not delay
+//! other responses.
 
 mod search;
 
@@ -23,14 +25,14 @@ use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
 
-/// Most children, or changes, of one answer.
+/// Maximum number of children or changes in one response.
 const ANSWER_MAX: usize = 1_000;
-/// Most folders of one answer, and most keys that are looked at for it: what takes a tenth of a second.
+/// Maximum number of folders in one response, and of keys scanned for it (about 100 ms of work).
 const FOLDERS_MAX: (usize, usize) = (10_000, 1_000_000);
-/// A delimiter is a character or a few.
+/// Maximum length of a delimiter, which is normally a single character.
 const DELIMITER_BYTES_MAX: usize = 16;
 
-/// The service.
+/// The Browse service.
 #[derive(Default)]
 pub(crate) struct Browse {
     searches: IdMap<Search>,
@@ -91,9 +93,9 @@ impl<N: NodeAccess> Service<N> for Browse {
     }
 }
 
-/// Whether the caller may read all keys with a prefix.
+/// Checks that the caller may read all keys with a prefix.
 fn check_prefix<N: NodeAccess>(cx: &Context<N>, caller: &Caller, prefix: &[u8]) -> Result<(), Error> {
-    // No key is empty, and `\0` as an end is behind the last one.
+    // Keys are never empty, so `\0` is the first key. As a range end, `\0` means no upper bound.
     let key = if prefix.is_empty() { &[0] } else { prefix };
     let end = prefix_end(prefix).unwrap_or_else(|| vec![0]);
     cx.check(caller, Need::Read { key, range_end: &end })
@@ -106,7 +108,7 @@ fn check_delimiter(delimiter: &[u8]) -> Result<(), Status> {
     Ok(())
 }
 
-/// As many as were asked for, and no more than one answer may have.
+/// Returns the requested limit, or `max` if it is unset or out of range.
 fn limit(asked: i64, max: usize) -> usize {
     usize::try_from(asked).ok().filter(|asked| (1..=max).contains(asked)).unwrap_or(max)
 }

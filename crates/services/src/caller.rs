@@ -1,4 +1,4 @@
-//! Who makes a call, as far as the call shows it, and the user that it is found to be made for.
+//! Represents the credentials that an RPC presents and the user that they resolve to.
 
 use std::sync::Arc;
 
@@ -7,30 +7,30 @@ use cetera_state::auth::{AuthStore, Identity};
 
 use crate::seam::{CallMetadata, PeerIdentity};
 
-/// Who makes a call. Goes with it from the admission to its answer.
+/// The caller of an RPC. It accompanies the RPC from admission to the response.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Caller {
-    /// This process: what clients are refused is open to it.
+    /// Whether the caller is this process, which is exempt from the restrictions on clients.
     pub(crate) is_own: bool,
-    /// None if the call shows nothing, which costs nothing.
+    /// `None` if the RPC presents no credentials, which avoids an allocation.
     credentials: Option<Arc<Credentials>>,
 }
 
-/// What a call shows of who makes it.
+/// The credentials of an RPC.
 #[derive(Debug)]
 struct Credentials {
-    /// The token as it was sent (G-8).
+    /// The token, as sent (G-8).
     token: Option<Bytes>,
-    /// The connection, if its client has shown a certificate with a common name.
+    /// The connection's peer, if the client presented a certificate with a common name.
     peer: Option<Arc<PeerIdentity>>,
 }
 
-/// The user that a call is made for.
+/// The user on whose behalf an RPC runs.
 #[derive(Clone, Debug)]
 pub(crate) struct User {
-    /// Empty: nobody.
+    /// Empty for an anonymous caller.
     pub(crate) name: Arc<str>,
-    /// The revision of users and roles at which it was found out who it is; `None`: just now.
+    /// The auth revision at which the user was identified. `None` means the current revision.
     pub(crate) auth_revision: Option<u64>,
 }
 
@@ -48,12 +48,12 @@ impl Caller {
         Caller { is_own, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
     }
 
-    /// This process, for what it does by itself.
+    /// Returns the caller for RPCs that this process makes for itself.
     pub(crate) fn own() -> Caller {
         Caller { is_own: true, credentials: None }
     }
 
-    /// Whether the call shows anything of who makes it.
+    /// Returns whether the RPC presents any credentials.
     pub(crate) fn shows_something(&self) -> bool {
         self.credentials.is_some()
     }
@@ -67,7 +67,7 @@ impl Caller {
     }
 }
 
-/// G-8. Text that is none is no token that anybody has.
+/// Strips the `Bearer ` prefix (G-8). Invalid UTF-8 becomes the empty string, which matches no token.
 pub(crate) fn token_text(token: &[u8]) -> &str {
     let token = std::str::from_utf8(token).unwrap_or_default();
     token.strip_prefix("Bearer ").unwrap_or(token)

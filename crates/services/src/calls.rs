@@ -1,4 +1,4 @@
-//! The calls of one front thread that are more than their one batch, and what each of them waits for.
+//! Tracks the RPCs of one frontend thread that outlive a batch, and what each of them is waiting for.
 
 pub(crate) mod wait;
 
@@ -12,7 +12,7 @@ use self::wait::Wait;
 use crate::caller::Caller;
 use crate::seam::CallId;
 
-/// A call whose request has come, or is to come.
+/// An open RPC.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) id: CallId,
@@ -20,22 +20,22 @@ pub(crate) struct Call {
     pub(crate) caller: Caller,
 }
 
-/// Where a call is.
+/// The state of an open RPC.
 #[derive(Debug)]
 pub(crate) enum State {
-    /// Its request has not come.
+    /// The request message has not arrived yet.
     Opened(Call),
-    /// It waits for an answer.
+    /// Waiting for a reply.
     Waits(Wait),
-    /// It waits for the answer to a write of its own, which may have to be made again.
+    /// Waiting for the result of its own proposal, which may have to be retried.
     Writes(Wait, Option<Box<Again>>),
-    /// It waits for this member to learn of the token that it came with.
+    /// Waiting for this member to apply the entry that issued the caller's token.
     Held(Box<Held>),
-    /// It lives in its service until that or the client ends it.
+    /// Owned by a service until the service or the client ends it.
     Stream(ServiceId),
 }
 
-/// A call that has not begun, and what came on it.
+/// An RPC that has not started yet, with the input received so far.
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(crate) call: Call,
@@ -43,20 +43,21 @@ pub(crate) struct Held {
     pub(crate) is_half_closed: bool,
 }
 
-/// A write as it was asked for, in case its user must be identified again. The message is that in the entry.
+/// A write that is retained in case its user must be identified again. `message` shares the proposed entry's
+/// buffer.
 #[derive(Debug)]
 pub(crate) struct Again {
     pub(crate) caller: Caller,
     pub(crate) field: u32,
     pub(crate) message: Bytes,
-    /// How often its user may still be identified again.
+    /// Number of retries left.
     pub(crate) left: u32,
 }
 
-/// A map by numbers of our own making, which need no defence against chosen collisions.
+/// A map keyed by IDs that the server generates, so it needs no protection against hash flooding.
 pub(crate) type IdMap<V> = HashMap<CallId, V, BuildHasherDefault<IdHasher>>;
 
-/// Spreads small numbers over the hash's upper bits, which the map takes its tags from.
+/// Spreads small numbers over the upper bits of the hash, from which the map takes its tags.
 #[derive(Default)]
 pub(crate) struct IdHasher(u64);
 

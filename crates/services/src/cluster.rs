@@ -1,8 +1,8 @@
-//! Cluster calls (C-1 to C-8): members listed, added, removed, changed and promoted.
+//! Implements the Cluster service, which lists, adds, removes, updates and promotes members (C-1 to C-8).
 //!
-//! What this member can see is checked here, by the rules of [`crate::membership`]; the rest is refused when the change is
-//! applied. A promotion is the leader's to make: another member hands it on and passes back what came of it. Answers tell no
-//! revision (C-8).
+//! Checks that depend on this member's view of the cluster run here, using [`crate::membership`]. The remaining checks
+//! run when the change is applied. Only the leader promotes a learner; other members forward the request and relay the
+//! result. Response headers carry no revision (C-8).
 
 mod promotion;
 
@@ -30,10 +30,10 @@ use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::{Error, unimplemented};
 
-/// The service on one front thread.
+/// The Cluster service of one frontend thread.
 #[derive(Default)]
 pub(crate) struct Cluster {
-    /// Changes that the next tick asks for again, because another one was under way.
+    /// Changes to retry at the next tick, because another change was in flight.
     again: Vec<(CallId, Box<Changing>)>,
 }
 
@@ -52,7 +52,7 @@ impl<N: NodeAccess> Service<N> for Cluster {
 }
 
 impl Cluster {
-    /// The node's answer to a call that waits.
+    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -67,7 +67,7 @@ impl Cluster {
         }
     }
 
-    /// What came of a change.
+    /// Handles the result of a membership change.
     fn changed<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -78,18 +78,18 @@ impl Cluster {
         let (result, now) = match reply {
             Reply::Changed { result, members } => (result.map(drop).map_err(Error::from), members),
             Reply::Refused(Refusal::ChangeUnderWay) if cx.node.now_ms() < changing.deadline_ms => {
-                // Nothing was logged.
+                // The change was not appended to the log, so it is safe to retry.
                 cx.wait(call, Wait::Tick);
                 self.again.push((call, changing));
                 return Ok(());
             }
-            // Leadership moved on while the request was on its way.
+            // Leadership changed while the request was in flight.
             Reply::Refused(Refusal::NotLeader) => {
                 promote_elsewhere(cx, call, changing.change.node_id);
                 return Ok(());
             }
             Reply::Refused(Refusal::Timeout) => (Err(cx.timed_out()), Arc::default()),
-            // Held for a leader that did not come.
+            // The change was held while there was no leader, and none was elected in time.
             Reply::Refused(Refusal::DeadlineExceeded) => return Err(Refusal::DeadlineExceeded.into()),
             Reply::Refused(refusal) => (Err(refusal.into()), Arc::default()),
             reply => return Err(cx.refusal(reply)),
@@ -108,8 +108,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks again for changes that another one stood in the way of, if they may still be made: that one may have left too
-    /// few members for both.
+    /// Retries changes that were blocked by another change. Each one is validated again, because the other change may
+    /// have left too few members for it.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         for (call, mut changing) in std::mem::take(&mut self.again) {
             if !cx.forget(call) {
@@ -129,7 +129,7 @@ impl Cluster {
     }
 }
 
-/// C-7.
+/// Handles MemberList (C-7).
 fn list<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
     let request: pb::MemberListRequest = decode(body)?;
     if request.linearizable {
@@ -139,7 +139,7 @@ fn list<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress
     serve_list(cx, call.id, &call.caller)
 }
 
-/// The members by id, for any user.
+/// Responds with the members, sorted by ID. Any authenticated user may list them.
 fn serve_list<N: NodeAccess>(cx: &mut Context<N>, call: CallId, caller: &Caller) -> Progress {
     cx.check(caller, Need::Login)?;
     let members = members(&cx.published.members);
@@ -147,7 +147,8 @@ fn serve_list<N: NodeAccess>(cx: &mut Context<N>, call: CallId, caller: &Caller)
     Ok(())
 }
 
-/// C-1 to C-3. The id is made of the URLs and the second (ID-2), so that who was removed can come back as another.
+/// Handles MemberAdd (C-1 to C-3). The ID derives from the URLs and the time in seconds (ID-2), so a removed member can
+/// rejoin under a new ID.
 fn add<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let request: pb::MemberAddRequest = decode(body)?;
     let peer_urls = peer_urls(&request.peer_urls)?;
@@ -165,7 +166,7 @@ fn add<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progres
     order(cx, call, What::Add(added), change)
 }
 
-/// C-4.
+/// Handles MemberRemove (C-4).
 fn remove<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberRemoveRequest { id } = decode(body)?;
     cx.known(|known| known.may_remove(id)).inspect_err(|error| rejected(cx, "remove", *error))?;
@@ -173,7 +174,7 @@ fn remove<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Prog
     order(cx, call, What::Remove, change)
 }
 
-/// C-5. etcd looks at these URLs in its client alone, and a member that is told nonsense panics.
+/// Handles MemberUpdate (C-5). etcd validates these URLs only in its client, and its server panics on invalid ones.
 fn update<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberUpdateRequest { id, peer_urls: urls } = decode(body)?;
     let member = Member { id, peer_urls: peer_urls(&urls)?, ..Member::default() };
@@ -181,7 +182,7 @@ fn update<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Prog
     order(cx, call, What::Update, change)
 }
 
-/// C-6.
+/// Handles MemberPromote (C-6).
 fn promote<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberPromoteRequest { id } = decode(body)?;
     if cx.published.leader != cx.published.member_id {
@@ -207,7 +208,7 @@ fn entry<N: NodeAccess>(cx: &Context<N>, kind: ConfChangeType, node_id: u64, con
     ConfChange { id: cx.settings.ids.next_id(), r#type: kind as i32, node_id, context: context.into() }
 }
 
-/// Asks the node for a change.
+/// Submits a change to the node and sets its retry deadline.
 fn order<N: NodeAccess>(cx: &mut Context<N>, call: CallId, what: What, change: ConfChange) -> Progress {
     let deadline_ms = cx.node.now_ms() + cx.settings.request_timeout_ms();
     send(cx, call, Box::new(Changing { what, change, deadline_ms }));
@@ -231,11 +232,11 @@ fn may_still<N: NodeAccess>(cx: &Context<N>, changing: &Changing) -> Result<(), 
 }
 
 fn rejected<N: NodeAccess>(cx: &Context<N>, what: &str, error: Error) {
-    let line = LogLine::new(Level::Warning, "rejecting a change of the membership");
+    let line = LogLine::new(Level::Warning, "rejecting a membership change");
     cx.node.log(&line.with("change", what).with("error", error.row().1));
 }
 
-/// Members as clients see them.
+/// Converts members to their API representation.
 pub fn members(members: &[Member]) -> Vec<pb::Member> {
     let of = |member: &Member| pb::Member {
         id: member.id,

@@ -1,8 +1,9 @@
-//! What the services of one front thread share: the state published last, the calls that wait, and what a batch has for the
-//! node and for the front.
+//! Holds what the services of one frontend thread share: the latest published state, the waiting RPCs, and the current
+//! batch's output for the node and the frontend.
 //!
-//! A batch costs one look at the published state, and one event each for its writes, its linearizable reads and its lease
-//! renewals. A call that waits is one entry in a map, found again by its ticket, whose slot is the call's own number.
+//! Every handoff between threads carries a batch. A batch loads the published state once and sends the node one event
+//! each for its writes, its linearizable reads and its lease renewals. A waiting RPC is one map entry, found by its
+//! ticket, whose slot is the RPC's ID.
 
 pub(crate) mod inner;
 
@@ -28,37 +29,37 @@ use crate::seam::{CallId, Made, Outbound, Status};
 use crate::settings::Settings;
 use crate::status::{Code, malformed, malformed_of_stream, ok, other, too_long};
 
-/// Answers are written into chunks of this size.
+/// Size of the buffers into which responses and proposals are encoded.
 const ARENA_BYTES: usize = 64 << 10;
 
-/// See the module.
+/// The state shared by the services of one frontend thread.
 pub(crate) struct Context<N> {
-    /// Number of this front thread, part of its tickets.
+    /// Index of this frontend thread, which is part of its tickets.
     pub(crate) front: u16,
     pub(crate) node: N,
     pub(crate) settings: Arc<Settings>,
     pub(crate) logins: Arc<Logins>,
     /// The state that this batch is served from.
     pub(crate) published: Arc<Published>,
-    /// Another member says that this one was removed.
+    /// Whether a peer has reported that this member was removed.
     pub(crate) is_removed: bool,
     pub(crate) headers: Headers,
     pub(crate) calls: IdMap<State>,
     pub(crate) inner: InnerCalls,
-    /// What this batch has for the front.
+    /// This batch's output for the frontend.
     pub(crate) out: Vec<Outbound>,
-    /// What it has for the node.
+    /// This batch's output for the node.
     pub(crate) outbox: Outbox,
     pub(crate) counts: Counts,
-    /// When the first range of this batch began to be read.
+    /// The time at which this batch started to read its first range.
     pub(crate) ranging_from: Option<Duration>,
-    /// Answers are written here and split off.
+    /// Responses are encoded here and split off.
     pub(crate) arena: BytesMut,
-    /// Proposals are written here and split off: apart from answers, because they live longer.
+    /// Proposals are encoded here and split off. They have their own buffer because they outlive responses.
     pub(crate) proposals_arena: BytesMut,
 }
 
-/// What a batch has for the node.
+/// The requests that a batch has collected for the node.
 #[derive(Default)]
 pub(crate) struct Outbox {
     pub(crate) proposals: Vec<Proposal>,
@@ -90,14 +91,14 @@ impl<N: NodeAccess> Context<N> {
         }
     }
 
-    /// Takes the state published last.
+    /// Loads the latest published state.
     pub(crate) fn refresh(&mut self) {
         self.published = self.node.published();
         self.is_removed = self.node.is_removed();
         self.headers.set_term(self.published.term);
     }
 
-    /// Sends what the batch has for the node: one event of each kind.
+    /// Reports the batch's metrics and sends the outbox to the node, grouped into events by kind.
     pub(crate) fn flush(&mut self) {
         self.counts.proposed = self.outbox.proposals.len() as u64;
         if let Some(from) = self.ranging_from.take() {
@@ -123,7 +124,7 @@ impl<N: NodeAccess> Context<N> {
         }
     }
 
-    /// What this member knows of the group.
+    /// Calls `ask` with this member's view of the cluster.
     pub(crate) fn known<T>(&self, ask: impl FnOnce(&Known<'_>) -> T) -> T {
         ask(&Known {
             myself: self.published.member_id,
@@ -135,66 +136,66 @@ impl<N: NodeAccess> Context<N> {
     }
 }
 
-/// Calls that wait.
+/// Waiting RPCs.
 impl<N: NodeAccess> Context<N> {
     pub(crate) fn ticket(&self, call: CallId) -> Ticket {
         Ticket { front: self.front, slot: call.0 }
     }
 
-    /// The call waits for the answer to its ticket.
+    /// Suspends an RPC until the reply to its ticket arrives.
     pub(crate) fn wait(&mut self, call: CallId, wait: impl Into<Wait>) {
         self.calls.insert(call, State::Waits(wait.into()));
     }
 
-    /// Waits for confirmation that reads from now on see all writes acknowledged before (KV-8).
+    /// Suspends an RPC until it is confirmed that reads see every previously acknowledged write (KV-8).
     pub(crate) fn confirm(&mut self, call: CallId, wait: impl Into<Wait>) {
         self.outbox.reads.push(self.ticket(call));
         self.wait(call, wait);
     }
 
-    /// The call is a stream that lives in its service.
+    /// Marks an RPC as a stream owned by `service`.
     pub(crate) fn stream(&mut self, call: CallId, service: ServiceId) {
         self.calls.insert(call, State::Stream(service));
     }
 
-    /// Whether nobody has ended the call.
+    /// Returns whether the RPC is still open.
     pub(crate) fn is_open(&self, call: CallId) -> bool {
         self.calls.contains_key(&call)
     }
 
-    /// Forgets a call. False: its client has left before.
+    /// Stops tracking an RPC. Returns false if the client has already canceled it.
     pub(crate) fn forget(&mut self, call: CallId) -> bool {
         self.calls.remove(&call).is_some()
     }
 }
 
-/// Answers.
+/// Responses.
 impl<N: NodeAccess> Context<N> {
-    /// Ends a call.
+    /// Ends an RPC with a status.
     pub(crate) fn finish(&mut self, call: CallId, status: impl Into<Status>) {
         self.out.push(Outbound::Finish { call, status: status.into() });
     }
 
-    /// Answers with one message, and ends the call.
+    /// Sends one response message and ends the RPC.
     pub(crate) fn respond(&mut self, call: CallId, slices: Vec<Bytes>) {
         respond(call, slices, &mut self.out);
     }
 
-    /// Answers with a message whose header tells the store's revision (G-14).
+    /// Responds with a message whose header carries the store's revision (G-14).
     pub(crate) fn respond_message(&mut self, call: CallId, body: &impl prost::Message) {
         self.respond_at(self.published.view.revision(), call, body);
     }
 
-    /// Answers with a message whose header tells this revision; 0 leaves it out (C-8).
+    /// Responds with a message whose header carries `revision`. A revision of 0 is omitted (C-8).
     pub(crate) fn respond_at(&mut self, revision: i64, call: CallId, body: &impl prost::Message) {
         self.headers.put(revision, &mut self.arena);
         self.arena.reserve(body.encoded_len());
-        body.encode(&mut self.arena).expect("room was reserved");
+        body.encode(&mut self.arena).expect("capacity was reserved");
         let answer = self.arena.split().freeze();
         self.respond(call, vec![answer]);
     }
 
-    /// Answers a call that lives in its service, and ends it, unless its client has left.
+    /// Responds to an RPC that a service owns and ends it, unless the client has canceled it.
     pub(crate) fn answer(&mut self, call: CallId, result: Result<impl prost::Message, Status>) {
         if self.forget(call) {
             match result {
@@ -204,26 +205,28 @@ impl<N: NodeAccess> Context<N> {
         }
     }
 
-    /// Answers with what was made elsewhere.
+    /// Adds a header to a response that was built elsewhere, and sends it.
     pub(crate) fn respond_made(&mut self, call: CallId, (revision, body): Made) {
         let header = self.headers.shared(revision);
         self.respond(call, std::iter::once(header).chain(body).collect());
     }
 
-    /// What a call is told whose answer from the node is not the one that it waits for: a refusal.
+    /// Converts a reply other than the expected one to a status. Anything but a rejection is logged as an internal
+    /// error.
     pub(crate) fn refusal(&self, reply: Reply) -> Status {
         match reply {
             Reply::Refused(refusal) => refusal.into(),
             reply => {
-                let line = LogLine::new(Level::Error, "the node answered another question than was asked");
+                let line = LogLine::new(Level::Error, "unexpected reply type from the node");
                 self.node.log(&line.with("reply", format!("{reply:?}")));
-                other(Code::Internal, "the node answered another question than was asked")
+                other(Code::Internal, "unexpected reply type from the node")
             }
         }
     }
 }
 
-/// Answers a unary call; an answer that is too long for gRPC is refused, as by etcd's `MaxSendMsgSize`.
+/// Responds to a unary RPC. A response that exceeds the gRPC size limit becomes an error, as with etcd's
+/// `MaxSendMsgSize`.
 pub(crate) fn respond(call: CallId, slices: Vec<Bytes>, out: &mut Vec<Outbound>) {
     let len = slices.iter().map(Bytes::len).sum::<usize>();
     if len > ANSWER_BYTES_MAX {
@@ -234,12 +237,12 @@ pub(crate) fn respond(call: CallId, slices: Vec<Bytes>, out: &mut Vec<Outbound>)
     out.push(Outbound::Finish { call, status: ok() });
 }
 
-/// Reads a request message.
+/// Decodes the request of a unary RPC.
 pub(crate) fn decode<M: prost::Message + Default>(body: Bytes) -> Result<M, Status> {
     M::decode(body).map_err(|error| malformed(&error))
 }
 
-/// A request of a call that is a stream on either side.
+/// Decodes a request of an RPC that streams in either direction.
 pub(crate) fn decode_of_stream<M: prost::Message + Default>(body: Bytes) -> Result<M, Status> {
     M::decode(body).map_err(|error| malformed_of_stream(&error))
 }

@@ -1,48 +1,48 @@
-//! Numbers that services gather for the metrics of their process.
+//! Defines the counters that the services report for the server's metrics.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use cetera_node::watch::HubStats;
 
-/// What a batch adds to the numbers of this member.
+/// The metric increments of one batch.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Counts {
-    /// Ranges answered.
+    /// Ranges served.
     pub ranges: u64,
     /// Proposals handed to the node.
     pub proposed: u64,
-    /// Proposals answered, or given up by their clients.
+    /// Proposals that completed or that their clients canceled.
     pub settled: u64,
-    /// Those of them that failed.
+    /// The part of `settled` that failed.
     pub failed: u64,
-    /// Of `ranges`, those answered on the front thread, and those refused there.
+    /// The part of `ranges` that ran on the frontend thread: successes, then failures.
     pub ranged: [u64; 2],
-    /// What these took together.
+    /// Total time spent on the ranges in `ranged`.
     pub ranging: Duration,
-    /// Reads that leadership was not confirmed for, and those of them for which that took too long.
+    /// Reads for which leadership could not be confirmed.
     pub unconfirmed: u64,
-    /// See `unconfirmed`.
+    /// The part of `unconfirmed` that timed out.
     pub unconfirmed_late: u64,
-    /// How the watchers of this front thread changed.
+    /// Changes in the watch statistics of this frontend thread.
     pub watches: WatchCounts,
 }
 
-/// Changes of what a watch hub holds.
+/// Deltas of a watch hub's statistics.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct WatchCounts {
     /// Open streams.
     pub streams: i64,
     /// Watchers.
     pub watchers: i64,
-    /// Watchers that are behind.
+    /// Watchers that are lagging.
     pub slow: i64,
     /// Events sent.
     pub events: u64,
 }
 
 impl WatchCounts {
-    /// Adds the way from what there was to what there is.
+    /// Adds the difference between two readings.
     pub(crate) fn add(&mut self, before: &HubStats, now: &HubStats) {
         let change = |before: usize, now: usize| now as i64 - before as i64;
         self.streams += change(before.streams, now.streams);
@@ -52,11 +52,11 @@ impl WatchCounts {
     }
 }
 
-/// Calls of all clients that speak one version of the API.
+/// RPC counters for all clients that report one API version.
 #[derive(Debug, Default)]
 pub struct ClientCalls {
-    /// Those with one request and one response.
+    /// Unary RPCs.
     pub unary: AtomicU64,
-    /// All others.
+    /// Streaming RPCs.
     pub stream: AtomicU64,
 }

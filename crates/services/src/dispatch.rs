@@ -1,4 +1,4 @@
-//! Gives every event of a front, and every answer of the node, to the service that its call belongs to.
+//! Routes frontend events and node replies to the service that owns the RPC.
 
 use std::sync::Arc;
 
@@ -30,15 +30,16 @@ use crate::settings::Settings;
 use crate::status::{Code, Error, other};
 use crate::watch::WatchService;
 
-/// Messages that may come on a call before this member has learnt of its token, and their bytes before the last of them.
+/// Limits on the input that an RPC may buffer while this member has not applied its token: the number of messages, and
+/// their total size excluding the last one.
 const HELD_MESSAGES_MAX: usize = 64;
 const HELD_BYTES_MAX: usize = 64 << 10;
 
-/// The services of one front thread.
+/// The services of one frontend thread.
 pub struct RpcServices<N> {
     cx: Context<N>,
     admission: Admission,
-    /// The call that was opened last, if its request may be next.
+    /// The most recently opened RPC. It stays out of the map because its request is usually the next event.
     opened: Option<Call>,
     kv: Kv,
     lease: Lease,
@@ -59,7 +60,7 @@ impl Held {
     }
 }
 
-/// Does something with the service of this id.
+/// Evaluates an expression with the service that has this ID.
 macro_rules! with {
     ($all:ident, $id:expr, $service:ident => $do:expr) => {
         match $id {
@@ -81,9 +82,9 @@ macro_rules! with {
     }};
 }
 
-/// Calls of clients.
+/// Client RPCs.
 impl<N: NodeAccess> RpcServices<N> {
-    /// Services for front thread `front`.
+    /// Creates the services for frontend thread `front`.
     pub fn new(front: u16, node: N, settings: Arc<Settings>, watch: WatchService) -> Self {
         RpcServices {
             cx: Context::new(front, node, settings),
@@ -110,7 +111,7 @@ impl<N: NodeAccess> RpcServices<N> {
         };
         let call = Call { id: call, method, caller };
         if method.id != MethodId::Authenticate && self.cx.is_behind_token(&call.caller) {
-            // A confirmed read shows all that was acknowledged anywhere before, and so the token, if there is one.
+            // A confirmed read sees everything acknowledged earlier by any member, including the token if it exists.
             self.cx.outbox.reads.push(self.cx.ticket(call.id));
             let held = Held { call, messages: Vec::new(), is_half_closed: false };
             self.cx.calls.insert(held.call.id, State::Held(Box::new(held)));
@@ -128,14 +129,14 @@ impl<N: NodeAccess> RpcServices<N> {
         }
     }
 
-    /// Keeps the call opened last for later, when something else came before its request.
+    /// Moves the most recently opened RPC into the map when another event arrives before its request.
     fn keep_opened(&mut self) {
         if let Some(call) = self.opened.take() {
             self.cx.calls.insert(call.id, State::Opened(call));
         }
     }
 
-    /// This member has learnt of all tokens that there were when the call came.
+    /// Starts a held RPC and replays its input. This member now knows every token that existed when the RPC arrived.
     fn release(&mut self, Held { call, messages, is_half_closed }: Held) {
         let id = call.id;
         self.keep_opened();
@@ -167,12 +168,12 @@ impl<N: NodeAccess> RpcServices<N> {
                 self.cx.finish(call, Error::RequestTooManyRequests);
             }
             Some(State::Held(held)) => held.messages.push(body),
-            // A second request on a call that takes one, or a call that has ended.
+            // Ignore a second request on an RPC that takes only one, and messages for an RPC that has ended.
             Some(State::Waits(_) | State::Writes(..)) | None => {}
         }
     }
 
-    /// The one request of a call.
+    /// Handles the request of an RPC that takes a single request.
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
         let allowed = needed_by(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need));
@@ -189,7 +190,7 @@ impl<N: NodeAccess> RpcServices<N> {
         self.keep_opened();
         match self.cx.calls.get_mut(&call) {
             Some(State::Opened(Call { method, .. })) => {
-                // grpc-go's server sees the end of the stream where it expects a request.
+                // grpc-go's server also fails when the stream ends where it expects a request.
                 let status = other(Code::Internal, format!("no request message for {method}"));
                 self.cx.forget(call);
                 self.cx.finish(call, status);
@@ -211,7 +212,7 @@ impl<N: NodeAccess> RpcServices<N> {
                 self.cx.counts.failed += 1;
             }
             Some(State::Opened(_) | State::Held(_) | State::Waits(_)) => {}
-            // Its answer and its client's leaving have crossed. A lock must not go to nobody.
+            // The cancellation raced with the response. A lock must not stay with a client that has gone.
             None if call.0 < INNER_CALLS => {
                 self.lock.cancel(&mut self.cx, call);
                 self.election.cancel(&mut self.cx, call);
@@ -227,9 +228,9 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 }
 
-/// Answers to calls that wait.
+/// Replies to waiting RPCs.
 impl<N: NodeAccess> RpcServices<N> {
-    /// The node's answer to a ticket of ours.
+    /// Handles the node's reply to a ticket.
     fn answer(&mut self, ticket: Ticket, reply: Reply) {
         if (lease::RENEWAL_SLOTS..INNER_CALLS).contains(&ticket.slot) {
             return self.lease.renewed(&mut self.cx, ticket.slot, reply);
@@ -244,7 +245,7 @@ impl<N: NodeAccess> RpcServices<N> {
                     reply => self.cx.finish(call, self.cx.refusal(reply)),
                 };
             }
-            // It was cancelled meanwhile.
+            // The RPC was canceled in the meantime.
             _ => return,
         };
         let cx = &mut self.cx;
@@ -279,7 +280,7 @@ impl<N: NodeAccess> RpcServices<N> {
         }
     }
 
-    /// A response that was made elsewhere.
+    /// Handles the result of a background job.
     fn made(&mut self, call: CallId, result: Result<Made, Status>) {
         if let Some(State::Stream(service)) = self.cx.calls.get(&call) {
             with!(self, *service, service => service.made(&mut self.cx, call, result));
@@ -293,15 +294,15 @@ impl<N: NodeAccess> RpcServices<N> {
             }
             (Some(_), Ok(made)) => self.cx.respond_made(call, made),
             (Some(_), Err(status)) => self.cx.finish(call, status),
-            // Its client has left.
+            // The client has canceled the RPC.
             (None, _) => {}
         }
     }
 }
 
-/// Calls that services make to each other.
+/// Internal RPCs between services.
 impl<N: NodeAccess> RpcServices<N> {
-    /// Makes those that were asked for, and hands on what they are answered, until there is neither. Whether there was any.
+    /// Runs queued internal RPCs and delivers their output until no work is left. Returns whether there was any.
     fn carry(&mut self) -> bool {
         let mut carried = false;
         loop {
@@ -338,7 +339,7 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 }
 
-/// Turns.
+/// The start and end of a turn.
 impl<N: NodeAccess> RpcServices<N> {
     fn begin(&mut self, out: &mut Vec<Outbound>) {
         std::mem::swap(&mut self.cx.out, out);
@@ -350,7 +351,7 @@ impl<N: NodeAccess> RpcServices<N> {
     fn end(&mut self, out: &mut Vec<Outbound>) {
         self.watch.flush(&mut self.cx);
         while self.carry() {
-            // They may have begun watches, and ended some.
+            // Internal RPCs may have created or canceled watchers.
             self.watch.flush(&mut self.cx);
         }
         self.cx.flush();
@@ -372,9 +373,9 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         }
         self.keep_opened();
         self.carry();
-        // The node has work before history is read.
+        // Give the node its work before reading watch history.
         self.cx.flush();
-        // New watchers of the past hear of it at once.
+        // New watchers that start at a past revision get their first events in this turn.
         self.watch.turn();
         self.end(out);
     }

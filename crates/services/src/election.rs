@@ -1,5 +1,5 @@
-//! Election: a leader by its name, for clients that cannot keep a lease and watch keys by themselves (EL-1 to EL-4). The
-//! leader is who stands first in line, and what it proclaims is the value of its key.
+//! Implements the Election service, for clients that cannot maintain a lease and watch keys themselves (EL-1 to EL-4).
+//! The leader is the first candidate in the wait queue, and the value of its key is the proclaimed value.
 
 mod observe;
 
@@ -24,15 +24,15 @@ use crate::status::{Code, other, unimplemented};
 
 const NOT_LEADER: &str = "election: not leader";
 
-/// The service on one front thread.
+/// The Election service of one frontend thread.
 pub(crate) struct Election {
     line: Line,
     observers: Observers,
-    /// The client's call and what it asks, by the call that was made for it.
+    /// Maps an internal RPC to the client's RPC and its kind.
     asked: IdMap<(CallId, Question)>,
 }
 
-/// What is answered from one answer.
+/// A request that needs a single internal RPC.
 #[derive(Copy, Clone)]
 enum Question {
     Proclaim,
@@ -60,7 +60,7 @@ impl<N: NodeAccess> Service<N> for Election {
             MethodId::Proclaim => {
                 let ProclaimRequest { leader, value } = decode(body)?;
                 let LeaderKey { key, rev, lease, .. } = leader.ok_or_else(no_leader_given)?;
-                // Who tells no lease keeps that of the key.
+                // If the request has no lease, the key keeps its current lease.
                 let value =
                     PutRequest { key: key.clone(), value, lease, ignore_lease: lease == 0, ..PutRequest::default() };
                 self.ask_leader(cx, &call, Question::Proclaim, (&key, rev), put(value));
@@ -108,12 +108,12 @@ impl<N: NodeAccess> Service<N> for Election {
 }
 
 impl Election {
-    /// Time has passed.
+    /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.line.tick(cx);
     }
 
-    /// Does this while the key is still the one that was made at revision `rev`.
+    /// Runs `does` in a transaction, provided that the key's create revision is still `rev`.
     fn ask_leader<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -141,7 +141,7 @@ impl Election {
     }
 }
 
-/// The key of the leader, with its value.
+/// Builds a request for the leader's key and value.
 fn first_of(prefix: &Bytes) -> RangeRequest {
     RangeRequest { keys_only: false, ..oldest(prefix) }
 }
@@ -158,7 +158,7 @@ fn answer<N: NodeAccess>(cx: &mut Context<N>, call: CallId, question: Question, 
             let txn = txn.and_then(|txn| if txn.succeeded { Ok(txn) } else { Err(other(Code::Unknown, NOT_LEADER)) });
             cx.answer(call, txn.map(|txn| ProclaimResponse { header: txn.header }));
         }
-        // Who does not lead any more has nothing to give up.
+        // Resigning succeeds even if the caller is no longer the leader.
         Question::Resign => {
             let txn = heard.and_then(|body| read::<TxnResponse>(&body));
             cx.answer(call, txn.map(|txn| ResignResponse { header: txn.header }));

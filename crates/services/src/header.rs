@@ -1,18 +1,19 @@
-//! Response headers as bytes: field 1 of every response, made once per revision and put in front of what apply made.
+//! Encodes response headers. The header is field 1 of every response, so it can be encoded once per revision and
+//! prepended to the body that apply produced.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_proto::wire::{bytes_key, int_field_len, int_key, put_int_field};
 
-/// Most bytes of a header field: tag, length, four fields of a tag and a varint each.
+/// Maximum size of the header field: a tag, a length, and four fields of a tag and a varint each.
 pub(crate) const HEADER_BYTES_MAX: usize = 2 + 4 * 11;
 
-/// Writes headers of one member.
+/// Encodes the response headers of one member.
 #[derive(Debug, Default)]
 pub(crate) struct Headers {
-    /// Fields cluster_id and member_id.
+    /// The encoded `cluster_id` and `member_id` fields.
     ids: Vec<u8>,
     term: u64,
-    /// The last header made.
+    /// The last header built, with its revision and term.
     last: (i64, u64, Bytes),
 }
 
@@ -24,12 +25,12 @@ impl Headers {
         Headers { ids, term: 0, last: (-1, 0, Bytes::new()) }
     }
 
-    /// The term that headers tell from now on.
+    /// Sets the Raft term for subsequent headers.
     pub(crate) fn set_term(&mut self, term: u64) {
         self.term = term;
     }
 
-    /// Appends the header field (number 1) with this revision; 0 leaves the revision out (C-8).
+    /// Appends the header field (number 1) with this revision. A revision of 0 is omitted (C-8).
     pub(crate) fn put(&self, revision: i64, out: &mut BytesMut) {
         out.reserve(HEADER_BYTES_MAX);
         let revision = revision as u64;
@@ -41,7 +42,7 @@ impl Headers {
         put_int_field(out, int_key(4), self.term);
     }
 
-    /// The header field with this revision. Neighbouring answers share it.
+    /// Returns the header field for this revision. Consecutive responses share one buffer.
     pub(crate) fn shared(&mut self, revision: i64) -> Bytes {
         if self.last.0 != revision || self.last.1 != self.term {
             let mut out = BytesMut::with_capacity(HEADER_BYTES_MAX);

@@ -1,4 +1,4 @@
-//! gRPC's own health service (G-15): the one service it knows is `""`, and that serves.
+//! Implements the standard gRPC health service (G-15). The only known service name is `""`, which is always serving.
 
 use bytes::Bytes;
 use cetera_proto::health::{
@@ -14,7 +14,7 @@ use crate::seam::Outbound;
 use crate::service::{Progress, Service};
 use crate::status::{Code, other, unimplemented};
 
-/// The service.
+/// The Health service.
 pub(crate) struct Health;
 
 impl<N: NodeAccess> Service<N> for Health {
@@ -32,7 +32,7 @@ impl<N: NodeAccess> Service<N> for Health {
                 cx.respond(call.id, vec![HealthListResponse { statuses }.encode_to_vec().into()]);
             }
             MethodId::HealthWatch => {
-                // One answer, then silence until something changes, which nothing does.
+                // The status never changes, so the stream sends one response and stays open.
                 let request: HealthCheckRequest = decode_of_stream(body)?;
                 let known = request.service.is_empty();
                 let status = if known { ServingStatus::Serving } else { ServingStatus::ServiceUnknown };

@@ -1,14 +1,14 @@
-//! The ids of requests and leases.
+//! Generates request IDs and lease IDs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cetera_node::node::FRONT_REQUEST_BIT;
 
-/// The part of a request id below the member's.
+/// Mask for the bits of a request ID below the member prefix.
 const SUFFIX: u64 = (1 << 48) - 1;
 
-/// Gives out request ids (ID-5) to all front threads: the member's two bytes, the fronts' bit, then a number that starts
-/// from the time and only counts up.
+/// Generates request IDs (ID-5) for all frontend threads. An ID consists of the member's two bytes, the frontend bit,
+/// and an increasing counter that is seeded from the time.
 #[derive(Debug)]
 pub struct RequestIds {
     member: u64,
@@ -16,18 +16,18 @@ pub struct RequestIds {
 }
 
 impl RequestIds {
-    /// Ids from `first` on.
+    /// Creates a generator that starts at `first`.
     pub fn new(first: u64) -> Self {
         RequestIds { member: first & !SUFFIX, next: AtomicU64::new(first & SUFFIX) }
     }
 
-    /// The next id.
+    /// Returns the next request ID.
     pub fn next_id(&self) -> u64 {
         let number = self.next.fetch_add(1, Ordering::Relaxed) & (SUFFIX >> 1);
         self.member | FRONT_REQUEST_BIT | number
     }
 
-    /// The next lease id (L-1): positive.
+    /// Returns the next lease ID, which is positive (L-1).
     pub fn next_lease_id(&self) -> i64 {
         (self.next_id() & i64::MAX as u64) as i64
     }

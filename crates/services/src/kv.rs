@@ -1,4 +1,5 @@
-//! KV: keys read and written. What only reads is in the modules below.
+//! Implements the KV service. Put, DeleteRange and Compact are handled here; ranges and transactions are in the
+//! submodules.
 
 mod range;
 mod range_stream;
@@ -22,21 +23,21 @@ use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::unimplemented;
 
-/// Bytes of range answers after which the rest waits for another turn: connections send what there is in between, so
-/// that answers go out while they are warm, and a small call does not stand behind many large ones.
+/// Budget for Range response bytes per turn; further ranges wait for the next turn. Connections flush between turns, so
+/// responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large ones.
 pub(crate) const RANGES_PER_TURN_BYTES: usize = 256 << 10;
 
-/// The service on one front thread.
+/// The KV service of one frontend thread.
 #[derive(Default)]
 pub(crate) struct Kv {
-    /// Ranges that may be served and wait for their turn. At most one for each open call.
+    /// Ranges that are ready and waiting for their turn, at most one per open RPC.
     ranges: VecDeque<(CallId, Box<Asked<RangeRequest>>)>,
-    /// Bytes of range answers made in this turn.
+    /// Range response bytes produced in this turn.
     range_bytes: usize,
     streams: IdMap<Box<RangeStream>>,
-    /// Range streams that go on at the next turn, unless their clients have too much to read.
+    /// Range streams that continue in the next turn, unless they are paused by backpressure.
     going: Vec<CallId>,
-    /// Up to where range streams were ended because what they read at was compacted.
+    /// The compacted revision against which range streams were last checked.
     streams_compacted: i64,
 }
 
@@ -69,7 +70,7 @@ impl<N: NodeAccess> Service<N> for Kv {
 }
 
 impl Kv {
-    /// The node's answer to a call that waits.
+    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -90,29 +91,29 @@ impl Kv {
         }
     }
 
-    /// Begins a turn.
+    /// Starts a turn.
     pub(crate) fn begin(&mut self) {
         self.range_bytes = 0;
     }
 
-    /// Whether something could be sent that no event will ask for.
+    /// Returns whether there is queued work that no event will trigger.
     pub(crate) fn pending(&self) -> bool {
         !self.ranges.is_empty() || !self.going.is_empty()
     }
 
-    /// A bounded piece of that.
+    /// Performs a bounded amount of the queued work.
     pub(crate) fn turn<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.serve_ranges(cx);
         self.serve_streams(cx);
     }
 
-    /// Time has passed.
+    /// Ends range streams whose revision has been compacted.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.end_compacted_streams(cx);
     }
 }
 
-/// KV-13 to KV-16, Q-1.
+/// Handles Put (KV-13 to KV-16, Q-1).
 fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let request: PutRequest = decode(body.clone())?;
     cx.check_disk()?;
@@ -123,14 +124,14 @@ fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress
     cx.propose(call, raft_request::PUT, &body)
 }
 
-/// KV-17.
+/// Handles DeleteRange (KV-17).
 fn delete_range<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let request: DeleteRangeRequest = decode(body.clone())?;
     validate::delete_range(&request)?;
     cx.propose(call, raft_request::DELETE_RANGE, &body)
 }
 
-/// KV-18. Space is reclaimed in the background; a `physical` request is answered when that is done.
+/// Handles Compact (KV-18). Space is reclaimed in the background, and a `physical` request waits for that to finish.
 fn compact<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let request: CompactionRequest = decode(body.clone())?;
     if request.physical {
@@ -140,7 +141,7 @@ fn compact<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Prog
     }
 }
 
-/// The compaction is applied; its answer waits for the background.
+/// Holds the response to an applied compaction until its background work finishes.
 fn settle<N: NodeAccess>(cx: &mut Context<N>, call: CallId, result: Result<Applied, ApplyError>) -> Progress {
     let slices = cx.applied(result?);
     cx.outbox.settling.push(cx.ticket(call));

@@ -1,4 +1,4 @@
-//! Leases: grants and revocations through the raft log, renewals and questions to the lessor.
+//! Implements the Lease service. Grants and revocations go through the Raft log; renewals and queries go to the lessor.
 
 use std::collections::VecDeque;
 
@@ -23,32 +23,32 @@ use crate::seam::{CallId, Outbound, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Error, ok, unimplemented};
 
-/// Slots from here on are renewals; calls are below.
+/// The first ticket slot for renewals. Client RPC IDs are lower.
 pub(crate) const RENEWAL_SLOTS: u64 = 1 << 63;
-/// Renewals of one stream under way; a client that sends more ahead is ended as misbehaving.
+/// Maximum number of renewals in flight per stream. The stream of a client that pipelines more is ended with an error.
 const RENEWALS_PER_STREAM_MAX: usize = 1 << 16;
 
-/// The service on one front thread.
+/// The Lease service of one frontend thread.
 pub(crate) struct Lease {
     streams: IdMap<KeepAlive>,
-    /// Renewals under way: slot to stream and place in it.
+    /// Maps the slot of each renewal in flight to its stream and its sequence number in that stream.
     renewals: IdMap<(CallId, u64)>,
     next_renewal: u64,
 }
 
-/// One LeaseKeepAlive stream: answers leave in the order of the requests.
+/// A LeaseKeepAlive stream. Responses are sent in request order.
 #[derive(Default)]
 struct KeepAlive {
     caller: Caller,
     waiting: VecDeque<Renewing>,
-    /// Number of the request at the front of `waiting`.
+    /// Sequence number of the request at the front of `waiting`.
     first: u64,
     half_closed: bool,
 }
 
 struct Renewing {
     lease: i64,
-    /// Store revision when the request came: the header is made before the renewal (L-5).
+    /// The store revision when the request arrived. The header reflects the state before the renewal (L-5).
     revision: i64,
     ttl: Option<i64>,
 }
@@ -77,13 +77,13 @@ impl<N: NodeAccess> Service<N> for Lease {
         }
     }
 
-    /// LeaseKeepAlive.
+    /// Opens a LeaseKeepAlive stream.
     fn open(&mut self, cx: &mut Context<N>, call: Call) {
         cx.stream(call.id, ServiceId::Lease);
         self.streams.insert(call.id, KeepAlive { caller: call.caller, ..KeepAlive::default() });
     }
 
-    /// One request on a keep-alive stream (L-5).
+    /// Handles one request on a keep-alive stream (L-5).
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
         let lease = match decode_of_stream::<LeaseKeepAliveRequest>(body) {
             Ok(request) => request.id,
@@ -109,7 +109,7 @@ impl<N: NodeAccess> Service<N> for Lease {
         }
     }
 
-    /// The client asks no more: the stream ends with its last answer.
+    /// Ends the stream once all pending responses have been sent.
     fn half_close(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(stream) = self.streams.get_mut(&call) else { return };
         stream.half_closed = true;
@@ -124,7 +124,7 @@ impl<N: NodeAccess> Service<N> for Lease {
 }
 
 impl Lease {
-    /// The node's answer to a call that waits.
+    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -150,7 +150,7 @@ impl Lease {
         Ok(())
     }
 
-    /// The lessor's answer to one renewal.
+    /// Handles the lessor's reply to a renewal or to its permission check.
     pub(crate) fn renewed<N: NodeAccess>(&mut self, cx: &mut Context<N>, slot: u64, reply: Reply) {
         let Some((call, number)) = self.renewals.remove(&CallId(slot)) else { return };
         let Some(stream) = self.streams.get_mut(&call) else { return };
@@ -178,7 +178,7 @@ impl Lease {
             stream.first += 1;
             cx.headers.put(revision, &mut cx.arena);
             let body = LeaseKeepAliveResponse { header: None, id: lease, ttl };
-            body.encode(&mut cx.arena).expect("the arena grows");
+            body.encode(&mut cx.arena).expect("the buffer grows as needed");
             cx.out.push(Outbound::Message { call, slices: vec![cx.arena.split().freeze()] });
         }
         if stream.half_closed && stream.waiting.is_empty() {
@@ -193,7 +193,7 @@ impl Lease {
     }
 }
 
-/// L-1 to L-3: identity and time to live are settled before the proposal.
+/// Handles LeaseGrant (L-1 to L-3). The ID and the TTL are fixed before the request is proposed.
 fn grant<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let mut request: LeaseGrantRequest = decode(body)?;
     cx.check_disk()?;
@@ -207,13 +207,13 @@ fn grant<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progre
     cx.propose(call, raft_request::LEASE_GRANT, &request.encode_to_vec())
 }
 
-/// L-4.
+/// Handles LeaseRevoke (L-4).
 fn revoke<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let _: LeaseRevokeRequest = decode(body.clone())?;
     cx.propose(call, raft_request::LEASE_REVOKE, &body)
 }
 
-/// L-9.
+/// Handles LeaseTimeToLive (L-9).
 fn time_to_live<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let LeaseTimeToLiveRequest { id: lease, keys } = decode(body)?;
     cx.node.send(Event::Lease(cx.ticket(call.id), LeaseQuestion::TimeToLive { lease, keys }));
@@ -221,13 +221,14 @@ fn time_to_live<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) ->
     Ok(())
 }
 
-/// L-10.
+/// Requests the list of leases from the lessor (L-10).
 fn list<N: NodeAccess>(cx: &mut Context<N>, call: CallId) {
     cx.node.send(Event::Lease(cx.ticket(call), LeaseQuestion::Leases));
     cx.wait(call, Wait::Leases);
 }
 
-/// Asks the node whether the caller may have this: it knows the leases' keys. False if there is nothing to ask.
+/// Queues a permission check on the node, which knows the keys of each lease. Returns false if no check is
+/// needed.
 fn check<N: NodeAccess>(
     cx: &mut Context<N>,
     caller: &Caller,

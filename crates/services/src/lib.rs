@@ -1,9 +1,11 @@
-//! etcd's services: batches of requests in, batches of answers out, and whatever must wait given to the node as a ticket.
-//! They never wait, and know no socket, no HTTP, no runtime and no clock: around them are a front ([`seam`]) and the process
-//! of a member ([`NodeAccess`]).
+//! Implements etcd's gRPC services without any I/O. The services turn batches of requests into batches of responses,
+//! and hand anything that must wait to the node with a ticket.
 //!
-//! [`RpcServices`] gives each call to its service. There is one type for each, in a file that bears its name, with an own
-//! type for what its calls wait for.
+//! Invariant: the services never block, and know nothing of sockets, HTTP, transport streams, clocks or an async
+//! runtime. They reach the frontend through [`seam`] and the rest of the member through [`NodeAccess`].
+//!
+//! [`RpcServices`] routes each RPC to its service. Each service is one type in a module of the same name, with its own
+//! type for the wait states of its RPCs.
 
 mod access;
 mod admission;

@@ -1,11 +1,13 @@
-//! Waiting in line, as Go's `concurrency` does it, with the same keys: whoever wants something puts a key, named after his
-//! lease, under a common prefix, and it is his turn when no older key is left there (LK-1, EL-1). So clients that stand in
-//! line by themselves and those that have a member do it keep each other out.
+//! Implements the wait queue behind locks and elections (LK-1, EL-1).
 //!
-//! A call that is given up takes its key along. That must never take the key from another call with the same lease, as a
-//! client makes one whose connection was lost: therefore each call writes the key, also one that finds it, and removes it
-//! only as it has written it. What cannot be removed now, for want of a leader, is tried again; in the end the lease
-//! removes it.
+//! The queue uses the same keys as Go's `concurrency` package. A waiter puts a key named after its lease under a common
+//! prefix, and reaches the front when no older key remains there. Clients that run the recipe themselves and clients
+//! that use the server-side RPCs therefore exclude each other.
+//!
+//! Invariant: canceling an RPC removes it from the queue without affecting other RPCs that share its lease, such as the
+//! retry of a client that lost its connection. Each RPC therefore writes the key, even if it already exists, and
+//! deletes it only if it is unchanged since that write. A deletion that fails, for example because there is no leader,
+//! is retried. As a last resort, the key disappears when its lease expires.
 
 mod requests;
 
@@ -34,95 +36,97 @@ use crate::log::{Level, LogLine};
 use crate::seam::{CallId, Status};
 use crate::status::{Code, Error, other};
 
-/// Seconds that a lease has which is granted for who brings none (`concurrency.defaultSessionTTL`).
+/// TTL in seconds of the lease granted to a request that has none (`concurrency.defaultSessionTTL`).
 const SESSION_TTL: i64 = 60;
-/// Bytes of what calls have left behind and is to be removed: more is left to the ends of the leases.
+/// Memory limit for pending cleanup requests. Beyond it, abandoned keys remain until their leases expire.
 const LEFT_BYTES_MAX: usize = 16 << 20;
-/// What one such thing takes beside its key.
+/// Estimated overhead of one pending cleanup request, in addition to its encoded size.
 const LEFT_OVERHEAD: usize = 256;
-/// Turns that can still be taken back, and for how many ticks: a client that has left is heard of in the next batch.
+/// How many completed acquisitions can still be undone, and for how many ticks. The frontend reports a canceled RPC in
+/// the next batch.
 const GIVEN_MAX: usize = 1 << 14;
 const GIVEN_TICKS: u32 = 2;
 
-/// All who wait at this front thread for what one service gives.
+/// The waiters of one service on one frontend thread.
 pub(crate) struct Line {
     service: ServiceId,
-    /// What those are told whose keys were removed while they waited.
+    /// The error message for a waiter whose key was deleted while it waited.
     lost: &'static str,
-    /// By the client's call.
+    /// Keyed by the client's RPC.
     places: IdMap<Place>,
-    /// Calls that have just been answered, and the tick of it: their clients may have left before.
+    /// RPCs that have just succeeded, with the tick at which they did. Their clients may have canceled before receiving
+    /// the response.
     given: VecDeque<(u32, CallId, Place)>,
     ticks: u32,
-    /// The place's call, by the one that the place has made.
+    /// Maps a waiter's internal RPC to the client's RPC.
     asked: IdMap<CallId>,
-    /// What is being removed, by the call that does it.
+    /// Cleanup requests in flight, keyed by internal RPC.
     leaving: IdMap<Left>,
-    /// What is to be removed at the next tick.
+    /// Cleanup requests to retry at the next tick.
     left: Vec<Left>,
     left_bytes: usize,
 }
 
-/// What a call stands in line with.
+/// The parameters with which an RPC joins the queue.
 pub(crate) struct Wish<'a> {
     pub(crate) name: &'a [u8],
-    /// 0: one is granted.
+    /// If 0, a new lease is granted.
     pub(crate) lease: i64,
-    /// What the key is to hold. None: what it holds, and nothing if it is new.
+    /// The key's value. `None` keeps the existing value, and gives a new key an empty one.
     pub(crate) value: Option<Bytes>,
 }
 
-/// Whose turn it is.
+/// The result of reaching the front of the queue.
 pub(crate) struct Turn {
     pub(crate) name: Bytes,
     pub(crate) key: Bytes,
     pub(crate) lease: i64,
-    /// The revision that made the key. Nobody who is admitted later has a lower one.
+    /// The key's create revision. No later holder has a lower one.
     pub(crate) created: i64,
-    /// Of the answer that put the key.
+    /// The header of the response that put the key.
     pub(crate) entered: ResponseHeader,
-    /// Of the answer that showed that it is the oldest.
+    /// The header of the response that showed the key to be the oldest.
     pub(crate) admitted: ResponseHeader,
 }
 
-/// One who waits.
+/// A waiter in the queue.
 struct Place {
     caller: Caller,
     prefix: Bytes,
     key: Bytes,
     lease: i64,
-    /// The lease was granted for this call alone.
+    /// Whether the lease was granted solely for this RPC.
     is_own_lease: bool,
     value: Option<Bytes>,
     stage: Stage,
-    /// The call that it waits for now.
+    /// The internal RPC in flight.
     asked: CallId,
 }
 
 enum Stage {
-    /// A lease is being granted.
+    /// Granting a lease.
     Granting,
-    /// The key is being put. What it finds there was written at this revision at the latest, as far as this member knows.
+    /// Putting the key. As far as this member knows, an existing key was written at or before revision `known`.
     Entering { known: i64 },
-    /// Looks who is in front.
+    /// Looking up its predecessor in the queue.
     Looking(Entered),
-    /// Waits until the next one in front is gone, or its own key.
+    /// Waiting for the deletion of the predecessor's key or its own.
     Watching(Entered),
-    /// Has had its turn.
+    /// Reached the front of the queue.
     Given(Entered),
-    /// Had it before, by another call.
+    /// Already at the front through an earlier RPC with the same lease.
     Held,
 }
 
 #[derive(Copy, Clone)]
 struct Entered {
     created: i64,
-    /// The revision at which this call has written the key.
+    /// The revision at which this RPC wrote the key.
     written: i64,
     header: ResponseHeader,
 }
 
-/// A request that removes what a call has left behind.
+/// A request that cleans up after an abandoned RPC.
 struct Left {
     method: MethodId,
     request: Bytes,
@@ -149,7 +153,7 @@ impl Line {
         }
     }
 
-    /// A call gets in line.
+    /// Adds an RPC to the queue.
     pub(crate) fn enter<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, wish: Wish<'_>) {
         let is_own_lease = wish.lease == 0;
         let lease = if is_own_lease { cx.settings.ids.next_lease_id() } else { wish.lease };
@@ -177,7 +181,7 @@ impl Line {
         self.places.insert(call.id, place);
     }
 
-    /// The answer to a call of ours. Some: the client's call leaves the line, and how.
+    /// Handles the output of an internal RPC. Returns the client's RPC and its result if it has finished waiting.
     pub(crate) fn heard<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -188,9 +192,9 @@ impl Line {
             self.removed(left, &heard);
             return None;
         }
-        // The end of what has been answered before.
+        // Ignore the final status of an internal RPC whose response has already been handled.
         let call = *self.asked.get(&asked)?;
-        let place = self.places.get_mut(&call).expect("who leaves the line asks no more");
+        let place = self.places.get_mut(&call).expect("an internal RPC belongs to a queued waiter");
         let progress = match heard {
             Heard::Message(body) => place.go_on(cx, self.service, &body),
             Heard::End(status) => Err(Some(status)),
@@ -201,7 +205,7 @@ impl Line {
         }
         let turn = progress.transpose()?;
         self.asked.remove(&place.asked);
-        let place = self.places.remove(&call).expect("it was there");
+        let place = self.places.remove(&call).expect("the waiter was looked up above");
         let result = match turn {
             Ok(turn) => {
                 self.given.push_back((self.ticks, call, place));
@@ -215,7 +219,7 @@ impl Line {
         Some((call, result))
     }
 
-    /// The call is given up: while it waits, or so late that its answer did not reach the client.
+    /// Cleans up after an RPC that was canceled while it waited, or just before its response reached the client.
     pub(crate) fn give_up<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let place = if let Some(place) = self.places.remove(&call) {
             self.asked.remove(&place.asked);
@@ -223,12 +227,12 @@ impl Line {
             place
         } else {
             let Some(at) = self.given.iter().position(|(_, given, _)| *given == call) else { return };
-            self.given.remove(at).expect("it was found there").2
+            self.given.remove(at).expect("the index was found above").2
         };
         self.remove(cx, &place);
     }
 
-    /// Time has passed: tries again what did not succeed.
+    /// Expires old entries of `given` and retries failed cleanups.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.ticks = self.ticks.wrapping_add(1);
         while self.given.front().is_some_and(|(tick, ..)| self.ticks.wrapping_sub(*tick) > GIVEN_TICKS) {
@@ -239,11 +243,12 @@ impl Line {
         }
     }
 
-    /// What a client is told that leaves the line without its turn. No status: its key is gone.
+    /// Cleans up after a waiter that failed, and returns the status for its client. A `status` of `None` means that its
+    /// key was deleted.
     fn failed<N: NodeAccess>(&mut self, cx: &mut Context<N>, place: &Place, status: Option<Status>) -> Status {
         cx.hang_up(place.asked);
         let begins = matches!(place.stage, Stage::Granting | Stage::Entering { .. });
-        // A refusal has left nothing; what found no end in time may have.
+        // A rejected request wrote nothing, but one that timed out may have.
         let is_refused = begins && status.as_ref().is_some_and(|status| status.code != Code::Unavailable as u32);
         if place.is_own_lease && !matches!(place.stage, Stage::Granting) || !is_refused {
             self.remove(cx, place);
@@ -254,14 +259,17 @@ impl Line {
     fn remove<N: NodeAccess>(&mut self, cx: &mut Context<N>, place: &Place) {
         let Some(left) = place.left() else { return };
         if self.left_bytes + left.cost() > LEFT_BYTES_MAX {
-            cx.node.log(&LogLine::new(Level::Warning, "a call that was given up keeps its place until its lease ends"));
+            cx.node.log(&LogLine::new(
+                Level::Warning,
+                "too many pending cleanups; a canceled lock or election request stays queued until its lease expires",
+            ));
             return;
         }
         self.left_bytes += left.cost();
         self.ask_to_remove(cx, left);
     }
 
-    /// In the member's own name: the client may have lost its right, or its token, since it came.
+    /// Starts a cleanup as the member itself, because the client's permissions or token may no longer be valid.
     fn ask_to_remove<N: NodeAccess>(&mut self, cx: &mut Context<N>, left: Left) {
         let asked = cx.ask(self.service, left.method, &Caller::own(), [left.request.clone()]);
         self.leaving.insert(asked, left);
@@ -276,11 +284,12 @@ impl Line {
     }
 }
 
-/// Some: whose turn it is, or why it never will be; without a status, because the key is gone.
+/// The outcome of one step: `Ok(Some(_))` at the front of the queue, `Ok(None)` while still waiting, and `Err(None)` if
+/// the key was deleted.
 type Step = Result<Option<Turn>, Option<Status>>;
 
 impl Place {
-    /// The answer that this place waits for.
+    /// Advances the waiter with the response to its internal RPC.
     fn go_on<N: NodeAccess>(&mut self, cx: &mut Context<N>, service: ServiceId, body: &Bytes) -> Step {
         match self.stage {
             Stage::Granting => {
@@ -290,7 +299,7 @@ impl Place {
             Stage::Entering { .. } => self.entered(cx, service, read(body)?),
             Stage::Looking(entered) => self.looked(cx, service, entered, read(body)?),
             Stage::Watching(entered) => self.watched(cx, service, entered, &read(body)?),
-            Stage::Given(_) | Stage::Held => unreachable!("it has left the line"),
+            Stage::Given(_) | Stage::Held => unreachable!("the waiter has already left the queue"),
         }
     }
 
@@ -332,7 +341,7 @@ impl Place {
         Ok(None)
     }
 
-    /// Looks at the next key in front and at its own, at one moment.
+    /// Reads the predecessor's key and the waiter's own key in one transaction.
     fn look<N: NodeAccess>(&mut self, cx: &mut Context<N>, service: ServiceId, entered: Entered) {
         let in_front = RangeRequest {
             sort_order: SortOrder::Descend as i32,
@@ -381,7 +390,7 @@ impl Place {
         entered: Entered,
         told: &WatchResponse,
     ) -> Step {
-        // A compaction may have taken what the watch was to begin with.
+        // Also look again if the watch's start revision has been compacted.
         if !told.events.is_empty() || told.compact_revision != 0 {
             cx.hang_up(self.asked);
             self.look(cx, service, entered);
@@ -398,7 +407,7 @@ impl Place {
         Turn { name, key: self.key.clone(), lease: self.lease, created, entered: header, admitted }
     }
 
-    /// What removes all that this call may have left behind, and nothing else.
+    /// Builds a request that removes whatever this RPC may have created, and nothing else.
     fn left(&self) -> Option<Left> {
         if self.is_own_lease {
             let request = LeaseRevokeRequest { id: self.lease }.encode_to_vec().into();
@@ -408,7 +417,7 @@ impl Place {
             Stage::Looking(entered) | Stage::Watching(entered) | Stage::Given(entered) => {
                 vec![compare(&self.key, CompareResult::Equal, TargetUnion::ModRevision(entered.written))]
             }
-            // Only if it is new, and nobody has found it since.
+            // Delete the key only if it is new and no other RPC has written it since.
             Stage::Entering { known } => vec![
                 compare(&self.key, CompareResult::Greater, TargetUnion::CreateRevision(known)),
                 compare(&self.key, CompareResult::Equal, TargetUnion::Version(1)),

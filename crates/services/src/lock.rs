@@ -1,4 +1,5 @@
-//! Lock: a lock by its name, for clients that cannot keep a lease and watch keys by themselves (LK-1, LK-2).
+//! Implements the Lock service, which provides named locks for clients that cannot maintain a lease and watch keys
+//! themselves (LK-1, LK-2).
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse};
@@ -15,10 +16,10 @@ use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::unimplemented;
 
-/// The service on one front thread.
+/// The Lock service of one frontend thread.
 pub(crate) struct Lock {
     line: Line,
-    /// The client's call, by the one that removes the key.
+    /// Maps an internal DeleteRange to the client's Unlock RPC.
     unlocking: IdMap<CallId>,
 }
 
@@ -63,7 +64,7 @@ impl<N: NodeAccess> Service<N> for Lock {
 }
 
 impl Lock {
-    /// Time has passed.
+    /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.line.tick(cx);
     }

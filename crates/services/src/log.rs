@@ -1,39 +1,39 @@
-//! Lines for the program's log. Services say what is to be written; whoever runs them writes it.
+//! Defines log lines. The services create them, and the host process writes them.
 
 use std::panic::Location;
 
-/// How grave a line is.
+/// The severity of a log line.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Level {
-    /// Normal life.
+    /// Normal operation.
     Info,
-    /// Worth a look.
+    /// May need attention.
     Warning,
     /// Something failed.
     Error,
 }
 
-/// One line.
+/// A structured log line.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct LogLine {
-    /// How grave it is.
+    /// The severity.
     pub level: Level,
-    /// What happened; the same text each time.
+    /// A constant description of the event.
     pub message: &'static str,
-    /// What it happened to.
+    /// Details, as name-value pairs.
     pub fields: Vec<(&'static str, String)>,
-    /// Where in the source it is said.
+    /// The source location that created the line.
     pub at: &'static Location<'static>,
 }
 
 impl LogLine {
-    /// A line without fields.
+    /// Creates a line without fields.
     #[track_caller]
     pub fn new(level: Level, message: &'static str) -> Self {
         LogLine { level, message, fields: Vec::new(), at: Location::caller() }
     }
 
-    /// The same line with one more field.
+    /// Adds a field.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         self.fields.push((name, value.to_string()));
         self

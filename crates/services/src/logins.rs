@@ -1,5 +1,5 @@
-//! What a member keeps of those who log in: their tokens, and the passwords it found right. All front threads share it, and
-//! whoever carries out what the node says.
+//! Holds a member's login state: tokens and the cache of verified passwords. It is shared by all frontend threads and
+//! by the thread that carries out the node's effects.
 
 pub(crate) mod passwords;
 mod secret;
@@ -18,62 +18,62 @@ use crate::caller::{User, token_text};
 use crate::seam::Status;
 use crate::status::{Code, Error, other};
 
-/// How users log in.
+/// Authentication settings.
 pub struct LoginOptions {
-    /// The tokens that a member gives out, and takes (`--auth-token`).
+    /// The kind of token that the member issues and accepts (`--auth-token`).
     pub tokens: Tokens,
-    /// Milliseconds that a simple token lives after its last use (`--auth-token-ttl`); 0 is five minutes.
+    /// Lifetime of a simple token after its last use, in milliseconds (`--auth-token-ttl`). 0 means five minutes.
     pub token_ttl_ms: u64,
-    /// Whether the common name of a client's certificate says who it is (`--client-cert-auth`, A-11).
+    /// Whether the common name of a client certificate identifies the user (`--client-cert-auth`, A-11).
     pub certificates: bool,
     /// `--bcrypt-cost`, from 4 to 31.
     pub bcrypt_cost: u32,
-    /// What nobody can guess: tokens and salts are drawn from it.
+    /// An unpredictable seed from which tokens and salts are derived.
     pub secret: [u8; 32],
 }
 
 /// See [`LoginOptions::tokens`].
 pub enum Tokens {
-    /// Remembered by each member.
+    /// Simple tokens, which each member stores.
     Simple,
-    /// Signed, and remembered by nobody.
+    /// Signed tokens (JWT), which are stateless.
     Signed {
-        /// The only way of signing that counts.
+        /// The only signing method that is accepted.
         method: SignMethod,
-        /// How long such a token lives.
+        /// The lifetime of a token.
         ttl: Duration,
-        /// Has the keys.
+        /// Holds the keys.
         signer: Box<dyn Signer>,
     },
-    /// None: certificates alone say who somebody is.
+    /// No tokens. Only certificates identify users.
     Off,
 }
 
-/// Signs tokens, and checks signatures. What they say stands in [`jwt`].
+/// Signs tokens and verifies signatures. See [`jwt`] for the token format.
 pub trait Signer: Send + Sync {
-    /// The signature of a text; `None`: there is no key for it here.
+    /// Signs `text`. Returns `None` if this member has no signing key.
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>>;
-    /// Whether this is the signature of a text.
+    /// Returns whether `signature` is valid for `text`.
     fn is_good(&self, text: &[u8], signature: &[u8]) -> bool;
 }
 
-/// Signed tokens whose signature is remembered: some 2 MB.
+/// Capacity of the cache of verified signatures (about 2 MB).
 const SIGNED_MAX: usize = 16_384;
 
-/// See the module. By default nobody can log in.
+/// A member's login state. The default rejects every login.
 pub struct Logins {
     tokens: Tokens,
     pub(crate) certificates: bool,
-    /// Written when somebody logs in; front threads look without waiting for each other.
+    /// Write-locked only when tokens are issued or revoked, so frontend threads do not block each other.
     simple: RwLock<SimpleTokens>,
     pub(crate) passwords: Passwords,
-    /// Signed tokens that were checked.
+    /// Signed tokens whose signature has been verified.
     signed: Known,
     secret: Secret,
     drawn: AtomicU64,
 }
 
-/// The lowest cost that bcrypt takes.
+/// The minimum cost that bcrypt accepts.
 const BCRYPT_COST_MIN: u32 = 4;
 
 impl Default for Logins {
@@ -89,7 +89,7 @@ impl Default for Logins {
 }
 
 impl Logins {
-    /// Without any token yet.
+    /// Creates a login state with no tokens.
     pub fn new(options: LoginOptions) -> Self {
         let LoginOptions { tokens, token_ttl_ms, certificates, bcrypt_cost, secret } = options;
         let secret = Secret::new(secret);
@@ -104,7 +104,7 @@ impl Logins {
         }
     }
 
-    /// Takes what applied entries did to tokens, in order. `now_ms` never goes back.
+    /// Applies the token effects of log entries, in order. `now_ms` must be monotonic.
     pub fn apply(&self, effects: &[TokenEffect], now_ms: u64) {
         if !effects.is_empty() && matches!(self.tokens, Tokens::Simple) {
             let mut tokens = self.simple.write().unwrap_or_else(PoisonError::into_inner);
@@ -112,7 +112,7 @@ impl Logins {
         }
     }
 
-    /// Whose token this is. Only a signed one needs the time of day.
+    /// Returns the user of a valid token. Only signed tokens need the wall clock.
     pub(crate) fn user_of(&self, token: &str, now_ms: u64, unix_ms: impl FnOnce() -> u64) -> Option<User> {
         match &self.tokens {
             Tokens::Simple => {
@@ -135,7 +135,8 @@ impl Logins {
         }
     }
 
-    /// The name of whoever shows this token or, without one, this certificate. `None`: nobody that is known.
+    /// Returns the user name for a token or, if there is no token, for a certificate. Returns `None` if the
+    /// caller cannot be identified.
     pub fn name_of(
         &self,
         token: Option<&[u8]>,
@@ -149,7 +150,8 @@ impl Logins {
         }
     }
 
-    /// The letters of a new simple token, which apply completes; none if tokens are signed instead.
+    /// Generates the random prefix of a simple token, to which apply appends the log index. Returns an empty string if
+    /// tokens are signed.
     pub(crate) fn draw_token(&self) -> Result<String, Status> {
         match &self.tokens {
             Tokens::Simple => {}
@@ -169,7 +171,7 @@ impl Logins {
         Ok(tokens::random_prefix(random))
     }
 
-    /// The signed token of a user who has logged in; `None` if tokens are not signed.
+    /// Issues a signed token for an authenticated user. Returns `None` if this member does not sign tokens.
     pub(crate) fn sign(&self, user: &str, revision: u64, unix_ms: u64) -> Option<String> {
         let Tokens::Signed { method, ttl, signer } = &self.tokens else { return None };
         let claims = jwt::Claims { user: user.to_owned(), revision };
@@ -178,13 +180,13 @@ impl Logins {
         Some(jwt::token(text, &signature))
     }
 
-    /// A new salt for a password.
+    /// Generates a password salt.
     pub(crate) fn draw_salt(&self) -> [u8; 16] {
         let drawn = self.draw();
         std::array::from_fn(|at| drawn[at])
     }
 
-    /// Bytes that never come again, and that nobody can guess who does not know the secret.
+    /// Generates bytes that never repeat and are unpredictable without the secret.
     fn draw(&self) -> Print {
         self.secret.print(&[&self.drawn.fetch_add(1, Ordering::Relaxed).to_le_bytes()])
     }
@@ -210,7 +212,7 @@ mod tests {
         assert!(Logins::default().draw_token().is_err());
     }
 
-    /// Signs with the text itself.
+    /// Uses the text itself as its signature.
     struct Echo;
 
     impl Signer for Echo {
@@ -229,12 +231,12 @@ mod tests {
         let tokens = Tokens::Signed { method: SignMethod::Es256, ttl: Duration::from_secs(60), signer: Box::new(Echo) };
         let logins =
             Logins::new(LoginOptions { tokens, token_ttl_ms: 0, certificates: false, bcrypt_cost: 4, secret: [1; 32] });
-        let token = logins.sign("alice", 7, 5_000).expect("it signs");
+        let token = logins.sign("alice", 7, 5_000).expect("a signing key is configured");
         for _ in 0..2 {
-            let user = logins.user_of(&token, 0, || 64_999).expect("it is good");
+            let user = logins.user_of(&token, 0, || 64_999).expect("the token is valid");
             assert_eq!((&*user.name, user.auth_revision), ("alice", Some(7)));
         }
-        assert!(logins.user_of(&token, 0, || 65_000).is_none(), "its time is over");
+        assert!(logins.user_of(&token, 0, || 65_000).is_none(), "the token has expired");
         let (rest, signature) = token.rsplit_once('.').expect("three parts");
         assert!(logins.user_of(&format!("{rest}.A{signature}"), 0, || 5_000).is_none());
     }

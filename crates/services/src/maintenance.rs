@@ -1,4 +1,4 @@
-//! Maintenance: status, alarms, hashes, leadership and downgrades.
+//! Implements the Maintenance service: status, alarms, hashes, snapshots, leadership transfer and downgrades.
 
 mod downgrade;
 mod snapshot;
@@ -26,16 +26,17 @@ use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Error, unimplemented};
 
-/// Cluster version while not all members have been heard (`MinClusterVersion`).
+/// The cluster version until all members have reported theirs (`MinClusterVersion`).
 pub const CLUSTER_VERSION_MIN: Version = Version { major: 3, minor: 0, patch: 0 };
 
-/// The version of the storage: that of the cluster, as soon as all members were heard (V-3); `None` before.
+/// Returns the storage version, which equals the cluster version once all members have reported theirs (V-3). Returns
+/// `None` until then.
 pub fn storage_version(published: &Published) -> Option<&str> {
     let version = &*published.cluster_version;
     (Version::parse(version)? > CLUSTER_VERSION_MIN).then_some(version)
 }
 
-/// The service.
+/// The Maintenance service.
 #[derive(Default)]
 pub(crate) struct Maintenance {
     snapshots: IdMap<SnapshotStream>,
@@ -57,7 +58,7 @@ impl<N: NodeAccess> Service<N> for Maintenance {
                 Ok(())
             }
             MethodId::Defragment => {
-                // M-3: there is nothing to defragment; no header (G-14).
+                // There is nothing to defragment (M-3). The response has no header (G-14).
                 cx.respond(call.id, Vec::new());
                 Ok(())
             }
@@ -90,7 +91,7 @@ impl<N: NodeAccess> Service<N> for Maintenance {
 }
 
 impl Maintenance {
-    /// The node's answer to a call that waits.
+    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -105,7 +106,7 @@ impl Maintenance {
                 downgrade::respond(cx, call)
             }
             (Wait::Transfer, Reply::Transferred(_)) => {
-                // No header (G-14).
+                // The response has no header (G-14).
                 cx.respond(call, Vec::new());
                 Ok(())
             }
@@ -119,7 +120,7 @@ impl Maintenance {
     }
 }
 
-/// M-2.
+/// Builds the Status response (M-2).
 fn status<N: NodeAccess>(cx: &Context<N>) -> StatusResponse {
     let published = &cx.published;
     let mut errors = Vec::new();
@@ -153,7 +154,7 @@ fn status<N: NodeAccess>(cx: &Context<N>) -> StatusResponse {
     }
 }
 
-/// An alarm as protobuf's text form has it: without fields that are 0.
+/// Formats an alarm in protobuf text format, which omits zero fields.
 fn alarm_text(alarm: &AlarmMember) -> String {
     let member = (alarm.member_id != 0).then(|| format!("memberID:{}", alarm.member_id));
     let kind = AlarmType::try_from(alarm.alarm).ok().filter(|kind| *kind != AlarmType::None);
@@ -161,7 +162,7 @@ fn alarm_text(alarm: &AlarmMember) -> String {
     member.into_iter().chain(kind).collect::<Vec<_>>().join(" ")
 }
 
-/// M-4: for comparing members in tests.
+/// Handles Hash (M-4), which tests use to compare members.
 fn hash<N: NodeAccess>(cx: &mut Context<N>, call: CallId) -> Progress {
     cx.work(call, WorkKind::Hash, |view| {
         let hash = view.hash_kv(0)?;
@@ -169,7 +170,7 @@ fn hash<N: NodeAccess>(cx: &mut Context<N>, call: CallId) -> Progress {
     })
 }
 
-/// M-5.
+/// Handles HashKV (M-5).
 fn hash_kv<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let HashKvRequest { revision } = decode(body)?;
     cx.work(call, WorkKind::Hash, move |view| {
@@ -184,7 +185,8 @@ fn hash_kv<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Pro
     })
 }
 
-/// M-7: answered once the target leads; a leader that is told to lead goes on.
+/// Handles MoveLeader (M-7), which responds once the target is the leader. A transfer to the current leader changes
+/// nothing.
 fn move_leader<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let MoveLeaderRequest { target_id: to } = decode(body)?;
     let published = &cx.published;

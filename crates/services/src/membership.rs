@@ -1,6 +1,8 @@
-//! Whether the membership may change (C-1 to C-6): the checks a member makes before it orders a change, in etcd's
-//! order. Pure functions of what is known; what the log alone decides (an id that is taken, a URL in use, too many
-//! learners) is refused when the change is applied, the same on all members.
+//! Validates a membership change before it is proposed, with etcd's checks in etcd's order (C-1 to C-6).
+//!
+//! The checks are pure functions of this member's view of the cluster. Conditions that depend only on the log (a
+//! duplicate ID, a URL in use, too many learners) are checked when the change is applied, with the same result on all
+//! members.
 
 use cetera_node::limits::LEARNER_READY_PERCENT;
 use cetera_state::member::Member;
@@ -8,32 +10,32 @@ use cetera_state::member::Member;
 use crate::status::Error;
 use crate::url::Url;
 
-/// A connection counts once it has stood this long, in milliseconds (etcd `HealthInterval`).
+/// How long a connection must be up to count as healthy, in milliseconds (etcd `HealthInterval`).
 const HEALTHY_AFTER_MS: u64 = 5_000;
 
-/// What one member knows of the group.
+/// One member's view of the cluster.
 pub(crate) struct Known<'a> {
-    /// This member.
+    /// This member's ID.
     pub(crate) myself: u64,
-    /// The members.
+    /// All members.
     pub(crate) members: &'a [Member],
-    /// Since when a member is connected to this one without a break; `None` if it is not.
+    /// Returns the time since which a member has been continuously connected, or `None` if it is disconnected.
     pub(crate) connected_since_ms: &'a dyn Fn(u64) -> Option<u64>,
-    /// Now, by the same clock.
+    /// The current time on the same clock.
     pub(crate) now_ms: u64,
     /// `--strict-reconfig-check`.
     pub(crate) strict: bool,
 }
 
 impl Known<'_> {
-    /// C-2, C-3.
+    /// Checks that a member may be added (C-2, C-3).
     pub(crate) fn may_add(&self, learner: bool) -> Result<(), Error> {
         if !self.strict {
             return Ok(());
         }
         let voters = self.voters().count();
         let started = self.started();
-        // One that stands alone may be given a second, or a cluster that was restored could never grow.
+        // A single member may add a second one. Otherwise a restored cluster could never grow.
         let second = started == 1 && voters == 1;
         if !learner && !second && started < quorum(voters + 1) {
             return Err(Error::MemberNotEnoughStarted);
@@ -44,7 +46,7 @@ impl Known<'_> {
         Ok(())
     }
 
-    /// C-4.
+    /// Checks that a member may be removed (C-4).
     pub(crate) fn may_remove(&self, id: u64) -> Result<(), Error> {
         if !self.strict || self.members.iter().any(|member| member.id == id && member.is_learner) {
             return Ok(());
@@ -55,7 +57,7 @@ impl Known<'_> {
         if started < quorum(left) {
             return Err(Error::MemberNotEnoughStarted);
         }
-        // Who is down does not take part now: without it the quorum that is at work stays what it is.
+        // A member that is down is not part of the active quorum, so removing it does not weaken the quorum.
         if id != self.myself && (self.connected_since_ms)(id).is_none() {
             return Ok(());
         }
@@ -66,10 +68,11 @@ impl Known<'_> {
         Ok(())
     }
 
-    /// C-6, on the leader. Whether the learner is ready is the node's to say, which knows it best; `matched`, how far
-    /// each member's log is known to equal the leader's, tells here which of two reasons comes first.
+    /// Checks on the leader that a learner may be promoted (C-6). The node decides whether the learner has caught up,
+    /// because it has the latest progress. Here `matched`, the match index of each member, only selects which of two
+    /// errors takes precedence.
     pub(crate) fn may_promote(&self, id: u64, matched: &[(u64, u64)]) -> Result<(), Error> {
-        // The one to be promoted is counted, and as started.
+        // Count the learner as a started voter.
         let (voters, started) = (self.voters().count() + 1, self.started() + 1);
         if !self.strict || started >= quorum(voters) {
             return Ok(());
@@ -83,7 +86,7 @@ impl Known<'_> {
         Err(Error::MemberNotEnoughStarted)
     }
 
-    /// Whether this member was connected to most of all members ever since `since_ms`.
+    /// Returns whether this member has been continuously connected to a majority of all members since `since_ms`.
     pub(crate) fn had_quorum_since(&self, since_ms: u64) -> bool {
         self.count_connected(self.members.iter(), since_ms) >= quorum(self.members.len())
     }
@@ -96,7 +99,7 @@ impl Known<'_> {
         self.voters().filter(|voter| voter.is_started()).count()
     }
 
-    /// Voters in good health, this member among them.
+    /// Counts the healthy voters, including this member.
     fn connected(&self) -> usize {
         self.count_connected(self.voters(), self.now_ms.saturating_sub(HEALTHY_AFTER_MS))
     }
@@ -111,8 +114,8 @@ fn quorum(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// The peer URLs of a member that is to be added or changed, in the form in which they are kept: sorted, as Go's
-/// `types.NewURLs` writes them.
+/// Validates the peer URLs of a member to add or update. Returns them in their stored form: normalized and sorted, as
+/// by Go's `types.NewURLs`.
 pub(crate) fn peer_urls(given: &[String]) -> Result<Vec<String>, Error> {
     if given.is_empty() {
         return Err(Error::MemberBadUrls);

@@ -1,4 +1,4 @@
-//! A front without sockets: drives services with bytes, for tests.
+//! Provides an in-memory frontend that drives the services in tests, without sockets.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use cetera_proto::services::{self, Kind};
 
 use crate::seam::{CallId, CallMetadata, Inbound, Mail, Outbound, Services, Status};
 
-/// Services and the calls made to them.
+/// A frontend that owns the services and records their responses.
 pub struct MemoryFront<S> {
     services: S,
     queue: Vec<Inbound>,
@@ -15,32 +15,32 @@ pub struct MemoryFront<S> {
     next: u64,
 }
 
-/// What a call has been answered so far.
+/// The output that an RPC has received so far.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryAnswer {
     /// Messages, in order.
     pub messages: Vec<Bytes>,
-    /// The end, once it came.
+    /// The final status, once the RPC has ended.
     pub status: Option<Status>,
 }
 
 impl<S: Services> MemoryFront<S> {
-    /// A front for these services.
+    /// Creates a frontend for `services`.
     pub fn new(services: S) -> Self {
         MemoryFront { services, queue: Vec::new(), answers: BTreeMap::new(), next: 0 }
     }
 
-    /// The services.
+    /// Returns the services.
     pub fn services(&mut self) -> &mut S {
         &mut self.services
     }
 
-    /// Opens a call. Nothing reaches the services before [`turn`](Self::turn).
+    /// Opens an RPC. Nothing reaches the services until [`turn`](Self::turn) is called.
     ///
     /// # Panics
-    /// If the path is unknown.
+    /// Panics if the path is unknown.
     pub fn open(&mut self, path: &str, metadata: CallMetadata) -> CallId {
-        let method = services::method(path).expect("the path is in the table of calls");
+        let method = services::method(path).expect("the path names a known method");
         let call = CallId(self.next);
         self.next += 1;
         self.answers.insert(call, MemoryAnswer::default());
@@ -48,32 +48,32 @@ impl<S: Services> MemoryFront<S> {
         call
     }
 
-    /// Sends a message on an open call.
+    /// Sends a message on an open RPC.
     pub fn send(&mut self, call: CallId, message: &impl prost::Message) {
         self.send_bytes(call, message.encode_to_vec().into());
     }
 
-    /// Sends the bytes of a message on an open call.
+    /// Sends an encoded message on an open RPC.
     pub fn send_bytes(&mut self, call: CallId, body: Bytes) {
         self.queue.push(Inbound::Message { call, body });
     }
 
-    /// Ends the client's side of a call.
+    /// Closes the client's side of an RPC.
     pub fn half_close(&mut self, call: CallId) {
         self.queue.push(Inbound::HalfClose { call });
     }
 
-    /// The client leaves.
+    /// Cancels an RPC.
     pub fn cancel(&mut self, call: CallId) {
         self.queue.push(Inbound::Cancel { call });
     }
 
-    /// The output of a call that was full is on its way.
+    /// Reports that the output of a full stream has drained.
     pub fn drained(&mut self, call: CallId) {
         self.queue.push(Inbound::Drained { call });
     }
 
-    /// Opens a call with one message and, unless it is a bidirectional one, ends the client's side.
+    /// Opens an RPC and sends one message. Also closes the client's side, unless the RPC is bidirectional.
     pub fn call(&mut self, path: &str, message: &impl prost::Message) -> CallId {
         let call = self.open(path, CallMetadata::default());
         self.send(call, message);
@@ -83,7 +83,7 @@ impl<S: Services> MemoryFront<S> {
         call
     }
 
-    /// Hands everything queued to the services as one batch, then `mail`.
+    /// Passes all queued events to the services as one batch, and then delivers `mail`.
     pub fn turn(&mut self, mail: &mut Vec<Mail>) {
         let mut out = Vec::new();
         self.services.handle(&mut self.queue, &mut out);
@@ -93,14 +93,14 @@ impl<S: Services> MemoryFront<S> {
         self.take(out);
     }
 
-    /// Lets time pass in the services.
+    /// Runs a tick at `now_ms`.
     pub fn tick(&mut self, now_ms: u64) {
         let mut out = Vec::new();
         self.services.tick(now_ms, &mut out);
         self.take(out);
     }
 
-    /// Gives the services turns until they have nothing left to do.
+    /// Runs turns until the services have no pending work.
     pub fn settle(&mut self) {
         while self.services.pending() {
             let mut out = Vec::new();
@@ -113,31 +113,31 @@ impl<S: Services> MemoryFront<S> {
         for outbound in out {
             match outbound {
                 Outbound::Message { call, slices } => {
-                    let answer = self.answers.get_mut(&call).expect("services answer open calls only");
+                    let answer = self.answers.get_mut(&call).expect("services only respond to open RPCs");
                     assert!(answer.status.is_none(), "a message after the end of {call:?}");
                     answer.messages.push(slices.concat().into());
                 }
                 Outbound::Messages { call, messages } => {
-                    let answer = self.answers.get_mut(&call).expect("services answer open calls only");
+                    let answer = self.answers.get_mut(&call).expect("services only respond to open RPCs");
                     assert!(answer.status.is_none(), "messages after the end of {call:?}");
                     answer.messages.extend(messages.into_messages());
                 }
                 Outbound::Refused { .. } => {}
                 Outbound::Finish { call, status } => {
-                    let answer = self.answers.get_mut(&call).expect("services end open calls only");
-                    assert!(answer.status.is_none(), "two ends of {call:?}");
+                    let answer = self.answers.get_mut(&call).expect("services only end open RPCs");
+                    assert!(answer.status.is_none(), "{call:?} ended twice");
                     answer.status = Some(status);
                 }
             }
         }
     }
 
-    /// What a call has been answered so far.
+    /// Returns the output that an RPC has received so far.
     pub fn answer(&self, call: CallId) -> &MemoryAnswer {
         &self.answers[&call]
     }
 
-    /// Takes the messages a call has been answered since the last time.
+    /// Takes the messages that an RPC has received since they were last taken.
     pub fn take_messages(&mut self, call: CallId) -> Vec<Bytes> {
         self.answers.get_mut(&call).map(|answer| std::mem::take(&mut answer.messages)).unwrap_or_default()
     }

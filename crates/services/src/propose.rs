@@ -1,5 +1,8 @@
-//! Writes on their way into the raft log: who makes them, request id, size limit, quota. The client's message goes in as it
-//! came.
+//! Turns writes into Raft proposals: identifies the user, assigns a request ID, and checks the size limit and the
+//! quota.
+//!
+//! The client's message is embedded without re-encoding. Invariant: the payload of a log entry is etcd's
+//! `InternalRaftRequest`, byte for byte.
 
 use bytes::{BufMut, Bytes};
 use cetera_node::event::Proposal;
@@ -19,28 +22,28 @@ use crate::service::Progress;
 use crate::status::Error;
 use crate::timeout;
 
-/// Times that the user of one write is identified again at most.
+/// Maximum number of times that a write is retried with a freshly identified user.
 const IDENTIFIED_AGAIN_MAX: u32 = 3;
 
 impl<N: NodeAccess> Context<N> {
-    /// Orders a write: `message`, encoded, as field `field` of an `InternalRaftRequest`. The call is answered with what
-    /// apply makes of it.
+    /// Proposes the encoded `message` as field `field` of an `InternalRaftRequest`. The RPC responds with the result of
+    /// applying it.
     pub(crate) fn propose(&mut self, call: &Call, field: u32, message: &[u8]) -> Progress {
         self.propose_for(call, field, message, Wait::Applied)
     }
 
-    /// The same for a call that has its own use for what apply makes.
+    /// Proposes a write like `propose`, but resumes `wait` with the result.
     pub(crate) fn propose_for(&mut self, call: &Call, field: u32, message: &[u8], wait: impl Into<Wait>) -> Progress {
         let user = if self.published.auth.is_enabled() { Some(self.identify(&call.caller)?) } else { None };
         self.order((call.id, &call.caller), user.as_ref(), (field, message), wait.into(), IDENTIFIED_AGAIN_MAX)
     }
 
-    /// Orders a write again whose user was identified too early: users or roles changed on its way, or were turned on. Ends
-    /// with this error if that would not help.
+    /// Retries a write whose identity was stale because users or roles changed, or auth was enabled, while it was in
+    /// flight. Fails with `error` if a retry cannot help.
     pub(crate) fn propose_again(&mut self, call: CallId, wait: Wait, again: Again, error: AuthError) -> Progress {
         let Again { caller, field, message, left } = again;
         let user = if self.published.auth.is_enabled() { Some(self.identify(&caller)?) } else { None };
-        // A signed token says itself when its user was identified.
+        // A signed token fixes its auth revision, so a retry would fail again.
         let is_fixed = user.as_ref().is_some_and(|user| user.auth_revision.is_some());
         match left.checked_sub(1).filter(|_| !is_fixed) {
             Some(left) => self.order((call, &caller), user.as_ref(), (field, &message), wait, left),
@@ -71,7 +74,8 @@ impl<N: NodeAccess> Context<N> {
         Ok(())
     }
 
-    /// `InternalRaftRequest { <field>: message, header: { id, username, auth_revision } }` without decoding the message.
+    /// Encodes `InternalRaftRequest { <field>: message, header: { id, username, auth_revision } }` without decoding the
+    /// message.
     fn wrap(&mut self, id: u64, user: Option<&User>, field: u32, message: &[u8]) -> Bytes {
         let identity = user.map_or(Identity::NOBODY, |user| user.identity(&self.published.auth));
         let out = &mut self.proposals_arena;
@@ -93,18 +97,18 @@ impl<N: NodeAccess> Context<N> {
         out.split().freeze()
     }
 
-    /// Refuses what grows the store while the reserve of free disk is being used up. No alarm: deletions, compactions and
-    /// revocations pass, and the refusals end by themselves.
+    /// Rejects requests that grow the store while free disk space is below the reserve. No alarm is raised: deletions,
+    /// compactions and revocations still succeed, and writes resume automatically once there is space.
     pub(crate) fn check_disk(&self) -> Result<(), Error> {
         if self.node.disk_low() { Err(Error::NoSpace) } else { Ok(()) }
     }
 
-    /// Whether a write of this cost fits the quota.
+    /// Returns whether a write of this cost fits the quota.
     pub(crate) fn fits_quota(&self, cost: u64) -> bool {
         self.settings.quota_bytes.is_none_or(|quota| self.published.db_bytes + cost < quota)
     }
 
-    /// Refuses a write for lack of space, after the alarm that says so is in the log.
+    /// Rejects a write that exceeds the quota, after the NOSPACE alarm has been recorded in the log.
     pub(crate) fn over_quota(&mut self, call: &Call) -> Progress {
         let member_id = self.published.member_id;
         let alarm = AlarmType::Nospace as i32;
@@ -116,21 +120,21 @@ impl<N: NodeAccess> Context<N> {
         self.propose_for(call, raft_request::ALARM, &request.encode_to_vec(), Wait::OverQuota)
     }
 
-    /// Answers a write with what apply made: a response without its header.
+    /// Responds to a write with the result of applying it.
     pub(crate) fn respond_applied(&mut self, call: CallId, result: Result<Applied, ApplyError>) -> Progress {
         let slices = self.applied(result?);
         self.respond(call, slices);
         Ok(())
     }
 
-    /// The response of what was applied.
+    /// Builds the response to an applied write by prepending a header to its body.
     pub(crate) fn applied(&mut self, applied: Applied) -> Vec<Bytes> {
         let revision = if applied.revision == 0 { self.published.view.revision() } else { applied.revision };
         let header = self.headers.shared(revision);
         if applied.body.is_empty() { vec![header] } else { vec![header, applied.body] }
     }
 
-    /// What a write is told that found no end in time.
+    /// Returns the error for a write that timed out.
     pub(crate) fn timed_out(&self) -> Error {
         let published = &self.published;
         let begun_ms = self.node.now_ms().saturating_sub(self.settings.request_timeout_ms());
@@ -139,12 +143,12 @@ impl<N: NodeAccess> Context<N> {
     }
 }
 
-/// The key of a field that holds a message, as a varint.
+/// Returns the key of a length-delimited field, to be encoded as a varint.
 const fn message_key(field: u32) -> u64 {
     (field as u64) << 3 | 2
 }
 
-/// What a user's name takes in a header.
+/// Returns the encoded size of the user name field in a request header.
 fn name_len(name: &str) -> usize {
     if name.is_empty() { 0 } else { 1 + varint_len(name.len() as u64) + name.len() }
 }

@@ -1,8 +1,8 @@
-//! What a call needs, and whether its caller has it. While users and roles are off, everybody may do everything, and nobody
-//! looks at what a call shows.
+//! Determines the permission that an RPC requires and checks that its caller has it. While auth is disabled, everything
+//! is permitted and credentials are ignored.
 //!
-//! As in etcd a token is looked at where a user is needed and not before: a client whose token has run out must be able to
-//! ask for another one, and a read is judged by the state that it is answered from.
+//! As in etcd, a token is validated only at the point where a user is needed. A client whose token has expired must be
+//! able to request a new one, and a read is authorized against the same state that serves it.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use crate::caller::{Caller, User};
 use crate::context::Context;
 use crate::status::Error;
 
-/// What a call needs before its request is looked at. What depends on the request, the keys above all, is asked
-/// for where the request is served, or when it is applied. `None`: nothing, or what its service asks for.
+/// Returns the permission to check before the request is decoded, or `None` if there is none at this
+/// stage. Permissions that depend on the request, mainly on its keys, are checked when it is served or applied.
 pub(crate) fn needed_by(method: &Method) -> Option<Need<'static>> {
     use MethodId as M;
     match method.id {
@@ -44,25 +44,25 @@ pub(crate) fn needed_by(method: &Method) -> Option<Need<'static>> {
         | M::RoleGrantPermission
         | M::RoleRevokePermission => Some(Need::Root),
         M::Status | M::LeaseTimeToLive | M::LeaseLeases | M::Numbers => Some(Need::Login),
-        // By keys, each read and each watcher by itself; writes, grants and revocations when they are applied.
+        // Checked by key: reads and watchers individually, and writes, grants and revocations when they are applied.
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Txn | M::Watch => None,
         M::LeaseGrant | M::LeaseRevoke | M::LeaseKeepAlive => None,
-        // Once the read is confirmed that they are answered from.
+        // Checked after the read confirmation.
         M::MemberList | M::AuthStatus | M::UserGet | M::UserList | M::RoleGet | M::RoleList => None,
-        // By what is to be done about alarms.
+        // Depends on the alarm action.
         M::Alarm => None,
-        // By the keys that they stand for.
+        // Checked on the underlying keys.
         M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Leader | M::Observe | M::Resign => None,
-        // By the keys below a prefix, or the one key.
+        // Checked on the prefix or the key.
         M::Children | M::Folders | M::Search | M::History => None,
-        // For everybody.
+        // Open to all clients.
         M::Authenticate | M::HealthCheck | M::HealthList | M::HealthWatch => None,
     }
 }
 
 impl<N: NodeAccess> Context<N> {
-    /// The user that a call is made for: by its token, else by the certificate of its connection. To be asked while
-    /// users and roles are on.
+    /// Identifies the user of an RPC by its token or, if it has none, by its client certificate. Call this only
+    /// while auth is enabled.
     pub(crate) fn identify(&self, caller: &Caller) -> Result<User, Error> {
         if let Some(token) = caller.token() {
             let user = self.logins.user_of(token, self.node.now_ms(), || self.node.unix_ms());
@@ -76,7 +76,7 @@ impl<N: NodeAccess> Context<N> {
         })
     }
 
-    /// Refuses what the caller has no right to in the state that this batch is served from.
+    /// Checks a permission against the state that this batch is served from.
     pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<(), Error> {
         let auth = &self.published.auth;
         if auth.is_enabled() {
@@ -85,7 +85,7 @@ impl<N: NodeAccess> Context<N> {
         Ok(())
     }
 
-    /// The same for all that a transaction looks at, which only reads.
+    /// Checks that the caller may read everything that a read-only transaction accesses.
     pub(crate) fn check_txn(&self, caller: &Caller, request: &TxnRequest) -> Result<(), Error> {
         let auth = &self.published.auth;
         if auth.is_enabled() {
@@ -94,7 +94,7 @@ impl<N: NodeAccess> Context<N> {
         Ok(())
     }
 
-    /// Whether the caller's token was given out by an entry that this member has yet to apply.
+    /// Returns whether the caller's token was issued by an entry that this member has not applied yet.
     pub(crate) fn is_behind_token(&self, caller: &Caller) -> bool {
         self.published.auth.is_enabled()
             && caller.token().and_then(tokens::assigned_at).is_some_and(|index| index > self.published.applied_index)

@@ -1,8 +1,14 @@
-//! The seam between a front (what speaks a wire protocol) and the services (what the protocol means).
+//! Defines the transport interface between a frontend, which speaks a wire protocol, and the services, which implement
+//! the RPCs.
 //!
-//! A front turns sockets into [`Inbound`] events and [`Outbound`] events into bytes; it knows no service. Services
-//! turn batches of the one into batches of the other without ever waiting; they know no socket, stream or runtime.
-//! Whatever has to wait goes to the node as a ticket and comes back as mail.
+//! A frontend turns socket input into [`Inbound`] events and [`Outbound`] events into bytes. It knows nothing about
+//! individual services. The services turn batches of inbound events into batches of outbound events and never block:
+//! anything that must wait goes to the node with a ticket and comes back as [`Mail`].
+//!
+//! Invariants:
+//! - Nothing behind this interface knows about HTTP, sockets, transport streams or the async runtime.
+//! - Backpressure applies per RPC ([`STREAM_BUDGET_BYTES`]). A client that does not read the responses of one RPC
+//!   delays no other RPC on its connection.
 
 mod framed;
 
@@ -13,11 +19,11 @@ use std::sync::Arc;
 
 pub use self::framed::{Framed, PREFIX_BYTES, prefix};
 
-/// A call, unique within one front thread for the life of the process.
+/// Identifies an RPC. It is unique within one frontend thread for the lifetime of the process.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct CallId(pub u64);
 
-/// Request metadata that services look at, as sent.
+/// The request metadata that the services use, as sent by the client.
 #[derive(Clone, Debug, Default)]
 pub struct CallMetadata {
     /// `hasleader` (G-6).
@@ -26,98 +32,99 @@ pub struct CallMetadata {
     pub client_api_version: Option<Bytes>,
     /// `token`, or `authorization` (G-8).
     pub token: Option<Bytes>,
-    /// The other end of the connection, as far as the front knows it. Calls that this process makes for a client say here
-    /// for whom.
+    /// The remote end of the connection, if the frontend knows it. An in-process RPC made on behalf of a client carries
+    /// that client's identity.
     pub peer: Option<Arc<PeerIdentity>>,
-    /// No client's: this process asks for itself, and passes without admission. What it calls for a client has false here,
-    /// and is admitted as that client's call.
+    /// Whether the process makes this RPC for itself, which skips admission. An in-process RPC made on behalf of a
+    /// client sets this to false and is admitted as that client's RPC.
     pub is_own: bool,
 }
 
-/// Who is at the other end of a connection. One value serves all calls on it.
+/// The remote end of a connection. All RPCs on the connection share one value.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct PeerIdentity {
-    /// The address, as logs show it.
+    /// The address, as shown in logs.
     pub address: String,
-    /// The common name of the certificate that the client has shown, if one was asked for and is good.
+    /// The common name of the client certificate, if one was requested and is valid.
     pub common_name: Option<String>,
 }
 
-/// From the front.
+/// An event from the frontend to the services.
 #[derive(Debug)]
 pub enum Inbound {
-    /// A call begins.
+    /// An RPC starts.
     Open {
-        /// The call.
+        /// The RPC.
         call: CallId,
-        /// What is called. Unknown paths never get here; the front answers Unimplemented.
+        /// The method. The frontend itself rejects unknown paths with Unimplemented.
         method: &'static Method,
-        /// Metadata.
+        /// The request metadata.
         metadata: CallMetadata,
     },
     /// One request message, without gRPC framing.
     Message {
-        /// The call.
+        /// The RPC.
         call: CallId,
         /// The encoded message.
         body: Bytes,
     },
-    /// The client sends no more.
+    /// The client has finished sending.
     HalfClose {
-        /// The call.
+        /// The RPC.
         call: CallId,
     },
-    /// The client is gone, or its deadline passed: nothing more may be sent, and all that the call holds must go.
+    /// The client has gone or its deadline has passed. The services must stop sending and release everything that the
+    /// RPC holds.
     Cancel {
-        /// The call.
+        /// The RPC.
         call: CallId,
     },
-    /// Output of this call fell below [`STREAM_BUDGET_BYTES`] again after [`Services`] was told it was full.
+    /// The RPC's unsent output has fallen below [`STREAM_BUDGET_BYTES`] after a call to [`Services::full`].
     Drained {
-        /// The call.
+        /// The RPC.
         call: CallId,
     },
 }
 
-/// To the front.
+/// An event from the services to the frontend.
 #[derive(Debug)]
 pub enum Outbound {
-    /// One response message as a list of slices to be sent one after the other; the front adds gRPC framing.
+    /// One response message. The frontend adds gRPC framing.
     Message {
-        /// The call.
+        /// The RPC.
         call: CallId,
-        /// The message in pieces.
+        /// The message, as slices to be sent in order.
         slices: Vec<Bytes>,
     },
-    /// Many response messages of one call, framed already.
+    /// Several response messages of one RPC, already framed.
     Messages {
-        /// The call.
+        /// The RPC.
         call: CallId,
         /// The messages.
         messages: Framed,
     },
-    /// A watcher was refused to whoever asked, who was told; the call goes on. For those who keep account of it.
+    /// Reports a rejected watcher for auditing. The client is notified separately, and the stream stays open.
     Refused {
-        /// The call.
+        /// The RPC.
         call: CallId,
-        /// What it would have watched, as sent.
+        /// The key to watch, as sent.
         key: Bytes,
-        /// The same.
+        /// The range end, as sent.
         range_end: Bytes,
-        /// Why not.
+        /// The reason for the rejection.
         status: Status,
     },
-    /// The call ends.
+    /// The RPC ends.
     Finish {
-        /// The call.
+        /// The RPC.
         call: CallId,
-        /// How.
+        /// The final status.
         status: Status,
     },
 }
 
 impl Outbound {
-    /// The call that it is for.
+    /// Returns the RPC that the event belongs to.
     pub fn call(&self) -> CallId {
         match self {
             Outbound::Message { call, .. }
@@ -133,47 +140,48 @@ impl Outbound {
 pub struct Status {
     /// gRPC code number; 0 is OK.
     pub code: u32,
-    /// Text, exactly as etcd words it.
+    /// The message, exactly as etcd words it.
     pub message: String,
 }
 
-/// Unsent output of one call above which services stop producing for it until [`Inbound::Drained`].
+/// Backpressure threshold. When an RPC's unsent output exceeds it, the services stop producing for that RPC until
+/// [`Inbound::Drained`].
 pub const STREAM_BUDGET_BYTES: usize = 1 << 20;
 
-/// The front number of calls that this process makes to itself.
+/// The frontend index for RPCs that this process makes for itself.
 pub const OWN_FRONT: u16 = u16::MAX;
 
-/// What the node's thread sends to a front's thread.
+/// A message to a frontend thread from the node or a background job.
 #[derive(Debug)]
 pub enum Mail {
-    /// The answer to a ticket.
+    /// The reply to a ticket.
     Reply(Ticket, Reply),
     /// New changes for the watch hub.
     Events(Arc<EventBatch>),
-    /// The answer of background work asked for by a service (a hash over the store, say).
+    /// The result of a background job that a service requested, such as a hash of the store.
     Work(Ticket, Result<Made, Status>),
 }
 
-/// A response but for its header, and the revision that belongs into that.
+/// The revision for a response's header, and the response without that header.
 pub type Made = (i64, Vec<Bytes>);
 
-/// The services of one front thread. Single threaded; never blocks; a batch in, a batch out.
+/// The services of one frontend thread. They are single-threaded, never block, and work in batches.
 pub trait Services {
-    /// Takes all of `batch`, appends to `out`.
+    /// Drains `batch` and appends the resulting events to `out`.
     fn handle(&mut self, batch: &mut Vec<Inbound>, out: &mut Vec<Outbound>);
-    /// Takes all of `mail`, appends to `out`.
+    /// Drains `mail` and appends the resulting events to `out`.
     fn deliver(&mut self, mail: &mut Vec<Mail>, out: &mut Vec<Outbound>);
-    /// Time for what runs on it (watch progress notifications). Milliseconds of a clock that never goes back.
+    /// Runs periodic work, such as watch progress notifications. `now_ms` must be monotonic.
     fn tick(&mut self, now_ms: u64, out: &mut Vec<Outbound>);
-    /// Unsent bytes of a call, as the front counts them; services consult it through their own bookkeeping:
-    /// a front calls this after it queued output of a stream that went over [`STREAM_BUDGET_BYTES`].
+    /// Applies backpressure to an RPC. The frontend calls this after it has queued output that takes the stream over
+    /// [`STREAM_BUDGET_BYTES`].
     fn full(&mut self, call: CallId);
-    /// Whether there is work left that no event will ask for. The front then gives [`Services::turn`]s, with turns of
-    /// its connections in between.
+    /// Returns whether there is pending work that no event will trigger. If so, the frontend calls [`Services::turn`]
+    /// repeatedly, and polls its connections in between.
     fn pending(&self) -> bool {
         false
     }
-    /// A bounded piece of that work.
+    /// Performs a bounded amount of pending work.
     fn turn(&mut self, out: &mut Vec<Outbound>) {
         let _ = out;
     }

@@ -1,9 +1,9 @@
-//! What each of etcd's services is to the dispatcher.
+//! Defines the interface between the dispatcher and each service.
 //!
-//! A call with one request comes as [`Service::request`]. What cannot be answered at once the service asks the node for
-//! ([`Context::propose`], [`Context::confirm`]), with a value of its own type `Wait` that says what to do with the answer;
-//! both come back to its function `resume`. So a new call of this kind is an arm in one match of one file, and in a second
-//! one there if it waits for more than what apply makes of a write.
+//! An RPC with a single request arrives at [`Service::request`]. If the service cannot respond immediately, it submits
+//! work to the node ([`Context::propose`], [`Context::confirm`]) with a value of its own `Wait` type. Its `resume`
+//! function later receives that value and the reply. A new RPC of this kind therefore needs one match arm in `request`,
+//! and one in `resume` if it waits for anything other than the result of a write.
 
 use bytes::Bytes;
 
@@ -14,53 +14,53 @@ use crate::context::inner::Heard;
 use crate::seam::{CallId, Made, Status};
 use crate::status::unimplemented;
 
-/// What became of a call for now: it is answered or waits, or it ends with this status.
+/// The outcome of a handler. `Ok` means that the RPC has responded or is waiting; `Err` ends it with that status.
 pub(crate) type Progress = Result<(), Status>;
 
-/// One service of one front thread. What it does not say is that of one without streams.
+/// A service on one frontend thread. The default methods suit a service without streams.
 pub(crate) trait Service<N: NodeAccess> {
-    /// The request of a call that takes one.
+    /// Handles the request of an RPC that takes a single request.
     fn request(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
         let _ = (cx, body);
         Err(unimplemented(call.method))
     }
 
-    /// A call begins on which the client may send many messages.
+    /// Opens an RPC on which the client streams requests.
     fn open(&mut self, cx: &mut Context<N>, call: Call) {
         cx.finish(call.id, unimplemented(call.method));
     }
 
-    /// A message on a stream of this service.
+    /// Handles a message on one of this service's streams.
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
         let _ = (cx, call, body);
     }
 
-    /// The client sends no more.
+    /// Handles the end of the client's requests.
     fn half_close(&mut self, cx: &mut Context<N>, call: CallId) {
         let _ = (cx, call);
     }
 
-    /// The stream has ended: all that is kept for it goes.
+    /// Releases all state of a stream that has ended.
     fn cancel(&mut self, cx: &mut Context<N>, call: CallId) {
         let _ = (cx, call);
     }
 
-    /// What a background thread made for the stream.
+    /// Handles the result of a background job for a stream.
     fn made(&mut self, cx: &mut Context<N>, call: CallId, made: Result<Made, Status>) {
         let _ = (cx, call, made);
     }
 
-    /// The output of the stream went over its budget: nothing more is to be made for it.
+    /// Pauses a stream whose output has exceeded its budget.
     fn full(&mut self, cx: &mut Context<N>, call: CallId) {
         let _ = (cx, call);
     }
 
-    /// It is below its budget again.
+    /// Resumes a stream whose output is below its budget again.
     fn drained(&mut self, cx: &mut Context<N>, call: CallId) {
         let _ = (cx, call);
     }
 
-    /// What a call is answered that this service has made ([`Context::ask`]).
+    /// Handles the output of an internal RPC that this service started with [`Context::ask`].
     fn heard(&mut self, cx: &mut Context<N>, asked: CallId, heard: Heard) {
         let _ = (cx, asked, heard);
     }

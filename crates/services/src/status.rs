@@ -1,4 +1,4 @@
-//! Every error a client can get from a service: code and text as etcd 3.7 sends them (G-17), in one table.
+//! Defines the errors that the services return, with the codes and messages that etcd 3.7 sends (G-17).
 
 use cetera_mvcc::{ANSWER_BYTES_MAX, MvccError};
 use cetera_node::event::Refusal;
@@ -9,14 +9,14 @@ use crate::seam::Status;
 
 macro_rules! errors {
     ($($(#[$doc:meta])* $name:ident $code:ident $text:literal,)*) => {
-        /// An error by the name etcd gives it (`rpctypes.ErrGRPC…`).
+        /// An etcd error, named as in etcd (`rpctypes.ErrGRPC…`).
         #[derive(Copy, Clone, Debug, Eq, PartialEq)]
         pub enum Error {
             $($(#[$doc])* #[doc = $text] $name,)*
         }
 
         impl Error {
-            /// gRPC code and text on the wire.
+            /// Returns the gRPC code and the message.
             pub fn row(self) -> (Code, &'static str) {
                 match self {
                     $(Error::$name => (Code::$code, $text),)*
@@ -35,33 +35,33 @@ macro_rules! errors {
 pub enum Code {
     /// Success.
     Ok = 0,
-    /// The caller left.
+    /// The caller canceled the RPC.
     Canceled = 1,
-    /// No better code; also where etcd fails to map one (G-18).
+    /// No other code applies, or etcd does not map the error to one (G-18).
     Unknown = 2,
-    /// The request is wrong whatever the state.
+    /// The request is invalid regardless of the state.
     InvalidArgument = 3,
-    /// Too late.
+    /// The deadline has passed.
     DeadlineExceeded = 4,
-    /// Not there.
+    /// The entity does not exist.
     NotFound = 5,
-    /// Not allowed.
+    /// The caller lacks a permission.
     PermissionDenied = 7,
-    /// Out of something.
+    /// A quota or a limit was exceeded.
     ResourceExhausted = 8,
-    /// The state does not allow it.
+    /// The current state does not allow the operation.
     FailedPrecondition = 9,
-    /// Past the valid range.
+    /// An argument is outside the valid range.
     OutOfRange = 11,
-    /// No such call here.
+    /// The operation is not supported.
     Unimplemented = 12,
-    /// Broken.
+    /// An internal error occurred.
     Internal = 13,
-    /// Try again elsewhere.
+    /// A transient error occurred. The client may retry, possibly with another member.
     Unavailable = 14,
-    /// Corrupt.
+    /// Data is corrupt.
     DataLoss = 15,
-    /// Not known who.
+    /// The caller's credentials are invalid.
     Unauthenticated = 16,
 }
 
@@ -83,7 +83,7 @@ errors! {
     WatchCanceled Canceled "etcdserver: watch canceled",
     MemberExist FailedPrecondition "etcdserver: member ID already exist",
     PeerUrlExist FailedPrecondition "etcdserver: Peer URLs already exists",
-    /// Declared FailedPrecondition, sent as Unknown (G-18).
+    /// etcd declares FailedPrecondition but sends Unknown (G-18).
     MemberNotEnoughStarted Unknown "etcdserver: re-configuration failed due to not enough started members",
     MemberBadUrls InvalidArgument "etcdserver: given member URLs are invalid",
     MemberNotFound NotFound "etcdserver: member not found",
@@ -92,7 +92,7 @@ errors! {
     TooManyLearners FailedPrecondition "etcdserver: too many learner members in cluster",
     ClusterIdMismatch FailedPrecondition "etcdserver: cluster ID mismatch",
     RequestTooLarge InvalidArgument "etcdserver: request is too large",
-    /// It passes, and nothing was done: clients try again. etcd sends it as Unknown (G-18).
+    /// Transient, and the request had no effect, so clients should retry. etcd sends Unknown (G-18).
     RequestTooManyRequests Unavailable "etcdserver: too many requests",
     RootUserNotExist FailedPrecondition "etcdserver: root user does not exist",
     RootRoleNotExist FailedPrecondition "etcdserver: root user does not have root role",
@@ -131,11 +131,11 @@ errors! {
     NoInflightDowngrade FailedPrecondition "etcdserver: no inflight downgrade job",
     Canceled Canceled "etcdserver: request canceled",
     DeadlineExceeded DeadlineExceeded "etcdserver: context deadline exceeded",
-    /// Not in etcd's table, where it escapes unmapped (M-7, G-18): it passes, as every lack of time does.
+    /// Not in etcd's table, so etcd sends it unmapped (M-7, G-18). It is transient, like every timeout.
     TimeoutLeaderTransfer Unavailable "etcdserver: request timed out, leader transfer took too long",
-    /// Not in etcd's table: it escapes unmapped.
+    /// Not in etcd's table, so etcd sends it unmapped.
     NoPasswordUser Unknown "auth: authentication failed, password was given for no password user",
-    /// Not in etcd's table, where it escapes unmapped (L-8, G-18): clients try again, and find who leads.
+    /// Not in etcd's table, so etcd sends it unmapped (L-8, G-18). Clients should retry to reach the leader.
     NotPrimaryLessor Unavailable "not a primary lessor",
 }
 
@@ -212,10 +212,10 @@ impl From<Refusal> for Error {
             Refusal::DeadlineExceeded => Error::DeadlineExceeded,
             Refusal::NotLeader => Error::NotLeader,
             Refusal::LearnerNotReady => Error::LearnerNotReady,
-            // etcd lets such a request wait until its time is up.
+            // etcd lets such a request wait until it times out.
             Refusal::ChangeUnderWay => Error::Timeout,
             Refusal::BadLeaderTransferee => Error::BadLeaderTransferee,
-            // Another member can do it: clients go there by themselves.
+            // Another member can serve the request, and clients fail over on this error.
             Refusal::Corrupt => Error::Unhealthy,
         }
     }
@@ -230,7 +230,7 @@ impl From<ApplyError> for Status {
 impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Status {
         match refusal {
-            // Not etcd's words but those of Go's gRPC for a context that ended (G-11).
+            // This is grpc-go's message for an expired context, not etcd's (G-11).
             Refusal::DeadlineExceeded => other(Code::DeadlineExceeded, "context deadline exceeded"),
             refusal => Error::from(refusal).into(),
         }
@@ -242,7 +242,7 @@ impl From<MvccError> for Status {
         match error {
             MvccError::Compacted => Error::Compacted.into(),
             MvccError::FutureRevision => Error::FutureRev.into(),
-            // What is on this member's disk cannot be read: another member may still have it.
+            // This member cannot read its disk, but another member may still have the data.
             MvccError::Log(error) => Status { code: Code::Unavailable as u32, message: error.to_string() },
         }
     }
@@ -258,41 +258,42 @@ impl From<ReadError> for Status {
 }
 
 impl Status {
-    /// An error of etcd's as locks and elections tell it: they ask through a client inside the server, which keeps the text
-    /// and loses the code (G-18). What passes keeps it, because clients try again by it.
+    /// Converts an etcd error to the form that the Lock and Election services return. etcd implements them with an
+    /// in-process client, which keeps the message but loses the code (G-18). Transient errors keep their code here,
+    /// because clients rely on it to retry.
     pub(crate) fn without_code(self) -> Status {
         let is_etcds = Error::ALL.iter().any(|(_, error)| error.row().1 == self.message);
         if is_etcds && self.code != Code::Unavailable as u32 { other(Code::Unknown, self.message) } else { self }
     }
 }
 
-/// Success.
+/// Returns the OK status.
 pub fn ok() -> Status {
     Status { code: Code::Ok as u32, message: String::new() }
 }
 
-/// A status that is not in etcd's table.
+/// Returns a status that is not in etcd's table.
 pub fn other(code: Code, message: impl Into<String>) -> Status {
     Status { code: code as u32, message: message.into() }
 }
 
-/// grpc-go's answer to a call without a handler.
+/// Returns grpc-go's status for a method without a handler.
 pub fn unimplemented(method: &cetera_proto::services::Method) -> Status {
     other(Code::Unimplemented, format!("unknown method {} for service {}", method.name, method.service))
 }
 
-/// grpc-go's answer to a message that is not one.
+/// Returns grpc-go's status for a malformed request of a unary RPC.
 pub fn malformed(_: &prost::DecodeError) -> Status {
     other(Code::Internal, "grpc: error unmarshalling request: proto: cannot parse invalid wire-format data".to_owned())
 }
 
-/// The same for a call that is a stream on either side.
+/// Returns grpc-go's status for a malformed request of a streaming RPC.
 pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
     let text = "grpc: failed to unmarshal the received message: proto: cannot parse invalid wire-format data";
     other(Code::Internal, text)
 }
 
-/// An answer of so many bytes, and no message may have them.
+/// Returns grpc-go's status for a response of `len` bytes that exceeds the message size limit.
 pub fn too_long(len: usize) -> Status {
     other(
         Code::ResourceExhausted,

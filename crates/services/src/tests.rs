@@ -1,4 +1,4 @@
-//! Every service, driven with bytes against a real node on a disk in memory.
+//! Tests every service with encoded requests against a real node on an in-memory file system.
 
 mod auth;
 mod browse;
@@ -42,7 +42,7 @@ use crate::{ClientCalls, LoginOptions, Logins, NodeAccess, RequestIds, RpcServic
 const MEMBER: u64 = 0x8e9e_05c5_2164_694d;
 const CLUSTER: u64 = 77;
 
-/// A node whose every wish comes true at once, on this thread.
+/// A node whose effects are carried out immediately on the current thread.
 #[derive(Clone)]
 struct TestNode(Rc<RefCell<Inner>>, Arc<Logins>);
 
@@ -50,18 +50,18 @@ struct Inner {
     node: Node,
     events: Vec<Event>,
     work: Vec<(Ticket, Work)>,
-    /// Promotions that were handed on.
+    /// Promotions that were forwarded to the leader.
     handed_on: Vec<(Ticket, u64)>,
     published: Arc<Published>,
-    /// What front 0 said last.
+    /// Whether frontend 0 is subscribed to changes.
     wants_changes: bool,
-    /// A state that is published right before the front says next that it wants changes.
+    /// A state to publish just before the frontend next subscribes to changes.
     published_then: Option<Arc<Published>>,
     now_ms: u64,
-    /// By version of the client API.
+    /// Keyed by client API version.
     clients: BTreeMap<String, Arc<ClientCalls>>,
     lines: Vec<LogLine>,
-    /// Whether all members know every level of our own features.
+    /// Whether all members support every feature level.
     all_know: bool,
     vfs: Arc<dyn Vfs>,
     checkpoints: PathBuf,
@@ -79,7 +79,7 @@ impl NodeAccess for TestNode {
 
     fn want_changes(&self, front: u16, wanted: bool) {
         let inner = &mut *self.0.borrow_mut();
-        assert_eq!((front, inner.wants_changes), (0, !wanted), "it says so when that changes");
+        assert_eq!((front, inner.wants_changes), (0, !wanted), "only subscription changes are reported");
         inner.wants_changes = wanted;
         if let Some(published) = inner.published_then.take() {
             inner.published = published;
@@ -142,7 +142,7 @@ impl TestNode {
             Path::new("/data"),
             Start { founders: vec![founder], member_id: MEMBER, cluster_id: CLUSTER, nonce: 1, ..Start::default() },
         )
-        .expect("an empty disk");
+        .expect("an empty disk opens");
         let published = opened.node.published();
         let options = LoginOptions {
             tokens: Tokens::Simple,
@@ -170,7 +170,7 @@ impl TestNode {
         TestNode(inner, Arc::new(Logins::new(options)))
     }
 
-    /// Steps the node until it rests; what it has to say to front 0.
+    /// Steps the node until it is idle, and returns the mail for frontend 0.
     fn settle(&self) -> Vec<Mail> {
         let inner = &mut *self.0.borrow_mut();
         let mut mail = Vec::new();
@@ -201,7 +201,7 @@ impl TestNode {
         mail
     }
 
-    /// Becomes leader and decides the cluster's version.
+    /// Becomes the leader and sets the cluster version.
     fn lead(&self) {
         self.0.borrow_mut().node.campaign();
         let request = InternalRaftRequest {
@@ -251,7 +251,7 @@ impl Harness {
         Harness { node, front: MemoryFront::new(services) }
     }
 
-    /// Lets everything happen that waits.
+    /// Runs the frontend and the node until both are idle.
     fn turn(&mut self) {
         let mut mail = Vec::new();
         loop {
@@ -269,7 +269,7 @@ impl Harness {
         call
     }
 
-    /// A unary call that must succeed.
+    /// Makes a unary RPC that must succeed.
     fn ok<R: Message + Default>(&mut self, path: &str, request: &impl Message) -> R {
         let call = self.call(path, request);
         let answer = self.front.answer(call);
@@ -278,7 +278,7 @@ impl Harness {
         R::decode(answer.messages[0].clone()).expect("a response")
     }
 
-    /// A call that must fail; code and text.
+    /// Makes an RPC that must fail, and returns its status.
     fn fails(&mut self, path: &str, request: &impl Message) -> Status {
         let call = self.call(path, request);
         let answer = self.front.answer(call);
@@ -325,7 +325,7 @@ fn keys_live_and_die() {
     assert!(header.raft_term > 0);
     let previous = PutRequest { key: "a".into(), value: "2".into(), prev_kv: true, ..Default::default() };
     let response: PutResponse = harness.ok(PUT, &previous);
-    assert_eq!(response.prev_kv.expect("it lived").value, "1");
+    assert_eq!(response.prev_kv.expect("the key existed").value, "1");
     let got = harness.get("a");
     let kv = mvccpb::KeyValue {
         key: "a".into(),
@@ -356,7 +356,7 @@ fn one_batch_of_many_calls() {
     let range = RangeRequest { key: "0".into(), range_end: "\0".into(), count_only: true, ..Default::default() };
     let early = harness.front.call(RANGE, &RangeRequest { serializable: true, ..range.clone() });
     harness.turn();
-    // All in one event, so all in one apply pass; a serializable read does not wait for it.
+    // The puts form one event and are applied in one pass. A serializable read does not wait for them.
     let counted = |front: &MemoryFront<_>, call| {
         RangeResponse::decode(front.answer(call).messages[0].clone()).expect("a response").count
     };
@@ -390,8 +390,9 @@ fn many_large_ranges_take_turns() {
     harness.turn();
     assert!((1..CALLS).contains(&answered(&harness)), "all at once, or none");
     assert!(harness.front.services().pending());
-    // One that leaves while it waits is not answered.
-    let gone = *calls.iter().rev().find(|call| harness.front.answer(**call).status.is_none()).expect("one waits");
+    // A range that is canceled while queued gets no response.
+    let gone =
+        *calls.iter().rev().find(|call| harness.front.answer(**call).status.is_none()).expect("a range is queued");
     harness.front.cancel(gone);
     harness.turn();
     harness.front.settle();
@@ -428,7 +429,7 @@ fn what_reads_much_is_answered_in_the_background() {
     let answer = TxnResponse::decode(answer).expect("a response");
     let Some(response_op::Response::ResponseRange(range)) = &answer.responses[0].response else { panic!("no range") };
     assert_eq!((at_once, range.kvs.len(), answer.header.expect("a header").revision), (false, 400, 401));
-    // For one that left nothing is read any more.
+    // A canceled range is not read at all.
     let gone = harness.front.call(RANGE, &all);
     harness.front.turn(&mut Vec::new());
     harness.front.cancel(gone);
@@ -456,13 +457,13 @@ fn requests_are_refused_in_etcds_words() {
     assert_eq!(harness.fails(TXN, &many), Error::TooManyOps.into());
     let twice = TxnRequest { success: vec![put_op("a"); 2], ..Default::default() };
     assert_eq!(harness.fails(TXN, &twice), Error::DuplicateKey.into());
-    // The limit is on the whole log entry: the last byte that fits, and one more.
+    // The limit applies to the whole log entry. Try the largest request that fits, and one byte more.
     let large = |len: usize| PutRequest { key: "a".into(), value: vec![0; len].into(), ..Default::default() };
     let overhead = (0..4_096).find(|len| harness.call_status(PUT, &large(4_096 - len)) == Some(ok())).expect("it fits");
     assert!((10..40).contains(&overhead), "{overhead}");
     assert_eq!(harness.fails(PUT, &large(4_096 - overhead + 1)), Error::RequestTooLarge.into());
     assert_eq!(harness.revision(), 2);
-    // What is no message at all.
+    // A malformed message.
     let call = harness.front.open(PUT, CallMetadata::default());
     harness.front.send_bytes(call, Bytes::from_static(&[0x0a, 0xff]));
     harness.turn();
@@ -480,7 +481,7 @@ impl Harness {
         self.front.answer(call).status.clone()
     }
 
-    /// Turns until a call has answered something. Its client has no room for more then.
+    /// Runs turns until the RPC has a response, and then marks its stream as full.
     fn answer_until_full(&mut self, call: CallId) {
         let mut mail = Vec::new();
         while self.front.answer(call).messages.is_empty() {
@@ -567,13 +568,13 @@ fn keep_alives_are_answered_in_order_on_a_stream_that_stays() {
     };
     assert_eq!(answers(harness.front.take_messages(call)), [(7, 100), (8, 0), (7, 100)]);
     assert_eq!(harness.front.answer(call).status, None);
-    // The end comes behind the last answer.
+    // The stream ends after its last response.
     harness.front.send(call, &LeaseKeepAliveRequest { id: 7 });
     harness.front.half_close(call);
     harness.turn();
     assert_eq!(answers(harness.front.take_messages(call)), [(7, 100)]);
     assert_eq!(harness.front.answer(call).status, Some(ok()));
-    // Answers to a stream that is gone go nowhere.
+    // Responses for a canceled stream are dropped.
     let call = harness.front.open(KEEP_ALIVE, CallMetadata::default());
     harness.front.send(call, &LeaseKeepAliveRequest { id: 7 });
     harness.front.turn(&mut Vec::new());
@@ -622,15 +623,15 @@ fn over_quota_an_alarm_stops_writes_until_it_is_disarmed() {
                 break;
             }
         }
-        assert!(puts < 100, "the quota holds nothing back");
+        assert!(puts < 100, "the quota was not enforced");
     }
     let list: AlarmResponse = harness.ok(ALARM, &AlarmRequest::default());
     let nospace = AlarmMember { member_id: MEMBER, alarm: AlarmType::Nospace as i32 };
     assert_eq!(list.alarms, [nospace]);
-    // what frees space still works.
+    // requests that free space still work.
     let small = PutRequest { key: "x".into(), ..Default::default() };
     assert_eq!(harness.fails(PUT, &small), Error::NoSpace.into());
-    // The quota comes before all other checks.
+    // The quota is checked first.
     assert_eq!(harness.fails(PUT, &PutRequest::default()), Error::NoSpace.into());
     assert_eq!(harness.fails(GRANT, &LeaseGrantRequest { ttl: i64::MAX, id: 0 }), Error::NoSpace.into());
     let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
@@ -660,14 +661,14 @@ fn calls_wait_for_a_version_and_streams_need_a_leader() {
     leaderless.leader = 0;
     leaderless.no_leader_since_ms = Some(harness.node.now_ms());
     harness.node.0.borrow_mut().published = Arc::new(leaderless);
-    // Another one may be elected within an election timeout.
+    // A new leader may be elected within an election timeout.
     for (passed_ms, status) in [(999, None), (1, Some(Error::NoLeader.into()))] {
         harness.node.0.borrow_mut().now_ms += passed_ms;
         let opened = harness.front.open("/etcdserverpb.Watch/Watch", metadata());
         harness.front.turn(&mut Vec::new());
         assert_eq!(harness.front.answer(opened).status, status);
     }
-    // Three election timeouts, not two.
+    // The stream ends after three election timeouts, not two.
     for poll in 0..3 {
         assert_eq!(harness.front.answer(call).status, None, "poll {poll}");
         harness.front.tick(10_000 + 1_000 * poll);
@@ -699,7 +700,7 @@ fn a_call_that_was_cancelled_is_not_answered() {
     harness.turn();
     assert!(harness.front.answer(put).messages.is_empty() && harness.front.answer(put).status.is_none());
     assert!(harness.front.answer(range).messages.is_empty() && harness.front.answer(range).status.is_none());
-    // The write itself was on its way.
+    // The write itself had already been proposed.
     assert_eq!(harness.get("a").count, 1);
 }
 

@@ -1,10 +1,11 @@
-//! Which of three errors a write gets whose end was not seen in time (G-13; etcd `parseProposeCtxErr`). All of them say
-//! that the outcome is unknown; they differ in what they blame.
+//! Chooses among the three errors for a write that timed out (G-13; etcd `parseProposeCtxErr`). All of them mean that
+//! the outcome is unknown; they differ in the likely cause.
 
 use crate::membership::Known;
 use crate::status::Error;
 
-/// The write began at `begun_ms`. The leader, 0 if there is none, is known since `leader_since_ms`.
+/// Returns the error for a write that started at `begun_ms`. `leader` is 0 if there is none, and has been known since
+/// `leader_since_ms`.
 pub(super) fn blame(known: &Known<'_>, leader: u64, leader_since_ms: u64, election_ms: u64, begun_ms: u64) -> Error {
     if leader == 0 {
         return Error::Timeout;
@@ -32,17 +33,17 @@ mod tests {
         let members: Vec<Member> = (1..=3).map(|id| Member { id, ..Member::default() }).collect();
         for (myself, leader, leader_since_ms, connected, error) in [
             (1, 0, 10_000, &[][..], Error::Timeout),
-            // A follower, and its connection to the leader.
+            // A follower checks its connection to the leader.
             (1, 2, 10_000, &[(2, 10_000)], Error::Timeout),
             (1, 2, 10_000, &[(2, BEGUN)], Error::Timeout),
             (1, 2, 10_000, &[(2, BEGUN + 1), (3, 10_000)], Error::TimeoutDueToConnectionLost),
             (1, 2, 10_000, &[(3, 10_000)], Error::TimeoutDueToConnectionLost),
-            // A leader, and its quorum.
+            // A leader checks its quorum.
             (2, 2, 10_000, &[(1, 10_000)], Error::Timeout),
             (2, 2, 10_000, &[(1, BEGUN + 1), (3, 10_000)], Error::Timeout),
             (2, 2, 10_000, &[(1, BEGUN + 1)], Error::TimeoutDueToConnectionLost),
             (2, 2, 10_000, &[], Error::TimeoutDueToConnectionLost),
-            // A leader found while the write was under way, within two election timeouts of its beginning.
+            // A leader was elected while the write was in flight, within two election timeouts of its start.
             (1, 2, BEGUN + 1, &[(2, 10_000)], Error::TimeoutDueToLeaderFail),
             (1, 2, BEGUN + 1_999, &[], Error::TimeoutDueToLeaderFail),
             (1, 2, BEGUN + 2_000, &[(2, 10_000)], Error::Timeout),

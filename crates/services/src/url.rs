@@ -1,4 +1,4 @@
-//! The URLs etcd's flags take: scheme and address, nothing else.
+//! Parses the URLs that etcd's flags accept, which consist of only a scheme and an address.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use std::fmt;
 pub struct Url {
     /// Scheme in lower case.
     pub scheme: String,
-    /// Host as written, IPv6 without brackets; for unix schemes the path.
+    /// The host as written, without brackets for IPv6. For Unix schemes, the socket path.
     pub host: String,
-    /// Port; 0 for unix schemes.
+    /// The port, or 0 for Unix schemes.
     pub port: u16,
 }
 
 impl Url {
-    /// Reads a URL by the rules of etcd's `types.NewURLs`.
+    /// Parses a URL by the rules of etcd's `types.NewURLs`.
     ///
     /// # Errors
-    /// etcd's words for what is wrong.
+    /// Returns etcd's error message if the URL is invalid.
     pub fn parse(text: &str) -> Result<Url, String> {
         let bad_scheme = || format!("URL scheme must be http, https, unix, or unixs: {text}");
         let (scheme, rest) = text.split_once(':').ok_or_else(bad_scheme)?;
@@ -45,17 +45,17 @@ impl Url {
         Ok(Url { scheme, host: host.to_string(), port })
     }
 
-    /// Whether it names a path and no address.
+    /// Returns whether the URL names a Unix socket.
     pub fn is_unix(&self) -> bool {
         self.scheme.starts_with("unix")
     }
 
-    /// Whether TLS is spoken there.
+    /// Returns whether the URL uses TLS.
     pub fn is_secure(&self) -> bool {
         matches!(self.scheme.as_str(), "https" | "unixs")
     }
 
-    /// Host and port as requests name them.
+    /// Returns the host and port for the authority of a request.
     pub fn authority(&self) -> String {
         match (self.is_unix(), self.host.contains(':')) {
             (true, _) => self.tls_host().to_owned(),
@@ -64,7 +64,8 @@ impl Url {
         }
     }
 
-    /// Whose certificate is expected there: the host's. A path that is no `name:port` has none, so it is this machine's.
+    /// Returns the server name to verify in TLS. For a socket path that does not have the form `name:port`, this is
+    /// `localhost`.
     pub fn tls_host(&self) -> &str {
         match self.host.split_once(':') {
             Some((host, _)) if self.is_unix() && !host.contains('/') => host,
@@ -73,10 +74,10 @@ impl Url {
         }
     }
 
-    /// Whether a listener can be bound to it: an IP address or `localhost` (F-7).
+    /// Checks that a listener can bind to the URL: its host must be an IP address or `localhost` (F-7).
     ///
     /// # Errors
-    /// etcd's words for it.
+    /// Returns etcd's error message for any other host.
     pub fn check_bindable(&self) -> Result<(), String> {
         let ip = self.host.parse::<std::net::IpAddr>().is_ok();
         if self.is_unix() || ip || self.host == "localhost" {
@@ -86,7 +87,7 @@ impl Url {
         }
     }
 
-    /// Whether only this machine reaches it.
+    /// Returns whether the URL is reachable only from this machine.
     pub fn is_loopback(&self) -> bool {
         let is_loopback = |ip: std::net::IpAddr| ip.is_loopback();
         self.scheme.starts_with("unix") || self.host == "localhost" || self.host.parse().is_ok_and(is_loopback)
@@ -96,7 +97,7 @@ impl Url {
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.is_unix() {
-            // A relative path, or one with two slashes, needs those of an authority before it.
+            // A relative path, or one that starts with two slashes, needs the `//` of an authority before it.
             true if self.host.starts_with("//") || !self.host.starts_with('/') => {
                 write!(f, "{}://{}", self.scheme, self.host)
             }

@@ -1,7 +1,13 @@
-//! Watch streams of one front thread: requests to the hub, the hub's responses to the streams.
+//! Implements the Watch service of one frontend thread. It passes requests to the thread's watch hub and the hub's
+//! responses to the streams.
 //!
-//! Responses gather per stream during a turn and leave as one batch at its end, so that a stream with a thousand
-//! watchers of one key costs one hand-over per change.
+//! Responses are collected per stream during a turn and sent as one batch at its end, so a stream with a thousand
+//! watchers on one key costs one handoff per change.
+//!
+//! Invariant: a watcher receives every revision that it requested exactly once, complete and in order, or is notified
+//! that the revision was compacted. A thread without watch streams is not subscribed to changes, so that writes do not
+//! wake it. Before it opens its first stream, it subscribes and then reloads the view, whereas the node publishes a
+//! view and then checks for subscribers. Every change is therefore either in that view or delivered to the hub.
 
 use std::sync::Arc;
 
@@ -26,37 +32,38 @@ use crate::seam::{CallId, Framed, Outbound, Status};
 use crate::service::Service;
 use crate::status::{Error, too_long};
 
-/// Identity of a watcher that could not be created (`clientv3.InvalidWatchID`).
+/// The ID of a watcher that could not be created (`clientv3.InvalidWatchID`).
 const NO_WATCH: i64 = -1;
 
-/// The service on one front thread.
+/// The Watch service of one frontend thread.
 pub struct WatchService {
     hub: Hub,
     calls: IdMap<(StreamKey, Caller)>,
     output: Output,
-    /// The node tells this thread of changes.
+    /// Whether this thread is subscribed to changes.
     is_told: bool,
-    /// No other member has what is here.
+    /// Whether this is the only member of the cluster.
     is_alone: bool,
-    /// What the member's numbers know of.
+    /// The statistics last reported to the metrics.
     counted: HubStats,
 }
 
-/// What the hub has said in this turn.
+/// The hub's output in this turn.
 #[derive(Default)]
 struct Output {
-    /// By stream key.
+    /// Indexed by stream key.
     streams: Vec<Option<Stream>>,
-    /// Streams with something to send, in the order of their first.
+    /// Streams with pending output, in the order of their first response.
     touched: Vec<StreamKey>,
-    /// Streams the hub has closed, and why.
+    /// Streams that the hub closed, with the reason.
     broken: Vec<(CallId, LogLine)>,
 }
 
 struct Stream {
     call: CallId,
     framed: Framed,
-    /// Length of a response that is longer than a message may be. It ends the stream, and nothing follows it.
+    /// The length of a response that exceeded the message size limit. It ends the stream, and later responses are
+    /// dropped.
     too_long: Option<usize>,
 }
 
@@ -81,7 +88,7 @@ impl Output {
 impl Sink for Output {
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes) {
         let Some(Stream { framed, too_long, .. }) = &mut self.streams[stream.0 as usize] else {
-            unreachable!("the hub speaks to open streams only");
+            unreachable!("the hub only responds on open streams");
         };
         if too_long.is_some() {
             return;
@@ -113,7 +120,7 @@ impl<N: NodeAccess> Service<N> for WatchService {
     fn open(&mut self, cx: &mut Context<N>, call: Call) {
         if !self.is_told {
             self.is_told = true;
-            // In this order: what this thread is not told from now on is in the state that it takes.
+            // Subscribe first and then reload the state, so that every change is either delivered or in that state.
             cx.node.want_changes(cx.front, true);
             cx.refresh();
             self.begin(&cx.published);
@@ -124,7 +131,7 @@ impl<N: NodeAccess> Service<N> for WatchService {
         self.calls.insert(call.id, (key, call.caller));
     }
 
-    /// A client that has no more requests still gets its events, so nothing happens when it says so.
+    /// Handles a watch request. A client that half-closes still gets its events, so `half_close` is not overridden.
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
         let Some((stream, caller)) = self.calls.get(&call) else { return };
         let stream = *stream;
@@ -134,7 +141,8 @@ impl<N: NodeAccess> Service<N> for WatchService {
         };
         match request {
             Some(RequestUnion::CreateRequest(request)) => {
-                // No key is the first one, and the past before the first revision is nobody's (W-3, W-4).
+                // An empty key means the first key. A negative start revision is canceled by the hub regardless of
+                // permissions (W-3, W-4).
                 let key: &[u8] = if request.key.is_empty() { &[0] } else { &request.key };
                 let need = Need::Read { key, range_end: &request.range_end };
                 match cx.check(caller, need) {
@@ -176,25 +184,25 @@ impl<N: NodeAccess> Service<N> for WatchService {
 }
 
 impl WatchService {
-    /// A service that, while it wants changes, is told of every one after the state it began with.
+    /// Creates a service that starts from `published`. While it is subscribed, it must receive every later change.
     pub fn new(options: HubOptions, published: &Published) -> Self {
         let hub = Hub::new(options, published.view.clone(), origin(published));
         let (calls, output, counted) = (IdMap::default(), Output::default(), HubStats::default());
         WatchService { hub, calls, output, is_told: false, is_alone: true, counted }
     }
 
-    /// Begins a turn with the state published last.
+    /// Starts a turn with the latest published state.
     pub(crate) fn begin(&mut self, published: &Published) {
         self.is_alone = published.is_alone;
         self.hub.begin_turn(&published.view, published.applied_index, origin(published));
     }
 
-    /// The changes of one apply batch; the state of this turn is at or past them.
+    /// Delivers the changes of one apply batch. The state of this turn must already include them.
     pub(crate) fn deliver(&mut self, batch: &Arc<EventBatch>) {
         self.hub.deliver(batch, &mut self.output);
     }
 
-    /// Time has passed.
+    /// Runs the hub's periodic work, and ends all streams if this member must not serve its state.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>, now_ms: u64) {
         if cx.published.withholds_state() {
             self.end_all(cx);
@@ -202,7 +210,8 @@ impl WatchService {
         self.hub.tick(now_ms, &mut self.output);
     }
 
-    /// The state turned out to be wrong: whoever is told of it is to go on at another member, from where it is.
+    /// Ends all streams because the local state cannot be trusted. Clients resume from their last revision on another
+    /// member.
     fn end_all<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         for call in self.calls.keys().copied().collect::<Vec<_>>() {
             self.close(call);
@@ -211,19 +220,19 @@ impl WatchService {
         }
     }
 
-    /// Whether watchers are catching up and could go on.
+    /// Returns whether any watcher that is catching up can make progress.
     pub(crate) fn pending(&self) -> bool {
         self.hub.pending()
     }
 
-    /// Lets watchers that catch up go on by one slice, if there are any.
+    /// Advances the watchers that are catching up by one slice.
     pub(crate) fn turn(&mut self) {
         if self.hub.pending() {
             self.hub.turn(&mut self.output);
         }
     }
 
-    /// Ends a turn: everything said in it goes out.
+    /// Ends a turn and sends all of its output.
     pub(crate) fn flush<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         let mut touched = std::mem::take(&mut self.output.touched);
         for key in touched.drain(..) {
@@ -237,7 +246,7 @@ impl WatchService {
             cx.node.log(&line);
             self.calls.remove(&call);
             cx.forget(call);
-            // Clients go on at another member by themselves, if there is one.
+            // Clients fail over on `Unhealthy`, which helps only if there is another member.
             cx.finish(call, if self.is_alone { Error::Corrupt } else { Error::Unhealthy });
         }
         let stats = self.hub.stats();
@@ -256,7 +265,7 @@ impl WatchService {
         self.hub.stats()
     }
 
-    /// Ends a stream behind what was said on it.
+    /// Sends a stream's pending output and then ends it.
     fn finish<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
         if let Some(Stream { call, framed, .. }) = self.close(call) {
             if !framed.is_empty() {
@@ -267,7 +276,7 @@ impl WatchService {
         }
     }
 
-    /// Forgets a stream, and gives what was still to be sent.
+    /// Removes a stream and returns it with its unsent output.
     fn close(&mut self, call: CallId) -> Option<Stream> {
         let (key, _) = self.calls.remove(&call)?;
         self.hub.close(key);
@@ -276,7 +285,7 @@ impl WatchService {
     }
 }
 
-/// What a client is told whose watcher is refused (W-7); the stream goes on.
+/// Builds the response for a rejected watcher (W-7). The stream stays open.
 fn refused<N: NodeAccess>(cx: &Context<N>, error: Error) -> BytesMut {
     let (code, text) = error.row();
     let mut response = BytesMut::new();
@@ -285,11 +294,11 @@ fn refused<N: NodeAccess>(cx: &Context<N>, error: Error) -> BytesMut {
         watch_id: NO_WATCH,
         created: true,
         canceled: true,
-        // As Go prints an error of gRPC.
+        // This is how Go formats a gRPC error.
         cancel_reason: format!("rpc error: code = {code:?} desc = {text}"),
         ..WatchResponse::default()
     };
-    body.encode(&mut response).expect("the buffer grows");
+    body.encode(&mut response).expect("the buffer grows as needed");
     response
 }
 

@@ -1,4 +1,4 @@
-//! Answers that are worked out in the background, because every other client of this thread would wait for them.
+//! Moves expensive responses to background threads, so that they do not delay the other clients of a frontend thread.
 
 use std::sync::Arc;
 
@@ -14,25 +14,25 @@ use crate::seam::{CallId, Status};
 use crate::service::Progress;
 use crate::status::Error;
 
-/// Bytes that an answer may read on the thread that serves its connection.
+/// Maximum number of bytes that a response may read on the frontend thread.
 const READ_AT_ONCE_BYTES: u64 = 1 << 20;
 
-/// Whether these read so much that it is to be done in the background.
+/// Returns whether these ranges read enough data to run in the background.
 pub(crate) fn is_heavy<'a>(view: &View, requests: impl IntoIterator<Item = &'a RangeRequest>) -> bool {
     let queries = requests.into_iter().filter_map(|request| range_query(request).ok());
     queries.map(|query| view.weight(&query)).fold(0, u64::saturating_add) > READ_AT_ONCE_BYTES
 }
 
 impl<N: NodeAccess> Context<N> {
-    /// Has the response but for its header made on a background thread, over the state published by then, or, while users and roles
-    /// are on, over the present one; not at all if the client has left by then.
+    /// Builds a response body on a background thread. The job reads the latest published state when it starts, or the
+    /// current state if auth is enabled. It is skipped if the client has canceled by then.
     pub(crate) fn work(
         &mut self,
         call: CallId,
         kind: WorkKind,
         make: impl FnOnce(&View) -> Result<Bytes, Status> + Send + 'static,
     ) -> Progress {
-        // What was allowed to be read is what stood there then.
+        // With auth enabled, read the same state that the permission check used.
         let allowed = self.published.auth.is_enabled().then(|| self.published.view.clone());
         let awaited = Arc::new(());
         let still = Arc::downgrade(&awaited);

@@ -1,4 +1,4 @@
-//! The calls of clients, counted by the version of the API that they speak (G-7).
+//! Counts client RPCs by the API version that the client reports (G-7).
 
 use std::str::Utf8Error;
 use std::sync::Arc;
@@ -9,19 +9,20 @@ use bytes::Bytes;
 use crate::access::NodeAccess;
 use crate::counts::ClientCalls;
 
-/// Versions of the client API that one front thread remembers. Clients choose the text, so that there must be an end.
+/// Maximum number of client API versions that one frontend thread caches. Clients choose the string, so the cache must
+/// be bounded.
 const VERSIONS_MAX: usize = 64;
-/// The version of a client that does not tell one.
+/// The version recorded for a client that does not report one.
 const UNKNOWN: &str = "unknown";
 
-/// The versions that one front thread has met: [`NodeAccess::client_calls`] is asked only for new ones.
+/// A per-thread cache of counters by version, so that [`NodeAccess::client_calls`] is called only for new versions.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     met: Vec<(Option<Bytes>, Arc<ClientCalls>)>,
 }
 
 impl Clients {
-    /// Counts a call. `Err` if the version is no text.
+    /// Counts an RPC. Fails if the version is not valid UTF-8.
     pub(crate) fn count(
         &mut self,
         version: Option<&Bytes>,
@@ -33,7 +34,7 @@ impl Clients {
             None => {
                 let text = version.map_or(Ok(UNKNOWN), |version| std::str::from_utf8(version))?;
                 let calls = node.client_calls(text);
-                // Those that were met first stay; the last place is for whoever comes.
+                // When the cache is full, the earliest versions stay and new ones reuse the last slot.
                 if self.met.len() == VERSIONS_MAX {
                     self.met.pop();
                 }

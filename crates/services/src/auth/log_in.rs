@@ -1,8 +1,8 @@
-//! Authenticate: a password for a token.
+//! Implements Authenticate, which exchanges a password for a token.
 //!
-//! The password is compared with the hash in a confirmed state, on a background thread, and the entry that assigns the token
-//! goes into the raft log without it. When that is applied the user may have got another password: then all begins anew.
-//! It takes as long to say no to a name that is not there as to a wrong password.
+//! After a read confirmation, a background thread compares the password with the stored hash. The entry that assigns
+//! the token then goes into the Raft log without the password. If the user's password has changed by the time that
+//! entry is applied, the login starts over. Rejecting an unknown user takes as long as rejecting a wrong password.
 
 use std::sync::Arc;
 
@@ -24,19 +24,19 @@ use crate::seam::CallId;
 use crate::service::Progress;
 use crate::status::Error;
 
-/// Times that a login begins anew at most: users whose passwords change faster have no use for a token.
+/// Maximum number of attempts per login. A user whose password changes faster than that has no use for a token.
 const TRIES_MAX: u32 = 5;
 
 pub(super) fn begin<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
     let AuthenticateRequest { name, password } = decode(body)?;
-    // Whoever asks is nobody yet: a token that has run out must not stand in the way of another one.
+    // Ignore the caller's credentials, so that an expired token does not prevent it from getting a new one.
     let call = Call { caller: Caller::default(), ..call };
     let id = call.id;
     cx.confirm(id, Wait::LogIn(Box::new(LogIn { call, name, password, hash: None, tries: 0 })));
     Ok(())
 }
 
-/// The state is confirmed: the password is compared with what stands there.
+/// Compares the password with the hash in the confirmed state.
 pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>) -> Progress {
     log_in.tries += 1;
     log_in.hash = match cx.published.auth.credentials(&log_in.name) {
@@ -66,7 +66,7 @@ pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>
     Ok(())
 }
 
-/// The password is right: orders the entry that gives the user a token.
+/// Proposes the entry that assigns a token, after the password has been verified.
 pub(super) fn assign<N: NodeAccess>(cx: &mut Context<N>, log_in: Box<LogIn>) -> Progress {
     let simple_token = cx.logins.draw_token()?;
     let request = InternalAuthenticateRequest { name: log_in.name.clone(), password: String::new(), simple_token };
@@ -74,7 +74,7 @@ pub(super) fn assign<N: NodeAccess>(cx: &mut Context<N>, log_in: Box<LogIn>) -> 
     cx.propose_for(&call, raft_request::AUTHENTICATE, &request.encode_to_vec(), Wait::LogIn(log_in))
 }
 
-/// The user has a token, which is good if the password still is.
+/// Responds with the assigned token, or starts over if the password has changed in the meantime.
 pub(super) fn logged_in<N: NodeAccess>(
     cx: &mut Context<N>,
     call: CallId,

@@ -1,7 +1,7 @@
-//! Search: keys that contain a text, sent as they are found.
+//! Implements Search, which streams the keys that contain a substring as it finds them.
 //!
-//! A piece of the keys is looked at at a time, in the state of then, and none while the client has enough to read. So a search
-//! holds nothing but the place where it goes on, and ends at once when its client leaves.
+//! The scan runs in steps, each against the state that is current at the time, and pauses under backpressure. Between
+//! steps a search holds only its position, so it ends as soon as the client disconnects.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -19,36 +19,36 @@ use crate::seam::{CallId, Made, Outbound, Status};
 use crate::service::Progress;
 use crate::status::{Error, ok};
 
-/// Most keys that one search finds.
+/// Maximum number of matches per search.
 const FOUND_MAX: usize = 10_000;
-/// Keys looked at in a piece: some milliseconds, which other answers may have to wait for.
+/// Keys scanned per step. A step takes a few milliseconds, and other responses may queue behind it.
 const PIECE_KEYS: usize = 50_000;
-/// Keys found in a piece, so that a message is short.
+/// Maximum number of matches per step, which keeps messages small.
 const PIECE_FOUND: usize = 500;
 
-/// A search on its way.
+/// A search in progress.
 pub(super) struct Search {
     caller: Caller,
     prefix: bytes::Bytes,
-    /// Locked while a piece is looked at; then nobody else looks at it.
+    /// Locked while a step runs. Nothing else accesses it during that time.
     rest: Arc<Mutex<Rest>>,
     at_work: bool,
-    /// The client has not read enough of what was sent.
+    /// Set while the stream is over its output budget.
     paused: bool,
 }
 
-/// What is left of a search.
+/// The remaining work of a search.
 struct Rest {
     needle: Needle,
     prefix: bytes::Bytes,
-    /// Where it goes on; `None`: nowhere.
+    /// The key to resume from, or `None` if the search has finished.
     next: Option<Vec<u8>>,
-    /// Keys that it may still find.
+    /// Number of further matches allowed.
     limit: usize,
 }
 
 impl Search {
-    /// Looks at no more until resumed.
+    /// Stops scanning until the search is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }
@@ -89,20 +89,20 @@ impl Browse {
         Ok(())
     }
 
-    /// Has the next piece looked at, unless one is already.
+    /// Schedules the next step, unless one is already running.
     pub(super) fn resume_search<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(search) = self.searches.get_mut(&call) else { return };
         search.paused = false;
         if search.at_work {
             return;
         }
-        // Roles may have changed since the last piece.
+        // The caller's permissions may have changed since the last step.
         if let Err(error) = check_prefix(cx, &search.caller, &search.prefix) {
             return self.end(cx, call, error.into());
         }
         search.at_work = true;
         let rest = Arc::downgrade(&search.rest);
-        // What is allowed to be read is what stands there now.
+        // With auth enabled, read the same state that the permission check used.
         let allowed = cx.published.auth.is_enabled().then(|| cx.published.view.clone());
         let work = move |view: &View| {
             let rest = rest.upgrade().ok_or(Error::Canceled)?;
@@ -113,7 +113,7 @@ impl Browse {
         cx.node.run_job(WorkKind::Answer, cx.ticket(call), Box::new(work));
     }
 
-    /// Sends what a piece has found, and has the next one looked at.
+    /// Sends the matches of a step and schedules the next one.
     pub(super) fn found<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<Made, Status>) {
         let Some(search) = self.searches.get_mut(&call) else { return };
         search.at_work = false;

@@ -1,5 +1,5 @@
-//! What calls wait for, and so what to do with the answer: some is the same for all services, and each has an own type
-//! for the rest, which only it makes and takes.
+//! Defines the continuations of waiting RPCs, which determine how a reply is handled. A few are shared by all services.
+//! For the rest, each service has its own type, which only that service creates and consumes.
 
 pub(crate) mod auth;
 pub(crate) mod cluster;
@@ -9,25 +9,25 @@ pub(crate) mod maintenance;
 
 use std::sync::Arc;
 
-/// What to do with the answer that a call waits for.
+/// How to handle the reply that an RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Send what apply made of a write.
+    /// Respond with the result of applying the write.
     Applied,
-    /// An alarm was raised because of a write over quota: refuse the write.
+    /// The write exceeded the quota and an alarm was proposed. Reject the write.
     OverQuota,
-    /// Send the response, which is made elsewhere but for its header. Where that is a background thread, it is made only if
-    /// this is still held.
+    /// Add a header to a response that is built elsewhere, and send it. A background job is skipped if `_awaited` has
+    /// been dropped.
     Made { _awaited: Option<Arc<()>> },
-    /// The service knows.
+    /// Resume the KV service.
     Kv(kv::Wait),
-    /// The service knows.
+    /// Resume the Lease service.
     Lease(lease::Wait),
-    /// The service knows.
+    /// Resume the Cluster service.
     Cluster(cluster::Wait),
-    /// The service knows.
+    /// Resume the Maintenance service.
     Maintenance(maintenance::Wait),
-    /// The service knows.
+    /// Resume the Auth service.
     Auth(auth::Wait),
 }
 

@@ -1,4 +1,4 @@
-//! Promotions of learners (C-6): what the leader looks at, and the entry that makes one.
+//! Validates learner promotions on the leader and builds their log entry (C-6).
 
 use cetera_node::published::Published;
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
@@ -8,10 +8,10 @@ use crate::access::NodeAccess;
 use crate::membership::Known;
 use crate::status::Error;
 
-/// What the leader looks at before it orders a promotion; the node looks at the learner's log.
+/// Runs the leader's checks before a promotion is proposed. The node separately checks that the learner has caught up.
 ///
 /// # Errors
-/// As etcd's leader refuses it.
+/// Returns the error that an etcd leader would return.
 pub fn may_promote(node: &impl NodeAccess, published: &Published, strict: bool, id: u64) -> Result<(), Error> {
     let others = published.progress.iter().map(|member| (member.member, member.matched));
     let matched: Vec<_> = others.chain([(published.member_id, published.committed_index)]).collect();
@@ -25,7 +25,7 @@ pub fn may_promote(node: &impl NodeAccess, published: &Published, strict: bool, 
     known.may_promote(id, &matched)
 }
 
-/// The entry.
+/// Builds the log entry that promotes `member`.
 pub fn promotion(request_id: u64, member: u64) -> ConfChange {
     let r#type = ConfChangeType::ConfChangeAddNode as i32;
     ConfChange { id: request_id, r#type, node_id: member, context: write_promotion(member).into() }

@@ -1,8 +1,9 @@
-//! Calls that a service makes to the others of its front thread, for a client of its own: what locks and elections are made of.
+//! Lets a service call other services on the same frontend thread on behalf of a client. Locks and elections are built
+//! from these internal RPCs.
 //!
-//! They are calls like a client's, with its rights, the quota and all bounds; only the admission of clients is behind them.
-//! What they are answered goes to the service that asked, and never to the front. They are made when the service has had
-//! its turn, so that no service ever runs inside another.
+//! An internal RPC runs with the client's permissions and is subject to the quota and all other limits. It skips only
+//! client admission, which the outer RPC has already passed. Its responses go to the calling service, never to the
+//! frontend. It starts after the calling service has returned, so one service never runs inside another.
 
 use bytes::Bytes;
 use cetera_proto::services::{MethodId, ServiceId};
@@ -13,41 +14,41 @@ use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::seam::{CallId, Outbound, Status};
 
-/// Ids from here on are calls made here. Those of clients and the slots of renewals are below.
+/// The first ID of internal RPCs. Client RPC IDs and renewal slots are lower.
 pub(crate) const INNER_CALLS: u64 = 3 << 62;
 
-/// The calls that the services of one front thread make to each other.
+/// The internal RPCs of one frontend thread.
 #[derive(Default)]
 pub(crate) struct InnerCalls {
     made: u64,
-    /// Who hears what each of the open ones is answered.
+    /// The calling service of each open RPC.
     askers: IdMap<ServiceId>,
     steps: Vec<Step>,
 }
 
-/// What is to be done with a call.
+/// A queued action on an internal RPC.
 pub(crate) enum Step {
-    /// To make it, with these messages.
+    /// Start it with these request messages.
     Begin(Call, Vec<Bytes>),
-    /// Its answers are not taken for now.
+    /// Pause its responses.
     Full(CallId),
-    /// They are taken again.
+    /// Resume its responses.
     Drained(CallId),
-    /// To end it.
+    /// Cancel it.
     Cancel(CallId),
 }
 
-/// What a call is answered.
+/// The output of an internal RPC.
 #[derive(Debug)]
 pub(crate) enum Heard {
-    /// A message. The end of a call that has one answer needs nobody's attention after it.
+    /// A response message. For a unary RPC, the `End` that follows can be ignored.
     Message(Bytes),
-    /// The end.
+    /// The final status.
     End(Status),
 }
 
 impl Heard {
-    /// The one answer, or why there is none.
+    /// Returns the response of a unary RPC, or its error.
     pub(crate) fn message(self) -> Result<Bytes, Status> {
         match self {
             Heard::Message(body) => Ok(body),
@@ -57,19 +58,19 @@ impl Heard {
 }
 
 impl InnerCalls {
-    /// What services have asked for since the last time.
+    /// Takes the actions queued since the last call.
     pub(crate) fn take_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
     }
 
-    /// Whether no call is open.
+    /// Returns whether no internal RPC is open.
     pub(crate) fn is_idle(&self) -> bool {
         self.askers.is_empty()
     }
 }
 
 impl<N: NodeAccess> Context<N> {
-    /// Makes a call for a caller. The answers come to `Service::heard` of the asker.
+    /// Queues an internal RPC on behalf of `caller`. Its responses go to `Service::heard` of `asker`.
     pub(crate) fn ask(
         &mut self,
         asker: ServiceId,
@@ -85,18 +86,18 @@ impl<N: NodeAccess> Context<N> {
         id
     }
 
-    /// Ends a call of ours: nothing is heard of it any more.
+    /// Cancels an internal RPC and discards its further output.
     pub(crate) fn hang_up(&mut self, call: CallId) {
         self.inner.askers.remove(&call);
         self.inner.steps.push(Step::Cancel(call));
     }
 
-    /// Has answers to a call of ours wait, or come again.
+    /// Pauses or resumes the responses of an internal RPC.
     pub(crate) fn hold(&mut self, call: CallId, is_full: bool) {
         self.inner.steps.push(if is_full { Step::Full(call) } else { Step::Drained(call) });
     }
 
-    /// Takes what is for services out of what this batch has for the front.
+    /// Extracts the output of internal RPCs from the batch's output for the frontend.
     pub(crate) fn take_heard(&mut self) -> Vec<(ServiceId, CallId, Heard)> {
         let mut heard = Vec::new();
         for outbound in self.out.extract_if(.., |outbound| outbound.call().0 >= INNER_CALLS) {

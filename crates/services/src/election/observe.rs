@@ -1,4 +1,5 @@
-//! Observe: each leader of an election and all that it proclaims, from now on (EL-4; `concurrency.Election.observe`).
+//! Implements Observe, which streams the current leader of an election, each later leader, and every value that they
+//! proclaim (EL-4; `concurrency.Election.observe`).
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
@@ -18,12 +19,12 @@ use crate::line::{end_of, prefix_of, read};
 use crate::seam::{CallId, Outbound, Status};
 use crate::status::ok;
 
-/// All who observe elections through this front thread.
+/// The election observers of one frontend thread.
 #[derive(Default)]
 pub(super) struct Observers {
-    /// By the client's call.
+    /// Keyed by the client's RPC.
     open: IdMap<Observer>,
-    /// The client's call, by the one that its observer has made.
+    /// Maps an observer's internal RPC to the client's RPC.
     asked: IdMap<CallId>,
 }
 
@@ -32,17 +33,17 @@ struct Observer {
     prefix: Bytes,
     stage: Stage,
     asked: CallId,
-    /// The client does not read what it was told.
+    /// Set while the client's stream is over its output budget.
     is_full: bool,
 }
 
 #[derive(Copy, Clone, Eq, PartialEq)]
 enum Stage {
-    /// Asks who leads.
+    /// Reading the current leader.
     Looking,
-    /// Nobody does: waits for the first who does.
+    /// Waiting for a first candidate, because there is no leader.
     Waiting,
-    /// Watches the leader's key.
+    /// Watching the leader's key.
     Following,
 }
 
@@ -61,10 +62,10 @@ impl Observers {
         self.open.insert(call.id, observer);
     }
 
-    /// The answer to a call of an observer's; given back if it is none.
+    /// Handles the output of an observer's internal RPC. Returns `heard` if the RPC does not belong to an observer.
     pub(super) fn heard<N: NodeAccess>(&mut self, cx: &mut Context<N>, asked: CallId, heard: Heard) -> Option<Heard> {
         let Some(&call) = self.asked.get(&asked) else { return Some(heard) };
-        let observer = self.open.get_mut(&call).expect("who has ended asks no more");
+        let observer = self.open.get_mut(&call).expect("an internal RPC belongs to an open observer");
         let goes_on = match heard {
             Heard::Message(body) => observer.go_on(cx, call, &body),
             Heard::End(status) => Err(status),
@@ -76,13 +77,13 @@ impl Observers {
         if goes_on.is_err() {
             self.end(cx, call);
             cx.forget(call);
-            // Whatever has ended it, clients of etcd see no more than an end.
+            // As in etcd, the stream ends with OK whatever the cause.
             cx.finish(call, ok());
         }
         None
     }
 
-    /// Forgets an observer, if this call is one.
+    /// Removes the observer of this RPC, if there is one.
     pub(super) fn end<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         if let Some(observer) = self.open.remove(&call) {
             self.asked.remove(&observer.asked);
@@ -90,7 +91,7 @@ impl Observers {
         }
     }
 
-    /// Tells no more until the client has read, or goes on.
+    /// Pauses or resumes an observer in response to backpressure.
     pub(super) fn hold<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, is_full: bool) {
         if let Some(observer) = self.open.get_mut(&call) {
             observer.is_full = is_full;
@@ -132,7 +133,7 @@ impl Observer {
         let WatchResponse { header, canceled, compact_revision, events, .. } = read(body)?;
         let header = header.unwrap_or_default();
         if compact_revision != 0 {
-            // What it was to begin with is gone; who leads now is not.
+            // The start revision has been compacted, but the current leader can still be read.
             cx.hang_up(self.asked);
             self.look(cx);
             return Ok(());
@@ -145,7 +146,7 @@ impl Observer {
             let kv = event.kv.unwrap_or_default();
             match self.stage {
                 Stage::Following if is_put => tell(cx, call, header, kv),
-                // The leader has gone.
+                // The leader's key was deleted.
                 Stage::Following => {
                     cx.hang_up(self.asked);
                     self.look(cx);
@@ -162,7 +163,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Tells of a leader that is new, and then of what it proclaims.
+    /// Reports a new leader and starts to watch its proclamations.
     fn follow<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, header: ResponseHeader, leader: KeyValue) {
         self.watch(cx, Stage::Following, leader.key.clone(), Bytes::new(), header.revision + 1);
         tell(cx, call, header, leader);

@@ -1,4 +1,7 @@
-//! Range: answered on the thread that received it, from a published view.
+//! Serves Range requests from a published view, normally on the thread that received them.
+//!
+//! A range never enters the Raft log and never blocks the writer, because views are immutable. Each turn has a byte
+//! budget and large ranges run in the background, so that point reads and watch events do not wait for large responses.
 
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{RangeTotals, View};
@@ -17,10 +20,10 @@ use crate::status::Error;
 use crate::work::is_heavy;
 
 impl Kv {
-    /// KV-1 to KV-10: at once if serializable, else once the read is confirmed.
+    /// Handles Range (KV-1 to KV-10). A linearizable range first waits for a read confirmation.
     pub(super) fn range<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
         let request: RangeRequest = decode(body)?;
-        // A learner has no part in a confirmation (G-10).
+        // A learner does not take part in read confirmation (G-10).
         if cx.published.is_learner && !call.caller.is_own && !request.serializable {
             return Err(Error::NotSupportedForLearner.into());
         }
@@ -34,7 +37,7 @@ impl Kv {
         Ok(())
     }
 
-    /// Serves a range now, or after those that wait already.
+    /// Serves a range now, or queues it if others are waiting or the turn's budget is spent.
     pub(super) fn range_in_turn<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -49,7 +52,7 @@ impl Kv {
         Ok(())
     }
 
-    /// Serves ranges that wait, as many as one turn may.
+    /// Serves queued ranges until the turn's budget is spent.
     pub(super) fn serve_ranges<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         while self.range_bytes < RANGES_PER_TURN_BYTES
             && let Some((call, asked)) = self.ranges.pop_front()
@@ -62,7 +65,7 @@ impl Kv {
         }
     }
 
-    /// Writes header and answer into one buffer; a long one is for the background.
+    /// Encodes the header and the response into one buffer. A large range goes to a background thread.
     fn serve_range<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -94,13 +97,13 @@ impl Kv {
     }
 }
 
-/// Whether the caller may read this range.
+/// Checks that the caller may read the range.
 pub(super) fn check<N: NodeAccess>(cx: &Context<N>, asked: &Asked<RangeRequest>) -> Result<(), Error> {
     let RangeRequest { key, range_end, .. } = &asked.request;
     cx.check(&asked.caller, Need::Read { key, range_end })
 }
 
-/// Appends kvs, more and count of the answer.
+/// Appends the `kvs`, `more` and `count` fields of the response.
 pub(super) fn range_into(view: &View, request: &RangeRequest, out: &mut BytesMut) -> Result<RangeTotals, Status> {
     let query = range_query(request)?;
     Ok(view.range(&query, out)?)

@@ -1,4 +1,5 @@
-//! RangeStream (KV-11, KV-12): a range in chunks of about one request's size, at one pinned revision.
+//! Implements RangeStream (KV-11, KV-12), which sends a range at one pinned revision in chunks of about the maximum
+//! request size.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_mvcc::{KeyValueRef, View};
@@ -21,23 +22,23 @@ use crate::status::{Code, Error, ok, other};
 /// Keys in the first chunk (`initialStreamChunkLimit`).
 const FIRST_CHUNK_KEYS: i64 = 10;
 
-/// A range on its way.
+/// A range stream in progress.
 pub(super) struct RangeStream {
-    /// Held to the end, so that all chunks show one moment.
+    /// Held until the end, so that all chunks come from the same state.
     view: View,
-    /// What is left: starts behind the last key sent.
+    /// The remaining range, which starts after the last key sent.
     rest: RangeRequest,
-    /// Keys asked for in all.
+    /// Total number of keys requested.
     limit: i64,
     /// Keys sent.
     sent: i64,
     /// Keys in the next chunk.
     chunk_keys: i64,
-    /// The client has not read enough of what was sent.
+    /// Set while the stream is over its output budget.
     paused: bool,
 }
 
-/// One `RangeStreamResponse`: field 1 is a range response in two parts.
+/// Encodes a `RangeStreamResponse` whose field 1 is the range response made of `head` and `body`.
 fn wrapped(head: &[u8], body: Bytes) -> Vec<Bytes> {
     let mut start = BytesMut::with_capacity(11 + head.len());
     start.put_u8(bytes_key(1));
@@ -50,7 +51,7 @@ impl Kv {
     pub(super) fn range_stream<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
         let request: RangeRequest = decode_of_stream(body)?;
         validate::range(&request)?;
-        // Order NONE passes with any target (`txn.IsDefaultOrdering`).
+        // Sort order NONE is accepted with any target (`txn.IsDefaultOrdering`).
         if request.sort_order != 0 && !(request.sort_order == 1 && request.sort_target == 0) {
             return Err(other(Code::Unimplemented, "RangeStream does not support custom sort orders"));
         }
@@ -96,7 +97,7 @@ impl Kv {
         Ok(())
     }
 
-    /// Goes on with the streams that are not too far ahead of their clients.
+    /// Continues the streams that are not paused by backpressure.
     pub(super) fn serve_streams<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         for call in std::mem::take(&mut self.going) {
             if self.streams.get(&call).is_some_and(|stream| !stream.paused) {
@@ -105,8 +106,8 @@ impl Kv {
         }
     }
 
-    /// Ends the streams that read at a compacted revision, as etcd's next chunk does: one that nobody reads would keep
-    /// all that the compaction gives back.
+    /// Ends the streams that read at a compacted revision, as etcd does at the next chunk. Otherwise a stalled stream
+    /// would pin all the space that the compaction frees.
     pub(super) fn end_compacted_streams<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         let compacted = cx.published.view.compacted();
         if std::mem::replace(&mut self.streams_compacted, compacted) == compacted {
@@ -122,8 +123,8 @@ impl Kv {
         });
     }
 
-    /// Sends chunks until the range ends or there are enough for one batch. The rest follows with the next turn, or when the
-    /// front says that what it has is on its way.
+    /// Sends chunks until the range ends or the batch reaches the stream budget. The stream continues in the next turn,
+    /// or when the frontend reports that its output has drained.
     pub(super) fn resume_stream<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(stream) = self.streams.get_mut(&call) else { return };
         stream.paused = false;
@@ -148,12 +149,12 @@ impl Kv {
 }
 
 impl RangeStream {
-    /// Produces no more until resumed.
+    /// Stops producing chunks until the stream is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }
 
-    /// Sends one chunk; its size, or `None` after the last.
+    /// Sends one chunk. Returns its size, or `None` if it was the last.
     fn next_chunk<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) -> Result<Option<usize>, Status> {
         self.rest.limit = self.chunk_keys.min(self.limit - self.sent);
         let mut body = BytesMut::new();
@@ -166,7 +167,7 @@ impl RangeStream {
         self.sent += totals.kvs as i64;
         let size = body.len();
         if !totals.more || self.sent == self.limit {
-            // `count` is of the whole range: what is left of it now, and what was sent before.
+            // `count` covers the whole range: the keys sent earlier plus those in the remaining range.
             body.truncate(kvs_bytes);
             if totals.more {
                 body.put_slice(&[int_key(3), 1]);
@@ -180,7 +181,7 @@ impl RangeStream {
         }
         body.truncate(kvs_bytes);
         cx.out.push(Outbound::Message { call, slices: wrapped(&[], body.freeze()) });
-        let mut next = last_key.expect("there is more, so something was sent").to_vec();
+        let mut next = last_key.expect("a chunk that is not the last has at least one key").to_vec();
         next.push(0);
         self.rest.key = next.into();
         self.chunk_keys = adjust(self.chunk_keys, size, cx.settings.max_request_bytes);
@@ -188,7 +189,7 @@ impl RangeStream {
     }
 }
 
-/// Keys for the next chunk, to keep its size between half and twice the target (`adjustChunkLimit`).
+/// Returns the key limit for the next chunk, aiming for between half and twice the target size (`adjustChunkLimit`).
 fn adjust(keys: i64, size: usize, target: usize) -> i64 {
     if size < target / 2 {
         keys.saturating_mul(2)
@@ -199,7 +200,7 @@ fn adjust(keys: i64, size: usize, target: usize) -> i64 {
     }
 }
 
-/// The kvs fields at the front of an answer's bytes, each as the range of its KeyValue.
+/// Returns the byte range of each `KeyValue` in the `kvs` fields at the start of an encoded response.
 fn kvs(answer: &[u8]) -> impl Iterator<Item = std::ops::Range<usize>> + '_ {
     let mut at = 0;
     std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! Txn: into the raft log, unless it only reads (TX-12).
+//! Handles Txn requests. A transaction goes through the Raft log unless it is read-only (TX-12).
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::TxnRequest;
@@ -15,7 +15,7 @@ use crate::seam::CallId;
 use crate::service::Progress;
 use crate::work::is_heavy;
 
-/// TX-1 to TX-13, Q-1.
+/// Handles Txn (TX-1 to TX-13, Q-1).
 pub(super) fn txn<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
     let request: TxnRequest = decode(body.clone())?;
     let cost = quota::txn(&request);
@@ -38,7 +38,7 @@ pub(super) fn txn<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -
     Ok(())
 }
 
-/// Evaluates a transaction that only reads, at the published revision.
+/// Evaluates a read-only transaction at the published revision.
 pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, call: CallId, asked: Asked<TxnRequest>) -> Progress {
     let Asked { caller, request } = asked;
     cx.check_txn(&caller, &request)?;

@@ -1,4 +1,4 @@
-//! What those in line ask, and how the answers are read.
+//! Builds the internal requests of the wait queue and decodes their responses.
 
 use bytes::Bytes;
 use cetera_mvcc::prefix_end;
@@ -13,12 +13,12 @@ use prost::Message;
 use crate::seam::Status;
 use crate::status::{Code, other};
 
-/// What the keys of all who stand in line for `name` begin with.
+/// Returns the key prefix of the queue for `name`.
 pub(crate) fn prefix_of(name: &[u8]) -> Bytes {
     [name, b"/"].concat().into()
 }
 
-/// The oldest key with this prefix, which ends with a slash.
+/// Builds a request for the oldest key under `prefix`, which must end with a slash.
 pub(crate) fn oldest(prefix: &Bytes) -> RangeRequest {
     RangeRequest {
         key: prefix.clone(),
@@ -31,9 +31,9 @@ pub(crate) fn oldest(prefix: &Bytes) -> RangeRequest {
     }
 }
 
-/// Where the keys with this prefix end, which ends with a slash.
+/// Returns the range end for `prefix`, which must end with a slash.
 pub(crate) fn end_of(prefix: &Bytes) -> Bytes {
-    prefix_end(prefix).expect("a slash has a next one").into()
+    prefix_end(prefix).expect("a prefix that ends with a slash has a range end").into()
 }
 
 pub(crate) fn put(put: PutRequest) -> RequestOp {
@@ -49,7 +49,7 @@ pub(super) fn range(range: RangeRequest) -> RequestOp {
     RequestOp { request: Some(request_op::Request::RequestRange(range)) }
 }
 
-/// Whether a number of a key stands so to this one.
+/// Builds a comparison of one field of `key` with `number`.
 pub(crate) fn compare(key: &Bytes, result: CompareResult, number: TargetUnion) -> Compare {
     let target = match number {
         TargetUnion::Version(_) => CompareTarget::Version,
@@ -74,7 +74,8 @@ pub(super) fn ranged(answer: Option<ResponseOp>) -> RangeResponse {
     }
 }
 
-/// What a neighbour answers is a message, unless there is a bug.
+/// Decodes the response to an internal RPC. A failure indicates a bug.
 pub(crate) fn read<M: Message + Default>(body: &Bytes) -> Result<M, Status> {
-    M::decode(body.clone()).map_err(|error| other(Code::Internal, format!("an inner answer cannot be read: {error}")))
+    M::decode(body.clone())
+        .map_err(|error| other(Code::Internal, format!("failed to decode an internal response: {error}")))
 }

@@ -1,22 +1,22 @@
-//! Passwords: hashed with bcrypt, which is slow on purpose, and compared with their hashes.
+//! Hashes and verifies passwords with bcrypt, which is deliberately slow.
 //!
-//! What was found right is remembered, so that a thousand clients which come back at once cost one comparison for each of
-//! their users. Remembered is a keyed hash of password and bcrypt hash, never the password. As the bcrypt hash has a salt of
-//! its own, this is right for this user with this password, and for nothing else; another password makes another one.
+//! Successful verifications are cached, so a thousand clients that reconnect at once cost one comparison per user. The
+//! cache stores a keyed hash of the password and its bcrypt hash, never the password itself. Each bcrypt hash has its
+//! own salt, so an entry matches only that user with that password, and a password change makes it obsolete.
 
 use bcrypt::Version;
 
 use super::secret::{Known, Print, Secret};
 
-/// Passwords that are remembered: some 2 MB.
+/// Capacity of the cache of verified passwords (about 2 MB).
 const REMEMBERED_MAX: usize = 16_384;
-/// Longest password in bytes: bcrypt looks at no more.
+/// Maximum password length in bytes. bcrypt ignores anything beyond it.
 pub(crate) const PASSWORD_BYTES_MAX: usize = 72;
 
-/// Salt and hash that a password is compared with for a user that does not exist: as slow as any, and never right.
+/// Dummy salt and hash for users that do not exist. Comparing with it takes the usual time and never succeeds.
 const NOBODYS: &str = ".....................................................";
 
-/// See the module.
+/// The password hasher and its cache of successful verifications.
 pub(crate) struct Passwords {
     cost: u32,
     key: Secret,
@@ -24,19 +24,19 @@ pub(crate) struct Passwords {
 }
 
 impl Passwords {
-    /// `cost` as bcrypt has it: each one more doubles the time.
+    /// Creates a hasher with this bcrypt cost. Each increment of `cost` doubles the time.
     pub(crate) fn new(cost: u32, key: Secret) -> Self {
         Passwords { cost, key, right: Known::new(REMEMBERED_MAX) }
     }
 
-    /// The hash of a new password, as Go writes it. Slow.
+    /// Hashes a new password in the format that Go uses. This is slow.
     pub(crate) fn hash(&self, password: &str, salt: [u8; 16]) -> String {
         let hash = bcrypt::hash_with_salt(password, self.cost, salt);
-        hash.expect("the cost was checked at the start").format_for_version(Version::TwoA)
+        hash.expect("the bcrypt cost was validated at startup").format_for_version(Version::TwoA)
     }
 
-    /// Whether this is the password of that hash; without a hash it is not, after as long a time. Slow, unless it was found
-    /// right before.
+    /// Returns whether `password` matches `hash`. Without a hash, returns false after the same amount of time. This is
+    /// slow unless the match is cached.
     pub(crate) fn compare(&self, password: &str, hash: Option<&[u8]>) -> bool {
         let Some(hash) = hash else {
             let nobodys = format!("$2a${:02}${NOBODYS}", self.cost);
@@ -52,7 +52,7 @@ impl Passwords {
         is_right
     }
 
-    /// Whether this was found to be the password of that hash. Quick.
+    /// Returns whether a match of `password` and `hash` is cached. This is fast.
     pub(crate) fn is_known(&self, password: &str, hash: &[u8]) -> bool {
         self.right.contains(&self.print(password, hash))
     }
@@ -74,7 +74,7 @@ mod tests {
         let hash = passwords.hash("secret", [7; 16]);
         assert!(hash.starts_with("$2a$04$") && hash.len() == 60, "{hash}");
         assert!(passwords.compare("secret", Some(hash.as_bytes())));
-        // As Go's bcrypt makes it.
+        // A hash produced by Go's bcrypt.
         let go = "$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga";
         assert!(passwords.compare("allmine", Some(go.as_bytes())));
         assert!(!passwords.compare("allmin", Some(go.as_bytes())));
@@ -97,6 +97,6 @@ mod tests {
     #[test]
     fn what_is_compared_for_nobody_is_a_hash() {
         let hash = format!("$2a$04${NOBODYS}");
-        assert!(matches!(bcrypt::verify("", &hash), Ok(false)), "else it would take no time");
+        assert!(matches!(bcrypt::verify("", &hash), Ok(false)), "an invalid hash would fail without the delay");
     }
 }

@@ -1,4 +1,4 @@
-//! A key that nobody outside this process knows, and what is made with it.
+//! Provides an HMAC key that is private to this process, and a cache of the digests computed with it.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -6,19 +6,19 @@ use std::sync::{Mutex, PoisonError};
 use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
 
-/// What only the holder of a secret can make of some text, and nobody can turn back into it.
+/// An HMAC digest. It cannot be computed without the secret, and does not reveal its input.
 pub(crate) type Print = [u8; 32];
 
-/// A key, ready to be used.
+/// An initialized HMAC key.
 #[derive(Clone)]
 pub(crate) struct Secret(Hmac<Sha256>);
 
 impl Secret {
     pub(crate) fn new(key: [u8; 32]) -> Self {
-        Secret(Hmac::new_from_slice(&key).expect("a key of any length will do"))
+        Secret(Hmac::new_from_slice(&key).expect("HMAC accepts keys of any length"))
     }
 
-    /// The print of a text that is given in parts. Where they meet makes no difference.
+    /// Returns the digest of the concatenated parts. The boundaries between parts do not affect it.
     pub(crate) fn print(&self, text: &[&[u8]]) -> Print {
         let mut mac = self.0.clone();
         text.iter().for_each(|part| mac.update(part));
@@ -26,9 +26,9 @@ impl Secret {
     }
 }
 
-/// Prints of what took long to find right. Costs some 100 bytes for each.
+/// A bounded set of digests of credentials that were expensive to verify. Each entry takes about 100 bytes.
 pub(crate) struct Known {
-    /// Beyond, the one found the longest ago goes.
+    /// The capacity. When it is exceeded, the oldest entry is evicted.
     most: usize,
     prints: Mutex<(HashSet<Print>, VecDeque<Print>)>,
 }

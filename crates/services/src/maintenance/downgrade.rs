@@ -1,5 +1,5 @@
-//! Downgrade (M-8): whether the cluster could go one minor version back, and the replicated word that it is to. Nothing
-//! here changes a version; deciding that is the leader's work (V-4).
+//! Implements Downgrade (M-8), which validates a downgrade by one minor version and replicates the decision to start or
+//! cancel it. It does not change the cluster version; the leader does that (V-4).
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse, downgrade_request::DowngradeAction};
@@ -17,7 +17,7 @@ use crate::seam::CallId;
 use crate::service::Progress;
 use crate::status::{Code, Error, other};
 
-/// Every answer rests on a confirmed read: an older state may know an older downgrade.
+/// Handles Downgrade. Every action waits for a read confirmation, because a stale state may show an earlier downgrade.
 pub(super) fn downgrade<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
     let request: DowngradeRequest = decode(body)?;
     let target = || target(&request.version).ok_or(Error::WrongDowngradeVersionFormat);
@@ -32,7 +32,7 @@ pub(super) fn downgrade<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: By
     Ok(())
 }
 
-/// The read is confirmed.
+/// Performs the action after its read is confirmed.
 pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, asked: Downgrade) -> Progress {
     let Downgrade { call, action } = asked;
     let set = match action {
@@ -46,7 +46,7 @@ pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, asked: Downgrade) -> Pro
         }
         Action::Cancel if cx.published.downgrade_target.is_some() => DowngradeInfoSetRequest::default(),
         Action::Cancel => {
-            // The client is told of no error, as in etcd 3.7.
+            // As in etcd 3.7, the client gets no error.
             let line = LogLine::new(Level::Warning, "failed to cancel downgrade");
             cx.node.log(&line.with("error", Error::NoInflightDowngrade.row().1));
             return respond(cx, call.id);
@@ -55,7 +55,7 @@ pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, asked: Downgrade) -> Pro
     cx.propose_for(&call, raft_request::DOWNGRADE_INFO_SET, &set.encode_to_vec(), Wait::DowngradeSet)
 }
 
-/// Exactly one minor version below the cluster's, and only one at a time.
+/// Checks that the target is exactly one minor version below the cluster version and that no downgrade is in progress.
 fn check<N: NodeAccess>(cx: &Context<N>, target: Version) -> Result<(), Error> {
     let cluster = Version::parse(&cx.published.cluster_version).ok_or(Error::ClusterVersionUnavailable)?;
     let allowed = cluster.minor.checked_sub(1).map(|minor| Version { minor, patch: 0, ..cluster });
@@ -68,7 +68,7 @@ fn check<N: NodeAccess>(cx: &Context<N>, target: Version) -> Result<(), Error> {
     Ok(())
 }
 
-/// Answers with the cluster's version.
+/// Responds with the cluster version.
 pub(super) fn respond<N: NodeAccess>(cx: &mut Context<N>, call: CallId) -> Progress {
     let cluster = &*cx.published.cluster_version;
     let version = cluster.rsplit_once('.').map_or(cluster, |(minor, _)| minor).to_string();
@@ -76,9 +76,10 @@ pub(super) fn respond<N: NodeAccess>(cx: &mut Context<N>, call: CallId) -> Progr
     Ok(())
 }
 
-/// A version as a cluster has one: without its patch number.
+/// Parses a target version and sets its patch number to 0, as in a cluster version.
 fn target(text: &str) -> Option<Version> {
-    // etcd's `convertToClusterVersion` adds the patch if it is missing, and no more; `semver.NewVersion` wants all three.
+    // etcd's `convertToClusterVersion` adds only a missing patch number, and `semver.NewVersion` requires all three
+    // numbers.
     let numbers = text.split(['-', '+']).next()?.split('.').count();
     let is_whole = numbers == 3 || numbers == 2 && !text.contains(['-', '+']);
     let version = Version::parse(text).filter(|_| is_whole && !text.starts_with('v'))?;

@@ -1,7 +1,9 @@
-//! Snapshot (M-6): the state of one moment as a file that etcd reads, streamed while the member serves on.
+//! Implements Snapshot (M-6), which streams the state as an etcd database file while the member keeps serving.
 //!
-//! The file is made in pieces on background threads. One piece is made at a time, and none while the client has enough to
-//! read: so nobody waits, and what is held is a piece or two. A client that leaves takes the rest with it.
+//! Background threads generate the file one piece at a time and pause under backpressure, so no thread waits for the
+//! client. If the client disconnects, the remaining work is dropped.
+//!
+//! Invariant: a snapshot is exactly one published state, and at most one or two pieces of the file are in memory.
 
 mod file;
 
@@ -23,25 +25,25 @@ use crate::seam::{CallId, Outbound, Status};
 use crate::service::Progress;
 use crate::status::{Error, ok};
 
-/// A snapshot on its way.
+/// A snapshot stream in progress.
 pub(super) struct SnapshotStream {
-    /// What is left of it. Locked while a piece is made; then nobody else looks at it.
+    /// The file generator. It is locked while a piece is generated, and nothing else accesses it during that time.
     file: Arc<Mutex<SnapshotFile>>,
-    /// A piece is being made.
+    /// Whether a piece is being generated.
     at_work: bool,
-    /// The client has not read enough of what was sent.
+    /// Set while the stream is over its output budget.
     paused: bool,
 }
 
 impl SnapshotStream {
-    /// Makes no more until resumed.
+    /// Stops generating pieces until the stream is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }
 }
 
 impl Maintenance {
-    /// Asks the node for its state.
+    /// Requests an export of the node's state.
     pub(super) fn snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
         let _: SnapshotRequest = decode_of_stream(body)?;
         cx.node.send(Event::Export(cx.ticket(call)));
@@ -49,7 +51,7 @@ impl Maintenance {
         Ok(())
     }
 
-    /// Begins to send it.
+    /// Starts to stream the exported state.
     pub(super) fn serve_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, state: StateExport) {
         let file = Arc::new(Mutex::new(SnapshotFile::new(state)));
         cx.stream(call, ServiceId::Maintenance);
@@ -57,7 +59,7 @@ impl Maintenance {
         self.resume_snapshot(cx, call);
     }
 
-    /// Has the next piece made, unless one is being made already.
+    /// Schedules the next piece, unless one is already being generated.
     pub(super) fn resume_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(stream) = self.snapshots.get_mut(&call) else { return };
         stream.paused = false;
@@ -68,13 +70,13 @@ impl Maintenance {
         let work = move |_: &_| {
             let file = file.upgrade().ok_or(Error::Canceled)?;
             let piece = file.lock().unwrap_or_else(PoisonError::into_inner).piece()?;
-            // The header of a response is made from this revision, and these have none.
+            // The revision is only used for a response header, and snapshot messages have none.
             Ok((0, piece))
         };
         cx.node.run_job(WorkKind::Answer, cx.ticket(call), Box::new(work));
     }
 
-    /// Sends a piece, and has the next one made.
+    /// Sends a piece and schedules the next one.
     pub(super) fn snapshot_piece<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,

@@ -5,8 +5,9 @@ const LONG_AGO: u64 = 1_000;
 /// Connected, but not for long enough.
 const JUST_NOW: u64 = NOW - HEALTHY_AFTER_MS + 1;
 
-/// Members by words: `v` a voter that is started, `u` one that is not, `l` a learner; then how it is connected to the
-/// first, which is this one: nothing for a long time, `?` only just, `-` not at all. Ids count from 1.
+/// A cluster described by one word per member. The letter is `v` for a started voter, `u` for an unstarted voter or `l`
+/// for a learner. The suffix describes its connection to the first member, which is the local one: none if healthy, `?`
+/// if just connected, `-` if disconnected. IDs start at 1.
 struct Group {
     members: Vec<Member>,
     since: Vec<Option<u64>>,
@@ -48,7 +49,7 @@ const UNHEALTHY: Result<(), Error> = Err(Error::Unhealthy);
 fn additions() {
     for (words, voter, learner) in [
         ("v", Ok(()), Ok(())),
-        // The second of two has not come yet.
+        // The second member has not started yet.
         ("v u-", NOT_STARTED, UNHEALTHY),
         ("v u", NOT_STARTED, Ok(())),
         ("v v", Ok(()), Ok(())),
@@ -62,7 +63,7 @@ fn additions() {
         ("v v v v-", Ok(()), Ok(())),
         ("v v v u-", Ok(()), Ok(())),
         ("v v v v- v-", UNHEALTHY, UNHEALTHY),
-        // Learners are not counted, neither for nor against.
+        // Learners do not count either way.
         ("v v v l-", Ok(()), Ok(())),
         ("v v- l", UNHEALTHY, UNHEALTHY),
         ("v l-", Ok(()), Ok(())),
@@ -81,7 +82,7 @@ fn removals() {
         ("v", 1, NOT_STARTED),
         ("v u-", 1, NOT_STARTED),
         ("v u-", 2, Ok(())),
-        // Of two that are well, each is needed.
+        // Either of two healthy members may be removed, but not while their connection is new.
         ("v v", 2, Ok(())),
         ("v v", 1, Ok(())),
         ("v v?", 2, UNHEALTHY),
@@ -97,9 +98,9 @@ fn removals() {
         ("v v v v-", 2, Ok(())),
         ("v v v v- v-", 2, UNHEALTHY),
         ("v v v v- v-", 4, Ok(())),
-        // A learner goes whatever the rest is like.
+        // A learner can always be removed.
         ("v v- v- l", 4, Ok(())),
-        // Who is not there is refused when the change is applied.
+        // An unknown member is rejected when the change is applied.
         ("v v v", 9, Ok(())),
         ("v", 9, Ok(())),
     ] {
@@ -109,7 +110,7 @@ fn removals() {
     }
 }
 
-/// C-6: with voters enough nothing is asked here; without, what etcd looks at first comes first.
+/// C-6: with enough started voters nothing is checked here. Otherwise errors take precedence as in etcd.
 #[test]
 fn promotions() {
     let not_ready = Err(Error::LearnerNotReady);
@@ -137,7 +138,7 @@ fn a_quorum_that_held() {
         ("v v v-", LONG_AGO, true),
         ("v v? v-", LONG_AGO, false),
         ("v v? v-", JUST_NOW, true),
-        // Of all members: a learner counts here.
+        // The majority is over all members, including learners.
         ("v v- l", LONG_AGO, true),
     ] {
         assert_eq!(Group::of(words).ask(true, |known| known.had_quorum_since(since)), held, "{words} since {since}");

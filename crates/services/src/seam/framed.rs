@@ -1,25 +1,25 @@
-//! Messages of one call gathered in the form in which they leave: each behind its gRPC prefix.
+//! Collects the response messages of one RPC in wire format, each preceded by its gRPC prefix.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Bytes before each message: a compression flag and a big-endian length.
+/// Length of the prefix: a compression flag and a big-endian length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// The prefix of a message of so many bytes, which is not compressed.
+/// Returns the prefix of an uncompressed message of `len` bytes.
 ///
 /// # Panics
-/// If no message may be as long.
+/// Panics if `len` does not fit in 32 bits.
 pub fn prefix(len: usize) -> [u8; PREFIX_BYTES] {
     let len = u32::try_from(len).expect("a response is below 4 GiB").to_be_bytes();
     [0, len[0], len[1], len[2], len[3]]
 }
 
-/// Parts shorter than this are copied in between their neighbours; longer ones are passed on as they are.
+/// Tails shorter than this are copied into the current buffer. Longer ones are shared without copying.
 const COPY_BYTES_MAX: usize = 4 << 10;
-/// A piece that has this many bytes is closed.
+/// The size at which the current buffer is sealed.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Messages of one call, framed.
+/// The framed messages of one RPC.
 #[derive(Debug, Default)]
 pub struct Framed {
     pieces: Vec<Bytes>,
@@ -29,7 +29,7 @@ pub struct Framed {
 }
 
 impl Framed {
-    /// Appends a message of two parts. The second may be shared with other calls.
+    /// Appends a message that consists of `head` and `tail`. The tail may be shared with other RPCs.
     pub fn push(&mut self, head: &[u8], tail: &Bytes) {
         let len = head.len() + tail.len();
         self.count += 1;
@@ -38,7 +38,7 @@ impl Framed {
             self.seal();
         }
         let copied = PREFIX_BYTES + head.len() + if tail.len() < COPY_BYTES_MAX { tail.len() } else { 0 };
-        // The first message gets what it needs; those that follow double it.
+        // The first message allocates what it needs, and the buffer doubles for later ones.
         self.open.reserve(copied);
         self.open.extend_from_slice(&prefix(len));
         self.open.extend_from_slice(head);
@@ -56,28 +56,28 @@ impl Framed {
         }
     }
 
-    /// Whether there is no message.
+    /// Returns whether there are no messages.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// How many messages there are.
+    /// Returns the number of messages.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Bytes of the messages without their prefixes.
+    /// Returns the total size of the messages, excluding prefixes.
     pub fn message_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The bytes to send.
+    /// Returns the bytes to send.
     pub fn into_pieces(mut self) -> Vec<Bytes> {
         self.seal();
         self.pieces
     }
 
-    /// The messages one by one, for fronts that do not speak gRPC.
+    /// Returns the individual messages without framing, for frontends that do not speak gRPC.
     pub fn into_messages(self) -> Vec<Bytes> {
         let mut bytes = Bytes::from(self.into_pieces().concat());
         let mut messages = Vec::new();

@@ -1,8 +1,8 @@
-//! The table, row by row against the contract.
+//! Checks the error table against the contract, row by row.
 
 use super::*;
 
-/// Contract 1.10 as it stands there: name, declared code, text.
+/// A copy of contract section 1.10: name, declared code and message.
 const CONTRACT: &str = "
 EmptyKey | InvalidArgument | etcdserver: key is not provided
 KeyNotFound | InvalidArgument | etcdserver: key not found
@@ -80,16 +80,16 @@ fn every_row_of_the_contract() {
             .find(|(ours, _)| ours.to_lowercase() == wanted)
             .unwrap_or_else(|| panic!("{name} is not in the table"));
         let (our_code, our_text) = error.row();
-        // G-18: the marked one loses its code on the wire.
+        // G-18: the marked error loses its code on the wire.
         let code = if code.ends_with('¹') { "Unknown" } else { code };
         assert_eq!((format!("{our_code:?}").as_str(), our_text), (code, text), "{name}");
         rows += 1;
     }
-    // Three of ours are not rows of that table: they escape etcd's mapping.
+    // Three errors are missing from that table because etcd does not map them.
     assert_eq!(rows + 3, Error::ALL.len());
 }
 
-/// G-18: a client that knows no texts tries again by the code.
+/// G-18: a client can decide whether to retry from the code alone.
 #[test]
 fn what_passes_says_so() {
     let words =
@@ -100,7 +100,7 @@ fn what_passes_says_so() {
         .filter(|(_, text)| words.iter().any(|word| text.contains(word)));
     let passing: Vec<_> = passing.collect();
     assert!(passing.len() >= words.len() && passing.iter().all(|(code, _)| *code == Code::Unavailable), "{passing:?}");
-    // Also through a lock or an election.
+    // The same holds for errors from locks and elections.
     assert_eq!(Status::from(Error::LeaderChanged).without_code().code, Code::Unavailable as u32);
     assert_eq!(Status::from(Error::LeaseNotFound).without_code().code, Code::Unknown as u32);
 }

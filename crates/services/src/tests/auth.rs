@@ -1,4 +1,4 @@
-//! Users and roles: logins, and what each call asks of whom.
+//! Tests logins and the permissions that each RPC requires.
 
 use cetera_proto::authpb::{Permission, UserAddOptions, permission};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
@@ -30,7 +30,7 @@ fn range(key: &'static str) -> RangeRequest {
 }
 
 impl Harness {
-    /// The end of a call for whom this shows.
+    /// Makes an RPC with this metadata and returns its final status.
     pub(super) fn end(&mut self, metadata: &CallMetadata, path: &str, request: &impl Message) -> Option<Status> {
         let call = self.front.open(path, metadata.clone());
         self.front.send(call, request);
@@ -54,7 +54,7 @@ impl Harness {
         let _: AuthRoleGrantPermissionResponse = self.ok("/etcdserverpb.Auth/RoleGrantPermission", &grant);
     }
 
-    /// Users `root`, `alice`, who has all keys from `a` to `b`, and `bob`, who has `c`; they are on.
+    /// Enables auth with the users `root`, `alice` (keys from `a` to `b`) and `bob` (key `c`).
     pub(super) fn with_users() -> Harness {
         let mut harness = Harness::new();
         harness.add_role("as", "a", "b");
@@ -84,13 +84,13 @@ fn who_has_the_password_gets_a_token() {
         let request = AuthenticateRequest { name: name.into(), password: password.into() };
         assert_eq!(harness.fails(AUTHENTICATE, &request), Error::AuthFailed.into());
     }
-    // The first one found right spares the others the time.
+    // The first successful login caches the result for later ones.
     let again = AuthenticateRequest { name: "alice".into(), password: "alice's".into() };
     let call = harness.front.call(AUTHENTICATE, &again);
     harness.front.turn(&mut Vec::new());
     let mut confirmed = harness.node.settle();
     harness.front.turn(&mut confirmed);
-    assert!(harness.node.0.borrow().work.is_empty(), "nothing is compared");
+    assert!(harness.node.0.borrow().work.is_empty(), "the cached password needs no bcrypt job");
     harness.turn();
     assert_eq!(harness.front.answer(call).status, Some(ok()));
 }
@@ -112,8 +112,8 @@ fn who_cannot_log_in() {
     assert_eq!(harness.end(&root, USER_ADD, &long).map(|status| status.code), Some(2));
 }
 
-/// Each call for nobody, for a wrong token, for a user without the right, for one with it, and for root. CVE-2026-33413
-/// (GHSA-q8m4-xhhv-38mg): some calls of etcd asked for nothing.
+/// Tries each RPC anonymously, with an invalid token, without the permission, with it, and as root. In CVE-2026-33413
+/// (GHSA-q8m4-xhhv-38mg), some of etcd's RPCs checked no permission.
 #[test]
 fn every_call_asks_for_its_right() {
     let mut harness = Harness::with_users();
@@ -189,14 +189,14 @@ fn every_call_asks_for_its_right() {
         assert_eq!(with == denied, right == Root, "{path}: {with:?}");
         assert!(root.is_some() && root != denied, "{path}: {root:?}");
     }
-    // For everybody; but who shows a token shows a good one.
+    // AuthStatus is open to all clients, but a token must be valid if there is one.
     assert_eq!(harness.end(&nobody(), AUTH_STATUS, &AuthStatusRequest {}), Some(ok()));
     assert_eq!(harness.end(&token("a.1"), AUTH_STATUS, &AuthStatusRequest {}), refused(Error::InvalidAuthToken));
     //
     let alice = AuthUserGetRequest { name: "alice".into() };
     let ends = users.each_ref().map(|user| harness.end(user, USER_GET, &alice));
     assert_eq!(ends, [refused(Error::PermissionDenied), Some(ok()), Some(ok())]);
-    // This process asks for itself.
+    // The process's own RPCs are permitted.
     let own = CallMetadata { is_own: true, ..CallMetadata::default() };
     assert_eq!(harness.end(&own, RANGE, &range("a")), Some(ok()));
 }
@@ -211,10 +211,10 @@ fn a_certificate_says_who_it_is() {
     assert_eq!(harness.end(&certificate(None), RANGE, &range("a")), refused(Error::UserEmpty));
     let bob = harness.log_in("bob");
     let both = CallMetadata { token: bob.token, ..certificate(Some("alice")) };
-    assert_eq!(harness.end(&both, RANGE, &range("a")), refused(Error::PermissionDenied), "the token goes first");
+    assert_eq!(harness.end(&both, RANGE, &range("a")), refused(Error::PermissionDenied), "the token takes precedence");
 }
 
-/// what changes between a write and its entry is no matter of the client's.
+/// an auth change between proposing and applying a write is invisible to the client.
 #[test]
 fn a_write_outlives_a_change_of_users() {
     let mut harness = Harness::with_users();
@@ -240,12 +240,12 @@ fn another_password_ends_the_tokens() {
     assert_eq!(harness.end(&root, "/etcdserverpb.Auth/UserChangePassword", &change), Some(ok()));
     assert_eq!(harness.end(&alice, RANGE, &range("a")), refused(Error::InvalidAuthToken));
     let old = AuthenticateRequest { name: "alice".into(), password: "alice's".into() };
-    assert_eq!(harness.end(&alice, AUTHENTICATE, &old), refused(Error::AuthFailed), "it was right before");
+    assert_eq!(harness.end(&alice, AUTHENTICATE, &old), refused(Error::AuthFailed), "the old password is rejected");
     let new = AuthenticateRequest { name: "alice".into(), password: "new".into() };
-    assert_eq!(harness.end(&alice, AUTHENTICATE, &new), Some(ok()), "a token that has ended is no hindrance");
+    assert_eq!(harness.end(&alice, AUTHENTICATE, &new), Some(ok()), "a revoked token does not block a login");
 }
 
-/// somebody logged in at another member, and is quicker here than the entry.
+/// a client logs in at another member and reaches this one before the token's entry does.
 #[test]
 fn a_member_that_is_behind_waits_for_the_token() {
     let mut harness = Harness::with_users();
@@ -289,7 +289,7 @@ fn watchers_need_the_whole_range() {
     let mut want = vec![(-1, true, reason); 5];
     want[0] = (0, false, String::new());
     assert_eq!(told.collect::<Vec<_>>(), want);
-    assert_eq!(harness.front.answer(call).status, None, "the stream goes on");
+    assert_eq!(harness.front.answer(call).status, None, "the stream stays open");
 }
 
 ///
@@ -307,7 +307,7 @@ fn leases_belong_to_who_may_write_their_keys() {
         let ttl = renewed.map(|message| LeaseKeepAliveResponse::decode(message).expect("a response").ttl);
         ttl.ok_or_else(|| harness.front.answer(call).status.clone())
     };
-    assert_eq!(renew(&mut harness, &bob), Ok(100), "without keys it is anybody's");
+    assert_eq!(renew(&mut harness, &bob), Ok(100), "any user may renew a lease without keys");
     let put = PutRequest { key: "a".into(), lease: 7, ..Default::default() };
     assert_eq!(harness.end(&alice, PUT, &put), Some(ok()));
     let denied = refused(Error::PermissionDenied);
@@ -327,7 +327,7 @@ fn leases_belong_to_who_may_write_their_keys() {
     assert_eq!(harness.end(&alice, REVOKE, &LeaseRevokeRequest { id: 7 }), Some(ok()));
 }
 
-/// The end of a lease whose time is over is nobody's request.
+/// Lease expiry does not run on behalf of any user.
 #[test]
 fn leases_end_while_users_are_on() {
     let mut harness = Harness::with_users();
@@ -337,7 +337,7 @@ fn leases_end_while_users_are_on() {
     assert_eq!(harness.end(&alice, PUT, &put), Some(ok()));
     let revision = harness.revision();
     harness.node.0.borrow_mut().now_ms += 10_000;
-    // After a pause the clock is given time to be believed.
+    // After a pause, the lessor waits for a while before it expires leases.
     for _ in 0..1_000 {
         harness.turn();
     }
@@ -381,7 +381,7 @@ fn older_members_are_not_given_what_they_do_not_know() {
     assert_eq!(harness.node.published().feature_level, 2);
 }
 
-/// What a slow read shows was allowed at that very moment.
+/// A background read uses the state against which it was authorized.
 #[test]
 fn a_long_answer_shows_what_was_allowed() {
     let mut harness = Harness::with_users();
@@ -394,7 +394,7 @@ fn a_long_answer_shows_what_was_allowed() {
     let call = harness.front.open(RANGE, alice);
     harness.front.send(call, &all);
     harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.front.answer(call).status, None, "it is worked out elsewhere");
+    assert_eq!(harness.front.answer(call).status, None, "the range runs in the background");
     let put = PutRequest { key: "a".into(), value: "later".into(), ..Default::default() };
     assert_eq!(harness.end(&root, PUT, &put), Some(ok()));
     let response = RangeResponse::decode(harness.front.take_messages(call).remove(0)).expect("a response");
@@ -402,7 +402,7 @@ fn a_long_answer_shows_what_was_allowed() {
     assert_eq!(harness.end(&nobody(), RANGE_STREAM, &all), refused(Error::UserEmpty));
 }
 
-/// What a member does for a lock or an election it does with the rights of who asks.
+/// Locks and elections run with the caller's permissions.
 #[test]
 fn locks_and_elections_need_the_keys_that_they_stand_for() {
     use cetera_proto::{v3electionpb as election, v3lockpb as lock};
@@ -425,12 +425,12 @@ fn locks_and_elections_need_the_keys_that_they_stand_for() {
     assert_eq!(harness.end(&bob, "/v3electionpb.Election/Resign", &resign), denied);
     let ask = election::LeaderRequest { name: "a".into() };
     assert_eq!(harness.end(&bob, "/v3electionpb.Election/Leader", &ask), denied);
-    // An observer that may not look is told nothing, and its stream ends.
+    // An observer without permission gets no response, and its stream ends.
     let call = harness.front.open("/v3electionpb.Election/Observe", bob.clone());
     harness.front.send(call, &ask);
     harness.turn();
     assert_eq!((harness.front.answer(call).messages.len(), harness.front.answer(call).status.clone()), (0, Some(ok())));
-    // Whoever gives up leaves the line, even if it has lost its rights meanwhile.
+    // A canceled waiter leaves the queue even if it has lost its permissions.
     let waiting = harness.front.open(LOCK, alice.clone());
     harness.front.send(waiting, &request("a", 0));
     harness.turn();
@@ -445,5 +445,5 @@ fn locks_and_elections_need_the_keys_that_they_stand_for() {
     harness.front.send(call, &all);
     harness.turn();
     let left = RangeResponse::decode(harness.front.answer(call).messages[0].clone()).expect("a response");
-    assert_eq!(left.count, 1, "the holder's");
+    assert_eq!(left.count, 1, "only the holder's key remains");
 }

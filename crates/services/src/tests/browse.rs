@@ -1,4 +1,4 @@
-//! Browse: folders, searches and changes, for whom they are, and at what pace.
+//! Tests the Browse service, including its permissions and backpressure.
 
 use cetera_proto::ceterapb::*;
 
@@ -62,7 +62,7 @@ fn folders_with_their_history() {
     let total = top.total.clone().expect("a total");
     assert_eq!((total.keys, total.history_revisions, &*top.after), (4, 3, &b""[..]));
     let all: ChildrenResponse = harness.ok(CHILDREN, &below(""));
-    assert_eq!((total.keys, total.bytes), (all.keys, all.bytes), "there is one way to count");
+    assert_eq!((total.keys, total.bytes), (all.keys, all.bytes), "both RPCs report the same totals");
     assert_eq!(top.folders[1].history_bytes, top.folders[1].bytes);
     let deep = FoldersRequest { depth: 2, ..asked.clone() };
     let first: FoldersResponse = harness.ok(FOLDERS, &FoldersRequest { limit: 2, ..deep.clone() });
@@ -88,7 +88,7 @@ fn a_search_finds_all_and_no_more_than_it_may() {
         let last = found.last().expect("at least one");
         (found.iter().map(|found| found.keys.len()).sum::<usize>(), found.len(), last.looked_at, last.of)
     };
-    // In messages that are short.
+    // The results are split into small messages.
     assert_eq!(search(&containing("Needle")), (1_200, 3, 1_200, 1_200));
     assert_eq!(search(&containing("needle")), (0, 1, 1_200, 1_200));
     assert_eq!(
@@ -109,7 +109,7 @@ fn a_search_waits_for_its_client_and_ends_with_it() {
     harness.answer_until_full(call);
     let sent = harness.front.answer(call).messages.len();
     harness.turn();
-    assert_eq!(harness.front.answer(call).messages.len(), sent, "nothing more is looked for");
+    assert_eq!(harness.front.answer(call).messages.len(), sent, "the search is paused");
     harness.front.drained(call);
     harness.turn();
     assert_eq!(harness.front.answer(call).status, Some(ok()));

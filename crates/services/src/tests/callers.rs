@@ -1,8 +1,8 @@
-//! Who calls: what a call shows, and what the process itself may do.
+//! Tests caller credentials and the RPCs that the process makes for itself.
 
 use super::*;
 
-/// A connection whose client has shown a certificate.
+/// Returns the metadata of a connection with a client certificate.
 pub(super) fn certificate(common_name: Option<&str>) -> CallMetadata {
     let common_name = common_name.map(str::to_owned);
     let peer = PeerIdentity { address: "127.0.0.1:1".to_string(), common_name };
@@ -13,7 +13,7 @@ fn range(key: &'static str) -> RangeRequest {
     RangeRequest { key: key.into(), ..Default::default() }
 }
 
-/// What a process calls for a client has no other way in than a socket: only its own calls have.
+/// In-process RPCs on behalf of a client pass admission like RPCs from a socket. Only the process's own RPCs skip it.
 #[test]
 fn calls_of_the_process_for_a_client_are_admitted_as_the_clients() {
     let mut harness = Harness::leaderless(None);
@@ -29,7 +29,7 @@ fn calls_of_the_process_for_a_client_are_admitted_as_the_clients() {
     assert_eq!(harness.front.answer(own).status, None);
 }
 
-/// A bug in the node, or in a service, costs one call and not the member.
+/// A bug in the node or a service fails one RPC, not the whole member.
 #[test]
 fn an_answer_of_another_kind_fails_its_call() {
     let mut harness = Harness::new();

@@ -1,4 +1,4 @@
-//! Members added, changed, promoted and removed, by one that stands alone.
+//! Tests adding, updating, promoting and removing members in a single-member cluster.
 
 use super::*;
 
@@ -27,7 +27,7 @@ fn a_learner_is_added_once() {
     let member = added.member.expect("the member");
     assert_eq!((member.name.as_str(), member.is_learner), ("", true));
     assert_eq!(member.peer_urls, ["http://a:1", "http://b:2"]);
-    // ID-2: the URLs and the second.
+    // ID-2: the ID derives from the URLs and the time in seconds.
     let seconds = harness.node.unix_ms() / 1_000;
     assert!(
         (seconds - 1..=seconds)
@@ -40,7 +40,11 @@ fn a_learner_is_added_once() {
     for bad in [&[][..], &["nonsense"], &["http://a:1", "http://b"]] {
         assert_eq!(harness.fails(ADD, &learner(bad)), Error::MemberBadUrls.into(), "{bad:?}");
     }
-    assert_eq!(harness.put("b", "2").header.expect("a header").revision, 3, "nothing of this is a revision");
+    assert_eq!(
+        harness.put("b", "2").header.expect("a header").revision,
+        3,
+        "membership changes do not advance the revision"
+    );
 }
 
 /// C-4 to C-6.
@@ -65,7 +69,7 @@ fn a_learner_is_changed_and_removed() {
     }
 }
 
-/// What a member that stands alone must not do to itself.
+/// A single member can neither remove nor promote itself.
 #[test]
 fn the_checks_are_made() {
     let mut harness = Harness::new();
@@ -73,7 +77,7 @@ fn the_checks_are_made() {
     assert_eq!(harness.fails(PROMOTE, &MemberPromoteRequest { id: MEMBER }), Error::MemberNotLearner.into());
 }
 
-/// C-6: by the leader alone.
+/// C-6: only the leader promotes.
 #[test]
 fn a_promotion_is_handed_to_the_leader() {
     let mut harness = Harness::new();
@@ -82,7 +86,7 @@ fn a_promotion_is_handed_to_the_leader() {
     harness.node.0.borrow_mut().published = Arc::new(follower);
     let call = harness.front.call(PROMOTE, &MemberPromoteRequest { id: 5 });
     harness.front.turn(&mut Vec::new());
-    let (ticket, member) = harness.node.0.borrow_mut().handed_on.pop().expect("handed on");
+    let (ticket, member) = harness.node.0.borrow_mut().handed_on.pop().expect("the promotion was forwarded");
     assert_eq!(member, 5);
     let body = MemberPromoteResponse { header: None, members: vec![Member { id: 5, ..Member::default() }] };
     harness.front.turn(&mut vec![Mail::Work(ticket, Ok((0, vec![body.encode_to_vec().into()])))]);
@@ -117,7 +121,7 @@ fn a_learner_serves_its_own_state_and_status() {
     for path in [PUT, DELETE, TXN, COMPACT, GRANT, KEEP_ALIVE, ALARM, ADD, STREAM, WATCH, HEALTH] {
         assert_eq!(answer(path, &|front| front.open(path, CallMetadata::default())), refused, "{path}");
     }
-    // This process asks for its health, and is not refused.
+    // The process's own health check is not rejected.
     let own = CallMetadata { is_own: true, ..CallMetadata::default() };
     let call = harness.front.open(RANGE, own);
     harness.front.send(call, &range(false));

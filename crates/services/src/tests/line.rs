@@ -1,4 +1,4 @@
-//! Locks and elections that a member waits for on behalf of its clients.
+//! Tests the server-side locks and elections.
 
 use cetera_proto::v3electionpb::*;
 use cetera_proto::v3lockpb::*;
@@ -37,7 +37,7 @@ impl Harness {
         }
     }
 
-    /// What a call has answered, once it has ended well.
+    /// Returns the response of an RPC that has succeeded, or `None` if it is still open.
     fn answered<R: Message + Default>(&self, call: CallId) -> Option<R> {
         let answer = self.front.answer(call);
         let status = answer.status.as_ref()?;
@@ -49,7 +49,7 @@ impl Harness {
         self.front.answer(call).status.is_none()
     }
 
-    /// Keys and revisions of their creation, the oldest first.
+    /// Returns the queued keys with their create revisions, oldest first.
     fn queue(&mut self, prefix: &'static str) -> Vec<(Bytes, i64)> {
         let end = [&prefix.as_bytes()[..prefix.len() - 1], b"0"].concat().into();
         let range =
@@ -69,7 +69,7 @@ impl Harness {
     }
 }
 
-/// LK-1, LK-2: in the order of their coming, each with the key that Go's clients would have.
+/// LK-1, LK-2: waiters acquire the lock in arrival order, with the same keys that Go's clients use.
 #[test]
 fn a_lock_goes_from_one_to_the_next() {
     let mut harness = Harness::new();
@@ -80,20 +80,20 @@ fn a_lock_goes_from_one_to_the_next() {
     assert!(harness.waits(second) && harness.waits(third));
     assert_eq!(harness.queue("l/"), [("l/10".into(), 2), ("l/2a".into(), 3), ("l/3".into(), 4)]);
     assert_eq!(harness.unlock(first.key), 5);
-    let second: LockResponse = harness.answered(second).expect("it is its turn");
+    let second: LockResponse = harness.answered(second).expect("the lock was acquired");
     assert_eq!((second.key.as_ref(), second.header.expect("a header").revision), (&b"l/2a"[..], 5));
     assert!(harness.waits(third));
-    // The end of the lease is the end of the lock.
+    // Revoking the lease releases the lock.
     let _: LeaseRevokeResponse = harness.ok(REVOKE, &LeaseRevokeRequest { id: 0x2a });
-    assert_eq!(harness.answered::<LockResponse>(third).expect("it is its turn").key, "l/3");
-    assert!(!harness.node.0.borrow().wants_changes, "nobody watches any more");
-    // A key that is not there is no error.
+    assert_eq!(harness.answered::<LockResponse>(third).expect("the lock was acquired").key, "l/3");
+    assert!(!harness.node.0.borrow().wants_changes, "no watchers remain");
+    // Unlocking a missing key is not an error.
     assert_eq!(harness.unlock("l/2a".into()), 6);
     let none = UnlockRequest::default();
     assert_eq!(harness.fails(UNLOCK, &none), unknown("etcdserver: key is not provided"));
 }
 
-/// LK-1: who brings no lease gets one of a minute.
+/// LK-1: a request without a lease gets one with a TTL of a minute.
 #[test]
 fn a_lock_without_a_lease_has_its_own() {
     let mut harness = Harness::new();
@@ -106,7 +106,7 @@ fn a_lock_without_a_lease_has_its_own() {
     let ask = LeaseTimeToLiveRequest { id: lease.id, keys: false };
     let told: LeaseTimeToLiveResponse = harness.ok("/etcdserverpb.Lease/LeaseTimeToLive", &ask);
     assert_eq!(told.granted_ttl, 60);
-    // Who gives up leaves neither key nor lease.
+    // A canceled waiter leaves neither its key nor its lease behind.
     let waiting = harness.call(LOCK, &lock(0));
     assert_eq!((harness.queue("l/").len(), leases(&mut harness).leases.len()), (2, 2));
     harness.give_up(waiting);
@@ -136,7 +136,7 @@ fn who_gives_up_leaves_the_line() {
     assert_eq!(harness.queue("l/"), [("l/1".into(), 2), ("l/3".into(), 4)]);
     harness.unlock(first.key);
     assert!(!harness.waits(third));
-    // Also who leaves before its key is there, and in the very batch that it came in.
+    // The same holds if it is canceled before its key exists, even in the batch in which it arrived.
     harness.grant([4]);
     for turn_between in [true, false] {
         let fourth = harness.front.call(LOCK, &lock(4));
@@ -148,7 +148,7 @@ fn who_gives_up_leaves_the_line() {
     }
 }
 
-/// A client whose connection is lost comes back with its lease, maybe before this member has noticed.
+/// A client that loses its connection retries with the same lease, possibly before this member notices.
 #[test]
 fn a_call_that_is_given_up_takes_nothing_from_the_one_after_it() {
     let mut harness = Harness::new();
@@ -157,17 +157,18 @@ fn a_call_that_is_given_up_takes_nothing_from_the_one_after_it() {
     let lost = harness.call(LOCK, &lock(2));
     let again = harness.call(LOCK, &lock(2));
     harness.give_up(lost);
-    assert_eq!(harness.queue("l/"), [("l/1".into(), 2), ("l/2".into(), 3)], "its place in line is kept");
+    assert_eq!(harness.queue("l/"), [("l/1".into(), 2), ("l/2".into(), 3)], "the retry keeps its queue position");
     harness.unlock(first.key);
-    let held: LockResponse = harness.answered(again).expect("it is its turn");
-    // The holder may ask again, and give that up on its way.
+    let held: LockResponse = harness.answered(again).expect("the lock was acquired");
+    // The holder may request the lock again and cancel that request in flight.
     let third = harness.front.call(LOCK, &lock(2));
     harness.front.turn(&mut Vec::new());
     harness.give_up(third);
     assert_eq!(harness.queue("l/"), [(held.key, 3)]);
 }
 
-/// The client leaves while its turn comes: the front has dropped the answer, and tells it in the next batch.
+/// The client cancels just as it acquires the lock. The frontend drops the response and reports the cancellation in the
+/// next batch.
 #[test]
 fn a_lock_does_not_go_to_who_has_left() {
     let mut harness = Harness::new();
@@ -181,12 +182,12 @@ fn a_lock_does_not_go_to_who_has_left() {
     let given = harness.call(LOCK, &lock(1));
     let again = harness.call(LOCK, &lock(1));
     harness.give_up(again);
-    assert_eq!(harness.queue("l/").len(), 1, "it was held before");
+    assert_eq!(harness.queue("l/").len(), 1, "the earlier RPC still holds the lock");
     for now_ms in 1..5 {
         harness.front.tick(now_ms);
     }
     harness.give_up(given);
-    assert_eq!(harness.queue("l/").len(), 1, "that was long ago");
+    assert_eq!(harness.queue("l/").len(), 1, "a late cancellation does not release the lock");
 }
 
 #[test]
@@ -197,7 +198,7 @@ fn what_cannot_be_removed_now_is_removed_later() {
     let second = harness.call(LOCK, &lock(2));
     harness.front.cancel(second);
     harness.front.turn(&mut Vec::new());
-    // The node refuses the removal, as it does without a leader.
+    // The node rejects the cleanup, as it does when there is no leader.
     let proposal = {
         let mut inner = harness.node.0.borrow_mut();
         let at = inner.events.iter().position(|event| matches!(event, Event::Propose(_))).expect("the removal");
@@ -249,11 +250,11 @@ fn an_election_has_one_leader_and_then_the_next() {
     let resign = ResignRequest { leader: Some(one) };
     let resigned: ResignResponse = harness.ok(RESIGN, &resign);
     assert_eq!(resigned.header.expect("a header").revision, 5);
-    let won: CampaignResponse = harness.answered(waiting).expect("it leads");
-    // As in Go, the header is that of the answer which put the key.
+    let won: CampaignResponse = harness.answered(waiting).expect("the campaign succeeded");
+    // As in Go, the header comes from the response that put the key.
     assert_eq!((won.header.expect("a header").revision, won.leader.expect("a leader").rev), (3, 3));
     assert_eq!(leader(&mut harness), "two");
-    // Who has resigned can do it again, and say no more.
+    // A former leader can resign again but cannot proclaim.
     let _: ResignResponse = harness.ok(RESIGN, &resign);
     assert_eq!(harness.fails(PROCLAIM, &proclaim), unknown("election: not leader"));
     let missing = unknown("\"leader\" field must be provided");
@@ -271,7 +272,7 @@ fn a_candidate_without_a_lease_never_leads() {
     assert_eq!(harness.front.answer(waiting).status, Some(unknown("election: not leader")));
 }
 
-/// A leader that proclaims without telling its lease keeps it.
+/// A Proclaim request without a lease keeps the key's lease.
 #[test]
 fn what_is_proclaimed_goes_with_the_lease() {
     let mut harness = Harness::new();
@@ -304,9 +305,9 @@ fn who_observes_sees_each_leader_and_what_it_proclaims() {
     let _: ResignResponse = harness.ok(RESIGN, &ResignRequest { leader: won.leader });
     assert!(!harness.waits(waiting));
     assert_eq!(seen(&mut harness), [(4, "uno".into()), (5, "two".into())]);
-    // Who does not read is told no more, and then what it has missed.
+    // A slow observer is paused, and later receives what it missed.
     harness.front.services().full(observer);
-    let two = harness.answered::<CampaignResponse>(waiting).expect("it leads").leader;
+    let two = harness.answered::<CampaignResponse>(waiting).expect("the campaign succeeded").leader;
     for value in ["dos", "deux"] {
         let proclaim = ProclaimRequest { leader: two.clone(), value: value.into() };
         let _: ProclaimResponse = harness.ok(PROCLAIM, &proclaim);

@@ -1,4 +1,4 @@
-//! MoveLeader and Downgrade.
+//! Tests MoveLeader and Downgrade.
 
 use super::*;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
@@ -13,7 +13,7 @@ fn only_a_voter_can_lead() {
         let status = harness.fails(MOVE_LEADER, &MoveLeaderRequest { target_id });
         assert_eq!(status, Error::BadLeaderTransferee.into());
     }
-    // The leader has not far to go.
+    // A transfer to the current leader succeeds immediately.
     let moved: MoveLeaderResponse = harness.ok(MOVE_LEADER, &MoveLeaderRequest { target_id: MEMBER });
     assert_eq!(moved.header, None);
 }
@@ -48,7 +48,7 @@ fn a_downgrade_is_replicated_until_it_is_cancelled() {
     let mut harness = Harness::new();
     let info = |harness: &mut Harness| {
         let status: StatusResponse = harness.ok("/etcdserverpb.Maintenance/Status", &StatusRequest {});
-        let info = status.downgrade_info.expect("always told");
+        let info = status.downgrade_info.expect("downgrade info is always set");
         (info.enabled, info.target_version)
     };
     assert_eq!(info(&mut harness), (false, String::new()));
@@ -58,7 +58,7 @@ fn a_downgrade_is_replicated_until_it_is_cancelled() {
     for action in [DowngradeAction::Enable, DowngradeAction::Validate] {
         assert_eq!(harness.fails(DOWNGRADE, &asking(action, "3.6.0")), Error::DowngradeInProcess.into());
     }
-    // The second one finds nothing to cancel, and says so in the log alone.
+    // The second request has nothing to cancel, which is only logged.
     for _ in 0..2 {
         let _: DowngradeResponse = harness.ok(DOWNGRADE, &asking(DowngradeAction::Cancel, ""));
         assert_eq!(info(&mut harness), (false, String::new()));

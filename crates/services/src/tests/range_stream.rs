@@ -1,4 +1,4 @@
-//! Ranges that come in pieces, as fast as their client takes them.
+//! Tests the chunking and backpressure of RangeStream.
 
 use super::*;
 
@@ -20,7 +20,10 @@ fn range_streams_add_up_to_the_range() {
         let messages = harness.front.take_messages(call);
         assert_eq!(messages.len() > 1, limit != 5);
         for message in messages {
-            let chunk = RangeStreamResponse::decode(message).expect("a chunk").range_response.expect("it is there");
+            let chunk = RangeStreamResponse::decode(message)
+                .expect("a chunk")
+                .range_response
+                .expect("the chunk has a range response");
             assert!(merged.header.is_none(), "the header comes last");
             merged.kvs.extend(chunk.kvs);
             (merged.header, merged.count, merged.more) = (chunk.header, chunk.count, chunk.more);
@@ -35,7 +38,7 @@ fn range_streams_add_up_to_the_range() {
     assert_eq!(status.message, "RangeStream does not support revision filters");
 }
 
-/// A range stream of more than two turns' worth, just begun.
+/// Starts a range stream that needs more than two turns.
 fn long_range_stream() -> (Harness, CallId) {
     let mut harness = Harness::new();
     for n in 0..600 {
@@ -67,7 +70,7 @@ fn a_range_stream_waits_for_its_client() {
     assert!(first + second + third > 600 * 4_000);
 }
 
-/// The front says that there is room again only if it said before that there was none.
+/// The frontend reports a drained stream only if it reported the stream as full before.
 #[test]
 fn a_range_stream_that_nobody_reads_ends_when_its_revision_is_compacted() {
     let (mut harness, call) = long_range_stream();

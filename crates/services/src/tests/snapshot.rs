@@ -1,4 +1,4 @@
-//! Snapshot: the file of one moment, at the pace of its client.
+//! Tests that snapshots are consistent and respect backpressure.
 
 use cetera_bolt::file::Database;
 use cetera_bolt::schema::{Records, Tables};
@@ -8,7 +8,7 @@ use super::*;
 
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
-/// Some pieces' worth of keys, a lease, a deletion, a compaction.
+/// Creates a state with enough keys for several pieces, a lease, a deletion and a compaction.
 fn filled() -> Harness {
     let mut harness = Harness::new();
     let _: LeaseGrantResponse = harness.ok(GRANT, &LeaseGrantRequest { id: 7, ttl: 600 });
@@ -35,10 +35,10 @@ fn a_snapshot_is_one_moment_and_waits_for_its_client() {
     let revision = harness.revision();
     let view = harness.node.published().view.clone();
     let call = harness.front.call(SNAPSHOT, &SnapshotRequest {});
-    // One piece is there and one is on its way. No other follows before there is room.
+    // One piece has been sent and one is in flight. No more follow until the stream drains.
     harness.answer_until_full(call);
     let sent = harness.front.answer(call).messages.len();
-    // Neither writes nor a compaction meanwhile are in it.
+    // Later writes and compactions are not part of the snapshot.
     harness.put("k001", "new");
     let now = harness.revision();
     let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision: now, physical: true });
@@ -51,7 +51,7 @@ fn a_snapshot_is_one_moment_and_waits_for_its_client() {
 
     let responses = responses(&harness.front.answer(call).messages);
     assert!(responses.len() > sent + 8, "most of it came later");
-    let (sum, database) = responses.split_last().expect("there are some");
+    let (sum, database) = responses.split_last().expect("at least one response");
     assert_eq!((sum.blob.len(), sum.remaining_bytes), (SUM_BYTES, 0));
     let mut left = database.iter().map(|response| response.blob.len() as u64).sum::<u64>();
     for response in database {
@@ -78,7 +78,7 @@ fn a_snapshot_is_one_moment_and_waits_for_its_client() {
             tombstones.push(last);
         }
     }
-    // The leased key, 699 others that live, one that was deleted where the compaction was, and the last one.
+    // The leased key, 699 other live keys, the tombstone at the compacted revision, and the last key.
     assert_eq!((count, tombstones, last), (702, vec![revision - 1], revision));
 }
 

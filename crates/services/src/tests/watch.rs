@@ -1,4 +1,4 @@
-//! Watch streams through the services, against a real node.
+//! Tests watch streams through the services against a real node.
 
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 
@@ -19,7 +19,7 @@ impl Harness {
         self.call(WATCH, &create(key))
     }
 
-    /// What a stream has been sent since the last time: watch id, header's revision, revisions of the events.
+    /// Takes the new responses of a stream, each as its watch ID, header revision and event revisions.
     fn told(&mut self, call: CallId) -> Vec<(i64, i64, Vec<i64>)> {
         let told = self.front.take_messages(call).into_iter().map(|message| {
             let response = WatchResponse::decode(message).expect("a response");
@@ -84,7 +84,7 @@ fn a_change_right_before_the_first_stream_is_not_lost() {
     let before = harness.node.published();
     harness.put("a", "1");
     {
-        // The node has written, and found nobody to tell, while the front took its calls.
+        // The node applied a write and found no subscriber while the frontend was accepting RPCs.
         let inner = &mut *harness.node.0.borrow_mut();
         inner.published_then = Some(std::mem::replace(&mut inner.published, before));
     }
@@ -114,13 +114,13 @@ fn w17_a_request_of_no_kind_is_ignored_and_one_that_is_no_message_ends_the_strea
     assert_eq!(harness.told(call), [(0, 1, vec![]), (0, 2, vec![2])]);
     assert_eq!(harness.front.answer(call).status, None);
     harness.front.send(call, &create("b"));
-    // A WatchRequest's field 1 that is cut off.
+    // A WatchRequest with a truncated field 1.
     harness.front.send(call, &Unfinished);
     harness.turn();
     assert_eq!(harness.told(call), [(1, 2, vec![])]);
     let status = harness.front.answer(call).status.clone().expect("the stream ended");
     assert_eq!((status.code, status.message.starts_with("grpc: failed to unmarshal")), (13, true));
-    // Nobody is told of what comes now.
+    // No watcher receives later changes.
     harness.put("a", "2");
     assert_eq!(harness.front.services().watch.stats().watchers, 0);
 }
@@ -192,7 +192,7 @@ fn w19_a_full_stream_waits_and_misses_nothing() {
     assert_eq!(harness.told(slow), [(0, 12, vec![12])]);
 }
 
-/// Bytes that are no message.
+/// Encodes to a malformed message.
 #[derive(Clone, Debug, Default)]
 struct Unfinished;
 
@@ -208,7 +208,7 @@ impl Message for Unfinished {
         _: &mut impl bytes::Buf,
         _: prost::encoding::DecodeContext,
     ) -> Result<(), prost::DecodeError> {
-        unreachable!("it is only ever sent")
+        unreachable!("this message is never decoded")
     }
 
     fn encoded_len(&self) -> usize {

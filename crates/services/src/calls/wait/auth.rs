@@ -1,5 +1,5 @@
-//! What calls of auth wait for. Their requests may have passwords, and what waits may end up in a log: nothing here shows
-//! one.
+//! Defines the wait states of Auth RPCs. Their requests may contain passwords and a wait state may be logged, so the
+//! `Debug` output never includes one.
 
 use std::sync::Arc;
 
@@ -7,47 +7,47 @@ use bytes::Bytes;
 
 use crate::calls::Call;
 
-/// What a call of this service waits for.
+/// What an Auth RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Confirmation of the read that an answer rests on.
+    /// The read confirmation for a query.
     Read(Box<Asked>),
-    /// Word of all members that they know such changes.
+    /// Confirmation that all members support auth changes.
     Known(Box<Asked>),
-    /// The same in the raft log.
+    /// The log entry that raises the feature level.
     Raised(Box<Asked>),
-    /// The hash of a new password, as long as this is held.
+    /// The hash of a new password. Dropping `_awaited` cancels the job.
     Hash { asked: Box<Asked>, _awaited: Arc<()> },
-    /// A login: confirmation of a read, and then its entry.
+    /// A login's read confirmation, and later its log entry.
     LogIn(Box<LogIn>),
-    /// A login: its password compared, as long as this is held.
+    /// A login's password comparison. Dropping `_awaited` cancels the job.
     Compared { log_in: Box<LogIn>, _awaited: Arc<()> },
 }
 
-/// A call and its request.
+/// An RPC and its encoded request.
 pub(crate) struct Asked {
     pub(crate) call: Call,
     pub(crate) body: Bytes,
 }
 
-/// Without the request: it may have a password, and this may end up in a log.
+/// Omits the request, which may contain a password, because the output may be logged.
 impl std::fmt::Debug for Asked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Asked({})", self.call.method.path)
     }
 }
 
-/// A login under way.
+/// A login in progress.
 pub(crate) struct LogIn {
     pub(crate) call: Call,
     pub(crate) name: String,
     pub(crate) password: String,
-    /// What the password was found to belong to, or is compared with; `None`: there is no such user.
+    /// The hash that the password is compared with, or `None` if the user does not exist.
     pub(crate) hash: Option<Bytes>,
     pub(crate) tries: u32,
 }
 
-/// Without the password: it may end up in a log.
+/// Omits the password, because the output may be logged.
 impl std::fmt::Debug for LogIn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "LogIn({:?})", self.name)

@@ -1,27 +1,27 @@
-//! What cluster calls wait for.
+//! Defines the wait states of Cluster RPCs.
 
 use cetera_proto::etcdserverpb::Member;
 use cetera_proto::raftpb::ConfChange;
 
 use crate::caller::Caller;
 
-/// What a call of this service waits for.
+/// What a Cluster RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Confirmation that the list of members is up to date, for this caller.
+    /// The read confirmation for a linearizable member list.
     MemberList(Caller),
-    /// A change of the membership.
+    /// The result of a membership change.
     Change(Box<Changing>),
-    /// The next tick.
+    /// The next tick, at which the change is retried.
     Tick,
 }
 
-/// A change of the membership under way: how it is answered.
+/// A membership change in flight, with the data needed for its response.
 #[derive(Debug)]
 pub(crate) struct Changing {
     pub(crate) what: What,
     pub(crate) change: ConfChange,
-    /// Until when it is asked for again if another change is in its way.
+    /// Deadline for retries while another change is in flight.
     pub(crate) deadline_ms: u64,
 }
 

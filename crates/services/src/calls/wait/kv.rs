@@ -1,28 +1,28 @@
-//! What calls of KV wait for.
+//! Defines the wait states of KV RPCs.
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 use crate::caller::Caller;
 
-/// What a call of this service waits for.
+/// What a KV RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Confirmation of a read.
+    /// The read confirmation for a Range.
     Range(Box<Asked<RangeRequest>>),
-    /// The turn of a range that may be served.
+    /// A turn with enough budget left to serve a Range that is ready.
     Turn,
-    /// Confirmation of a read that is sent in chunks.
+    /// The read confirmation for a RangeStream.
     RangeStream(Box<Asked<RangeRequest>>),
-    /// Confirmation of a transaction that only reads.
+    /// The read confirmation for a read-only transaction.
     Txn(Box<Asked<TxnRequest>>),
-    /// A compaction that is to be answered when its space is given back (KV-18).
+    /// The log entry of a physical compaction, which responds only after space is reclaimed (KV-18).
     Compaction,
-    /// The same, applied: this is its answer.
+    /// The background work of an applied physical compaction. Holds the response.
     Settled(Vec<Bytes>),
 }
 
-/// A request to read, and who makes it.
+/// A read request and its caller.
 #[derive(Debug)]
 pub(crate) struct Asked<R> {
     pub(crate) caller: Caller,

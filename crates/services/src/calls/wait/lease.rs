@@ -1,14 +1,14 @@
-//! What calls of leases wait for.
+//! Defines the wait states of Lease RPCs.
 
 use crate::caller::Caller;
 
-/// What a call of this service waits for.
+/// What a Lease RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Time left of this lease, for this caller.
+    /// The remaining TTL of this lease.
     TimeToLive(i64, Caller),
-    /// Word that the caller may see which leases there are.
+    /// The check that the caller may list leases.
     MayList,
-    /// All leases.
+    /// The list of all leases.
     Leases,
 }

@@ -1,23 +1,23 @@
-//! What calls of maintenance wait for.
+//! Defines the wait states of Maintenance RPCs.
 
 use cetera_state::version::Version;
 
 use crate::calls::Call;
 
-/// What a call of this service waits for.
+/// What a Maintenance RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// Confirmation of the read that a downgrade rests on.
+    /// The read confirmation for a Downgrade.
     Downgrade(Box<Downgrade>),
-    /// The word of a downgrade, on its way into the raft log.
+    /// The log entry that enables or cancels a downgrade.
     DowngradeSet,
-    /// Leadership on its way to another member.
+    /// A leadership transfer.
     Transfer,
-    /// The state that a snapshot is made of.
+    /// The exported state for a snapshot.
     Snapshot,
 }
 
-/// What was asked, read and of good form.
+/// A decoded, well-formed Downgrade request.
 #[derive(Debug)]
 pub(crate) struct Downgrade {
     pub(crate) call: Call,

@@ -1,4 +1,5 @@
-//! A snapshot in the making. All records are gone through twice: once for the length of the file, once to write them.
+//! Generates a snapshot file incrementally. It makes two passes over the records: one to compute the file's length and
+//! one to write them.
 
 use std::ops::ControlFlow;
 
@@ -16,19 +17,19 @@ use crate::maintenance::CLUSTER_VERSION_MIN;
 use crate::seam::Status;
 use crate::status::{Code, other};
 
-/// Bytes of the revision log that a piece goes through while lengths are added up.
+/// Bytes of the revision log scanned per piece in the first pass.
 const PLANNED_BYTES: u64 = 16 << 20;
-/// The same while records are written: about what is sent at a time.
+/// Bytes of the revision log scanned per piece in the second pass, which is roughly the amount sent at a time.
 const WRITTEN_BYTES: u64 = 512 << 10;
-/// Bytes of the file in one message (`snapshotSendBufferSize`).
+/// Bytes of the file per message (`snapshotSendBufferSize`).
 const MESSAGE_BYTES: usize = 32 << 10;
 
-/// See the module.
+/// An incremental generator of a snapshot file.
 pub(super) struct SnapshotFile {
     stage: Stage,
-    /// Of the storage, told in each message.
+    /// The storage version, which every message reports.
     version: String,
-    /// Bytes of the database that are to be sent.
+    /// Bytes of the database that remain to be sent.
     left: u64,
 }
 
@@ -36,7 +37,7 @@ enum Stage {
     Begin(Box<StateExport>),
     Plan(Box<Planner>, KeptRecords),
     Write(Box<Writer<Vec<u8>>>, KeptRecords),
-    /// Or an error ended it.
+    /// Finished or failed.
     End,
 }
 
@@ -46,12 +47,12 @@ impl SnapshotFile {
         Self { stage: Stage::Begin(Box::new(state)), version, left: 0 }
     }
 
-    /// Whether all is made.
+    /// Returns whether generation has ended.
     pub(super) fn is_finished(&self) -> bool {
         matches!(self.stage, Stage::End)
     }
 
-    /// The next messages; at first there are none.
+    /// Returns the next messages. There are none during the first pass.
     pub(super) fn piece(&mut self) -> Result<Vec<Bytes>, Status> {
         let mut messages = Vec::new();
         self.stage = match std::mem::replace(&mut self.stage, Stage::End) {
@@ -87,8 +88,8 @@ impl SnapshotFile {
         Ok(messages)
     }
 
-    /// Puts what was written into messages, but for a rest of fewer than `bytes_min` bytes, which it returns. The sum has a
-    /// message of its own.
+    /// Splits `written` into messages and returns a remainder of fewer than `bytes_min` bytes. The checksum gets its
+    /// own message.
     fn send(&mut self, written: Vec<u8>, bytes_min: usize, messages: &mut Vec<Bytes>) -> Bytes {
         let mut written = Bytes::from(written);
         while written.len() >= bytes_min {
@@ -104,7 +105,7 @@ impl SnapshotFile {
     }
 }
 
-/// Gives the next records to `take`; whether there may be more.
+/// Passes the next records to `take`. Returns whether more may follow.
 fn step(
     records: &mut KeptRecords,
     bytes_max: u64,
@@ -123,12 +124,12 @@ fn not_written(error: WriteError) -> Status {
     other(Code::Internal, format!("snapshot: {error}"))
 }
 
-/// None before all members were heard (V-3).
+/// Returns the storage version, or `None` until all members have reported their versions (V-3).
 fn storage_version(state: &StateExport) -> Option<Version> {
     state.cluster_version.filter(|version| *version > CLUSTER_VERSION_MIN)
 }
 
-/// Everything that a snapshot of `state` holds besides keys.
+/// Returns everything that a snapshot of `state` contains besides keys.
 pub fn snapshot_tables(state: &StateExport) -> Tables {
     let compacted = Some(state.view.compacted()).filter(|revision| *revision >= 0);
     Tables {
