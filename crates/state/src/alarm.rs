@@ -1,5 +1,5 @@
-//! Alarms: replicated facts about members that change what apply lets through (M-1, Q-3..Q-5). Raising and clearing is
-//! decided elsewhere and comes here through the log.
+//! Stores the replicated alarms, which restrict the requests that apply accepts (M-1, Q-3..Q-5). The decision to raise
+//! or clear an alarm is made elsewhere and arrives through the log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use cetera_proto::etcdserverpb::{AlarmMember, AlarmType};
 /// The active alarms.
 #[derive(Clone, Debug, Default)]
 pub struct Alarms {
-    /// (type, member).
+    /// Pairs of alarm type and member ID.
     active: BTreeSet<(i32, u64)>,
-    /// What readers get; replaced on change.
+    /// Shared with readers, and replaced on every change.
     list: Arc<Vec<AlarmMember>>,
     no_space: bool,
     corrupt: bool,
@@ -24,28 +24,28 @@ impl Alarms {
         alarms
     }
 
-    /// All active alarms, by type and then by member.
+    /// Returns all active alarms, sorted by type and then by member.
     pub fn list(&self) -> Arc<Vec<AlarmMember>> {
         self.list.clone()
     }
 
-    /// Whether an alarm NOSPACE is active.
+    /// Returns whether a NOSPACE alarm is active.
     pub fn no_space(&self) -> bool {
         self.no_space
     }
 
-    /// Whether an alarm CORRUPT is active.
+    /// Returns whether a CORRUPT alarm is active.
     pub fn corrupt(&self) -> bool {
         self.corrupt
     }
 
-    /// Active alarms of one type, of every type for NONE (0).
+    /// Returns the active alarms of one type, or of all types for NONE (0).
     pub(crate) fn of_type(&self, alarm: i32) -> Vec<AlarmMember> {
         let wanted = |a: &&AlarmMember| alarm == AlarmType::None as i32 || a.alarm == alarm;
         self.list.iter().filter(wanted).cloned().collect()
     }
 
-    /// Raises an alarm. Told again, it stays and is reported again. NONE is no alarm.
+    /// Raises an alarm and returns it, even if it was already active. Ignores NONE.
     pub(crate) fn activate(&mut self, member_id: u64, alarm: i32) -> Option<AlarmMember> {
         if alarm == AlarmType::None as i32 {
             return None;
@@ -56,8 +56,7 @@ impl Alarms {
         Some(AlarmMember { member_id, alarm })
     }
 
-    /// Clears the alarm of exactly this member and type (etcd `AlarmStore.Deactivate`): member 0 stands for itself, not
-    /// for all.
+    /// Clears the alarm with exactly this member and type (etcd `AlarmStore.Deactivate`). Member 0 is not a wildcard.
     pub(crate) fn deactivate(&mut self, member_id: u64, alarm: i32) -> Option<AlarmMember> {
         if !self.active.remove(&(alarm, member_id)) {
             return None;
@@ -92,7 +91,7 @@ mod tests {
         assert_eq!(alarms.activate(1, 0), None);
         assert!(alarms.activate(2, CORRUPT).is_some());
         assert!(alarms.activate(9, NOSPACE).is_some());
-        assert!(alarms.activate(9, NOSPACE).is_some(), "told again");
+        assert!(alarms.activate(9, NOSPACE).is_some(), "an active alarm is reported again");
         assert!(alarms.activate(1, NOSPACE).is_some());
         assert_eq!(pairs(&alarms.of_type(0)), [(NOSPACE, 1), (NOSPACE, 9), (CORRUPT, 2)]);
         assert_eq!(pairs(&alarms.of_type(CORRUPT)), [(CORRUPT, 2)]);
@@ -104,7 +103,7 @@ mod tests {
         assert!(alarms.no_space() && !alarms.corrupt());
     }
 
-    /// Recorded from etcd 3.5.30: DEACTIVATE with member 0 left an alarm of member 5 standing.
+    /// Recorded from etcd 3.5.30: DEACTIVATE with member 0 did not clear an alarm of member 5.
     #[test]
     fn member_zero_is_not_everyone() {
         let mut alarms = Alarms::default();

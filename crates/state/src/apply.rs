@@ -1,8 +1,13 @@
-//! Applying the log: one entry in, one outcome out, the same on every member.
+//! Applies committed log entries to the state.
 //!
-//! The order of an entry is that of etcd's appliers (`uberApplier.dispatch` and the wrappers around it): alarms first
-//! (CORRUPT before NOSPACE), then whether the caller has the right to it, then what the request itself must satisfy, then
-//! the change.
+//! An entry is processed in the same order as in etcd (`uberApplier.dispatch` and its wrappers): alarms (CORRUPT before
+//! NOSPACE), then the caller's permissions, then the request's own preconditions, and finally the change.
+//!
+//! Invariants:
+//! - Each entry is applied exactly once, in log order.
+//! - Apply is total and deterministic. A rejection is an [`ApplyError`], which is the same on all members. Any other
+//!   failure is [`Fatal`] and stops the node.
+//! - Apply sees alarms but never a quota, so members with different quotas reach the same state.
 
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{CompactionHash, EventRec};
@@ -22,67 +27,68 @@ use crate::state::State;
 use crate::version::Version;
 use crate::wire;
 
-/// What came of an entry.
+/// The result of applying an entry.
 #[must_use]
 pub struct Outcome {
-    /// `header.ID` of the request: names the waiter on the member that proposed it.
+    /// The request's `header.ID`, which identifies the waiter on the member that proposed it.
     pub request_id: u64,
-    /// What kind of request it was, as etcd's metrics name it.
+    /// The request type, as named in etcd's metrics.
     pub op: &'static str,
-    /// The reply, the same on all members, but for what it says of keys where nobody waits for it.
+    /// The reply. It is the same on all members, except that key data is omitted on members where no client is waiting.
     pub result: Result<Applied, ApplyError>,
-    /// After a compaction: computes the hash it leaves behind (D-4). To be run in the background soon, or dropped; it
-    /// holds the store as it was.
+    /// After a compaction, the job that computes its hash (D-4). It pins the earlier state of the store, so the caller
+    /// should run it in the background soon or drop it.
     pub compaction_hash: Option<CompactionHash>,
-    /// What the member's table of tokens must know, whoever waits for the request.
+    /// An update for the member's token table. It must be applied even if no client is waiting.
     pub token_effect: Option<TokenEffect>,
 }
 
-/// A request that was done.
+/// The result of a successful request.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Applied {
     /// The store's revision for the response's header.
     pub revision: i64,
-    /// The fields of the response except its header (field 1), encoded.
+    /// The encoded response, without its header (field 1).
     pub body: Bytes,
-    /// What the lessor must know.
+    /// An update for the lessor.
     pub lease_effect: Option<LeaseEffect>,
 }
 
-/// What an entry did to leases.
+/// The effect of an entry on leases.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LeaseEffect {
-    /// A new lease, in seconds.
+    /// A lease was granted.
     Granted {
-        /// The lease.
+        /// The lease ID.
         id: i64,
-        /// Seconds.
+        /// The TTL in seconds.
         ttl: i64,
     },
-    /// A lease is gone.
+    /// A lease was revoked.
     Revoked {
-        /// The lease.
+        /// The lease ID.
         id: i64,
     },
-    /// Remaining times were recorded: (lease, seconds), 0 = the record was forgotten. Only leases that exist.
+    /// Remaining TTLs were recorded, as pairs of lease ID and seconds. 0 clears the record. Only existing leases are
+    /// listed.
     Checkpointed(Vec<(i64, i64)>),
 }
 
-/// What came of a membership entry.
+/// The result of applying a membership entry.
 #[derive(Clone, Debug)]
-#[must_use = "raft must be told whether the change was refused"]
+#[must_use = "Raft must be told whether the change was rejected"]
 pub struct ConfOutcome {
     /// `ConfChange.id` (D-8).
     pub request_id: u64,
-    /// Refused, the entry must be given to raft as a change of node 0, which changes nothing.
+    /// If the change was rejected, the caller must pass it to Raft as a change of node 0, which is a no-op.
     pub result: Result<MemberChange, ApplyError>,
-    /// All members afterwards.
+    /// All members after the entry.
     pub members: Arc<Vec<Member>>,
-    /// The raft configuration afterwards.
+    /// The Raft configuration after the entry.
     pub conf_state: ConfState,
 }
 
-/// What an entry leaves beside its reply; see [`Outcome`].
+/// The side effects of an entry besides its reply. See [`Outcome`].
 #[derive(Default)]
 struct Besides {
     compaction_hash: Option<CompactionHash>,
@@ -90,11 +96,12 @@ struct Besides {
 }
 
 impl State {
-    /// Applies one committed entry that holds a request, and appends its changes to `events`. What it read and replaced is
-    /// part of the answer only if somebody waits for the request of this id: a transaction can read the store many times over.
+    /// Applies one committed entry that contains a request, and appends its changes to `events`. The response includes
+    /// the pairs that were read or replaced only if `is_awaited` returns true for the request ID, because one
+    /// transaction can read the whole store many times.
     ///
     /// # Panics
-    /// If `index` is not the next one, or `term` goes back.
+    /// Panics if `index` is not the next index or `term` decreases.
     pub fn apply(
         &mut self,
         index: u64,
@@ -117,7 +124,7 @@ impl State {
     /// Applies one committed membership entry.
     ///
     /// # Panics
-    /// As [`State::apply`].
+    /// See [`State::apply`].
     pub fn apply_conf_change(&mut self, index: u64, term: u64, change: &ConfChange) -> Result<ConfOutcome, Fatal> {
         self.advance(index, term);
         let result = match self.members.apply(change, self.limits.max_learners) {
@@ -129,8 +136,8 @@ impl State {
         Ok(ConfOutcome { request_id: change.id, result, members: self.members.list(), conf_state })
     }
 
-    /// Whether the members could apply an entry. One that they cannot stops them all, for good: a leader lets none of those
-    /// into the log that others send it.
+    /// Returns whether members could apply an entry. An entry that cannot be applied stops every member permanently, so
+    /// a leader checks the proposals that it receives from peers before appending them.
     pub fn takes(&self, entry: &raftpb::Entry) -> bool {
         match entry.r#type() {
             EntryType::EntryNormal => entry.data.is_empty() || decode(entry.index, &entry.data).is_ok(),
@@ -141,18 +148,18 @@ impl State {
         }
     }
 
-    /// Applies one committed entry without data: what a new leader begins its term with.
+    /// Applies one committed entry without data, such as the first entry of a new leader's term.
     ///
     /// # Panics
-    /// As [`State::apply`].
+    /// See [`State::apply`].
     pub fn apply_empty(&mut self, index: u64, term: u64) {
         self.advance(index, term);
     }
 
-    /// Passes over a committed entry without performing its request, because the state is damaged.
+    /// Skips a committed entry without performing its request, because the state is corrupt.
     ///
     /// # Panics
-    /// As [`State::apply`].
+    /// See [`State::apply`].
     pub fn skip(&mut self, index: u64, term: u64, request: &[u8]) {
         self.advance(index, term);
         if !request.is_empty() {
@@ -161,7 +168,7 @@ impl State {
     }
 
     fn advance(&mut self, index: u64, term: u64) {
-        assert_eq!(index, self.applied_index + 1, "entries are applied in order, once each");
+        assert_eq!(index, self.applied_index + 1, "entries must be applied in order, once each");
         assert!(term >= self.applied_term, "entry {index} of term {term} after term {}", self.applied_term);
         if term > self.applied_term {
             self.epochs.begin(term, index);
@@ -198,8 +205,10 @@ impl State {
             Request::LeaseCheckpoint(request) => Ok(self.lease_checkpoint(&request)),
             Request::Alarm(request) => Ok(self.alarm(&request)),
             Request::ClusterVersionSet(request) => {
-                let version = Version::parse(&request.ver)
-                    .ok_or_else(|| Fatal::Malformed { index, what: format!("{:?} is no version", request.ver) })?;
+                let version = Version::parse(&request.ver).ok_or_else(|| Fatal::Malformed {
+                    index,
+                    what: format!("invalid cluster version {:?}", request.ver),
+                })?;
                 self.versions.set_cluster(version, self.limits.server_version)?;
                 Ok(self.done())
             }
@@ -225,7 +234,7 @@ impl State {
         }
     }
 
-    /// The size of this member's store plays no part.
+    /// Rejects requests that an active alarm forbids. The size of the local store is irrelevant here.
     fn check_alarms(&self, request: &Request) -> Result<(), ApplyError> {
         if self.alarms.corrupt() {
             let stopped = matches!(
@@ -255,7 +264,7 @@ impl State {
         Ok(())
     }
 
-    /// L-1 to L-3.
+    /// Grants a lease (L-1 to L-3).
     fn lease_grant(&mut self, request: &LeaseGrantRequest) -> Result<Applied, Failure> {
         /// `LeaseGrantResponse.ID`.
         const ID: u32 = 2;
@@ -270,7 +279,8 @@ impl State {
         Ok(Applied { body: body.freeze(), lease_effect: Some(LeaseEffect::Granted { id, ttl }), ..self.done() })
     }
 
-    /// L-4: the attached keys go in sorted order (D-5), at one revision, or none if there are no keys.
+    /// Revokes a lease (L-4). Its keys are deleted in sorted order (D-5) at one revision. A lease without keys does not
+    /// advance the revision.
     fn lease_revoke(&mut self, id: i64, events: &mut Vec<EventRec>) -> Result<Applied, Failure> {
         let lease = self.leases.remove(id).ok_or(ApplyError::LeaseNotFound)?;
         let mut txn = self.store.begin();
@@ -285,13 +295,13 @@ impl State {
                 txn = self.store.begin();
             }
             let deleted = txn.delete_range(key, &[], &mut |_, _| {});
-            assert_eq!(deleted, 1, "a key that hangs on a lease is alive");
+            assert_eq!(deleted, 1, "a key attached to a lease must exist");
         }
         let revision = txn.commit(events);
         Ok(Applied { revision, body: Bytes::new(), lease_effect: Some(LeaseEffect::Revoked { id }) })
     }
 
-    /// L-13. Leases that are gone by now are passed over.
+    /// Records remaining TTLs (L-13), skipping leases that no longer exist.
     fn lease_checkpoint(&mut self, request: &LeaseCheckpointRequest) -> Applied {
         let mut recorded = Vec::with_capacity(request.checkpoints.len());
         for checkpoint in &request.checkpoints {
@@ -302,7 +312,7 @@ impl State {
         Applied { lease_effect: Some(LeaseEffect::Checkpointed(recorded)), ..self.done() }
     }
 
-    /// M-1: answers the affected alarms.
+    /// Applies an alarm request and responds with the affected alarms (M-1).
     fn alarm(&mut self, request: &AlarmRequest) -> Applied {
         /// `AlarmResponse.alarms`.
         const ALARMS: u32 = 2;
@@ -322,7 +332,7 @@ impl State {
         Applied { body: body.freeze(), ..self.done() }
     }
 
-    /// An empty answer at the present revision.
+    /// Returns an empty response at the current revision.
     fn done(&self) -> Applied {
         Applied { revision: self.store.revision(), ..Applied::default() }
     }

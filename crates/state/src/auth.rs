@@ -1,11 +1,12 @@
-//! Users and roles: who may do what. Replicated like the keys, changed by log entries only.
+//! Stores users and roles and checks permissions. Like keys, they are replicated and change only through log entries.
 //!
-//! An [`AuthStore`] is all of it at one moment, immutable behind an `Arc`: apply asks it about each request, and readers
-//! hold the one that was published with the keys they read, so that no change comes between a check and its read.
+//! An [`AuthStore`] is an immutable snapshot behind an `Arc`. Apply consults it for each request. Readers hold the
+//! snapshot that was published with their view of the keys, so no change can come between a permission check and its
+//! read.
 //!
-//! Promises: who has no right learns nothing of a key, because nothing is looked up before the rights are checked. While
-//! users and roles are off, a request costs one look at a flag. Never does: hashing or comparing passwords, making or
-//! remembering tokens; it tells what happened to tokens ([`TokenEffect`]), and each member keeps its own.
+//! A caller without permission learns nothing about a key, because permissions are checked before any lookup. While
+//! auth is disabled, a check only tests a flag. Apply never hashes or compares passwords, and never generates or stores
+//! tokens. It reports a [`TokenEffect`], and each member keeps its own token table.
 
 mod change;
 mod check;
@@ -33,5 +34,5 @@ pub(crate) use self::{
     request::AuthRequest,
 };
 
-/// The user that can do everything, and the role that gives the right to.
+/// The name of the superuser, and of the role that grants every permission.
 pub const ROOT: &str = "root";

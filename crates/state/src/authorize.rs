@@ -1,7 +1,8 @@
-//! What each request needs (A-16 to A-20; etcd `authApplierV3` and what its services ask before they propose).
+//! Checks the permissions that each request requires. It corresponds to etcd's `authApplierV3` and the
+//! checks that etcd's services make before proposing.
 //!
-//! Everything that a request could touch is asked for at once, before anything is looked up: both branches of a
-//! transaction, those of nested ones, all compares.
+//! Everything that a request could touch is checked before any lookup, including all comparisons and both branches of a
+//! transaction and of its nested transactions.
 
 use cetera_proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op,
@@ -12,7 +13,7 @@ use crate::lease::{LeaseTable, NO_LEASE};
 use crate::request::Request;
 
 impl AuthStore {
-    /// Whether `identity` may have this log entry applied. To be asked only while rights are checked.
+    /// Checks that `identity` may perform the request in a log entry. Call this only while auth is enabled.
     pub(crate) fn check_request(
         &self,
         identity: Identity<'_>,
@@ -30,10 +31,10 @@ impl AuthStore {
                 self.check(identity, Need::Login)?;
                 self.check_lease(identity, request.id, leases)
             }
-            // Each of them asks for what it needs.
+            // Each auth request checks its own permissions.
             Request::Auth(_) => Ok(()),
-            // Members ask for these, or services that have looked at the rights: an alarm is raised in the name of a user
-            // whose write did not fit.
+            // These are proposed by members, or by services that have already checked permissions. An alarm, for
+            // example, is raised on behalf of the user whose write exceeded the quota.
             Request::Alarm(_)
             | Request::LeaseCheckpoint(_)
             | Request::ClusterVersionSet(_)
@@ -44,13 +45,13 @@ impl AuthStore {
         }
     }
 
-    /// READ on the range.
+    /// Requires READ on the range.
     pub fn check_range(&self, identity: Identity<'_>, request: &RangeRequest) -> Result<(), AuthError> {
         self.check(identity, Need::Read { key: &request.key, range_end: &request.range_end })
     }
 
-    /// What all operations and compares of a transaction need, whichever branch is taken. A transaction that only reads
-    /// never asks `leases`: `LeaseTable::default()` will do.
+    /// Checks all comparisons and operations of a transaction, in both branches. A read-only transaction never consults
+    /// `leases`, so it can pass `LeaseTable::default()`.
     pub fn check_txn(
         &self,
         identity: Identity<'_>,
@@ -76,8 +77,8 @@ impl AuthStore {
         }
     }
 
-    /// WRITE on the key, and on all that hang on the lease: who attaches a key has a say in when the others end. READ too
-    /// if the answer shows the pair before.
+    /// Requires WRITE on the key and on all keys attached to the lease, because attaching a key gives the caller
+    /// influence over when the others expire. Also requires READ if the response includes the previous pair.
     fn check_put(&self, identity: Identity<'_>, request: &PutRequest, leases: &LeaseTable) -> Result<(), AuthError> {
         self.check(identity, Need::Write { key: &request.key, range_end: &[] })?;
         self.check_lease(identity, request.lease, leases)?;
@@ -87,14 +88,14 @@ impl AuthStore {
         Ok(())
     }
 
-    /// WRITE on the range, and READ if the answer shows the pairs.
+    /// Requires WRITE on the range, and READ if the response includes the deleted pairs.
     fn check_delete(&self, identity: Identity<'_>, request: &DeleteRangeRequest) -> Result<(), AuthError> {
         let DeleteRangeRequest { key, range_end, prev_kv } = request;
         self.check(identity, Need::Write { key, range_end })?;
         if *prev_kv { self.check(identity, Need::Read { key, range_end }) } else { Ok(()) }
     }
 
-    /// WRITE on all keys of a lease; nothing if there is no such lease.
+    /// Requires WRITE on all keys of a lease, or nothing if the lease does not exist.
     fn check_lease(&self, identity: Identity<'_>, lease: i64, leases: &LeaseTable) -> Result<(), AuthError> {
         match leases.get(lease).filter(|_| lease != NO_LEASE) {
             Some(lease) => self.check(identity, Need::WriteAll(lease as &dyn SortedKeys)),

@@ -1,10 +1,13 @@
-//! The state in a checkpoint: everything at one applied index, so that replaying the log from there gives exactly what
-//! the member had. The store writes its own chunks; these are the others.
+//! Writes the state to a checkpoint and restores it.
+//!
+//! A checkpoint holds everything at one applied index, so replaying the log from there reproduces the member's state
+//! exactly. The revision log is synced before any chunk is written, and the write-ahead log may drop entries only once
+//! the checkpoint is durable. The store writes its own chunks, and this module adds the following:
 //!
 //! ```text
 //! META    one Meta message: index, term, members, configuration, alarms, versions
-//! LEASES  LeaseRecord messages, each behind its length; a lease with many keys takes several records
-//! AUTH    users and roles; not there if there never were any
+//! LEASES  length-prefixed LeaseRecord messages; a lease with many keys spans several records
+//! AUTH    users and roles; absent if the auth store has never changed
 //! ```
 
 use std::collections::BTreeSet;
@@ -31,16 +34,16 @@ use crate::state::{State, StateLimits};
 use crate::version::{DowngradeInfo, Version};
 use crate::versions::Versions;
 
-/// Kinds of the state's chunks; others in the same checkpoint belong to others.
+/// The chunk kinds that this module owns. A checkpoint also contains other kinds.
 const META: u8 = 0x20;
 const LEASES: u8 = 0x21;
 const AUTH: u8 = 0x22;
 
-/// Layout of META and LEASES.
+/// The format version of META and LEASES.
 const FORMAT: u32 = 1;
-/// A chunk ends behind the record that brings it past this size. Bytes.
+/// A chunk ends after the record that takes it past this size in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Key bytes of one lease record; more keys go into further records. Bytes.
+/// Approximate limit in bytes on the keys in one lease record. Further keys go into continuation records.
 const RECORD_BYTES: usize = 256 << 10;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -68,10 +71,10 @@ struct Meta {
     downgrade_target: String,
     #[prost(uint64, tag = "11")]
     feature_level: u64,
-    /// Leases in the LEASES chunks.
+    /// Number of leases in the LEASES chunks.
     #[prost(uint64, tag = "12")]
     leases: u64,
-    /// What [`State::hash`] must give again.
+    /// The value that [`State::hash`] must return after a restore.
     #[prost(fixed64, tag = "13")]
     hash: u64,
     /// Older releases ignore these and write none.
@@ -89,19 +92,19 @@ struct LeaseRecord {
     remaining_ttl: i64,
     #[prost(bytes = "bytes", repeated, tag = "4")]
     keys: Vec<Bytes>,
-    /// More keys of the lease in the record before.
+    /// Whether this continues the lease of the previous record.
     #[prost(bool, tag = "5")]
     continued: bool,
 }
 
-/// Why a state was not restored.
+/// The reason why a state could not be restored.
 #[derive(Debug)]
 pub enum RestoreError {
-    /// The store's chunks.
+    /// The store could not be restored from its chunks.
     Store(cetera_mvcc::RestoreError),
-    /// The chunks are not a state's: what is wrong.
+    /// A chunk is invalid for the given reason.
     Malformed(&'static str),
-    /// This build is too old for what is in them.
+    /// The checkpoint requires a newer release.
     Fatal(Fatal),
 }
 
@@ -117,7 +120,7 @@ impl fmt::Display for RestoreError {
 
 impl std::error::Error for RestoreError {}
 
-/// The state at one moment, to be written on a background thread.
+/// A snapshot of the state, to be written on a background thread.
 pub struct StateCheckpoint {
     store: StoreCheckpoint,
     leases: LeaseSnapshot,
@@ -126,7 +129,8 @@ pub struct StateCheckpoint {
 }
 
 impl State {
-    /// Flushes the revision log and takes what a checkpoint needs: reference counts and small copies.
+    /// Flushes the revision log and captures the state for a checkpoint. The capture costs only reference counts and
+    /// small copies.
     pub fn checkpoint(&mut self) -> Result<StateCheckpoint, LogError> {
         let store = self.store.checkpoint()?;
         let downgrade = self.versions.downgrade();
@@ -151,27 +155,28 @@ impl State {
 }
 
 impl StateCheckpoint {
-    /// Index of the last entry in it: the log may drop entries through this one once the checkpoint is durable.
+    /// Returns the index of the last included entry. Once the checkpoint is durable, the log may drop entries up to and
+    /// including it.
     pub fn applied_index(&self) -> u64 {
         self.meta.applied_index
     }
 
-    /// Term of that entry.
+    /// Returns the term of the last included entry.
     pub fn applied_term(&self) -> u64 {
         self.meta.applied_term
     }
 
-    /// The raft configuration at that entry.
+    /// Returns the Raft configuration at the last included entry.
     pub fn conf_state(&self) -> ConfState {
         self.meta.conf_state.clone().unwrap_or_default()
     }
 
-    /// What the checkpoint will say of the revision log.
+    /// Returns the manifest of the revision log that the checkpoint records.
     pub fn manifest(&self) -> &LogManifest {
         self.store.manifest()
     }
 
-    /// Syncs the revision log, then writes all chunks. Blocks on the disk.
+    /// Syncs the revision log and then writes all chunks. Blocks on disk I/O.
     pub fn write(self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         self.store.write(sink)?;
         sink.chunk(META, &self.meta.encode_to_vec()).map_err(WriteError::Sink)?;
@@ -201,7 +206,7 @@ fn write_leases(leases: &LeaseSnapshot, sink: &mut dyn FnMut(&[u8]) -> std::io::
     if out.is_empty() { Ok(()) } else { sink(&out) }
 }
 
-/// Appends a record, and hands the chunk on once it is long enough. The next record of the lease continues this one.
+/// Appends a record and emits the chunk if it is full. Marks the lease's next record as a continuation.
 fn flush_record(
     record: &mut LeaseRecord,
     out: &mut Vec<u8>,
@@ -217,27 +222,29 @@ fn flush_record(
     Ok(())
 }
 
-/// Collects a checkpoint's chunks and becomes a state.
+/// Rebuilds a state from the chunks of a checkpoint.
 #[derive(Default)]
 pub struct StateRestore {
     store: StoreRestore,
     meta: Option<Meta>,
     leases: LeaseTable,
-    /// Chunks of users and roles, to be read together.
+    /// The AUTH chunks, which are decoded together at the end.
     auth: Vec<Vec<u8>>,
 }
 
 impl StateRestore {
-    /// Nothing collected yet.
+    /// Starts a restore.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes one chunk of the checkpoint, in the order they were written. Ok(false): not one of the state's.
+    /// Adds a chunk. Chunks must arrive in the order they were written. Returns `Ok(false)` if the chunk does not
+    /// belong to the state.
     pub fn chunk(&mut self, kind: u8, data: Vec<u8>) -> Result<bool, RestoreError> {
         match kind {
             META => {
-                let meta = Meta::decode(&data[..]).map_err(|_| RestoreError::Malformed("meta"))?;
+                let meta =
+                    Meta::decode(&data[..]).map_err(|_| RestoreError::Malformed("cannot decode the metadata"))?;
                 if meta.format != FORMAT {
                     return Err(RestoreError::Malformed("unknown format"));
                 }
@@ -256,18 +263,18 @@ impl StateRestore {
         }
     }
 
-    /// Index of the last entry in the checkpoint, once its chunk was taken.
+    /// Returns the index of the checkpoint's last entry, once the META chunk has been read.
     pub fn applied_index(&self) -> Option<u64> {
         self.meta.as_ref().map(|meta| meta.applied_index)
     }
 
-    /// Builds the state over the revision log that `open` opens with the recorded manifest.
+    /// Builds the state. `open` must open the revision log with the recorded manifest.
     pub fn finish(
         self,
         limits: StateLimits,
         open: impl FnOnce(&LogManifest) -> Result<RevLog, LogError>,
     ) -> Result<State, RestoreError> {
-        let meta = self.meta.ok_or(RestoreError::Malformed("no meta"))?;
+        let meta = self.meta.ok_or(RestoreError::Malformed("the metadata is missing"))?;
         if self.leases.len() as u64 != meta.leases {
             return Err(RestoreError::Malformed("leases are missing"));
         }
@@ -280,7 +287,8 @@ impl StateRestore {
         };
         versions.raise_feature_level(meta.feature_level, limits.known_feature_level).map_err(RestoreError::Fatal)?;
         if !meta.cluster_version.is_empty() {
-            let cluster = Version::parse(&meta.cluster_version).ok_or(RestoreError::Malformed("cluster version"))?;
+            let cluster =
+                Version::parse(&meta.cluster_version).ok_or(RestoreError::Malformed("invalid cluster version"))?;
             versions.set_cluster(cluster, limits.server_version).map_err(RestoreError::Fatal)?;
         }
         let state = State {
@@ -296,14 +304,14 @@ impl StateRestore {
             limits,
         };
         if state.hash().sum != meta.hash && !is_planted(Bug::LeaseKeysForgotten) {
-            return Err(RestoreError::Malformed("the hash of the state does not match"));
+            return Err(RestoreError::Malformed("state hash mismatch"));
         }
         Ok(state)
     }
 }
 
 fn read_leases(data: Vec<u8>, leases: &mut LeaseTable) -> Result<(), RestoreError> {
-    const BAD: RestoreError = RestoreError::Malformed("leases");
+    const BAD: RestoreError = RestoreError::Malformed("invalid lease record");
     let mut input = Bytes::from(data);
     while input.has_remaining() {
         let record = LeaseRecord::decode_length_delimited(&mut input).map_err(|_| BAD)?;

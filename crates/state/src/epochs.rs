@@ -50,8 +50,8 @@ impl Epochs {
         epochs
     }
 
-    /// Whether `theirs` has the term of one of these epochs but other entries. A term has one leader, so this also holds
-    /// for entries that are not committed.
+    /// Returns whether `theirs` has the term of one of these epochs but different entries. A term has one leader, so
+    /// this is also valid for uncommitted entries.
     pub fn dispute_term(&self, theirs: &Epoch) -> bool {
         self.0
             .iter()
@@ -60,17 +60,18 @@ impl Epochs {
             .any(|own| own.term == theirs.term && differ(own, theirs))
     }
 
-    /// The epoch of the last applied entry, unless the term began before an older release wrote the checkpoint.
+    /// Returns the epoch of the last applied entry, unless the term began before an older release wrote the checkpoint.
     pub fn current(&self) -> Option<Epoch> {
         self.0.last().copied()
     }
 
-    /// The fingerprint of the oldest request that marks an epoch.
+    /// Returns the fingerprint of the oldest request that marks an epoch.
     pub fn first_mark(&self) -> Option<u64> {
         self.0.iter().map(|epoch| epoch.mark).find(|mark| *mark != 0)
     }
 
-    /// Whether this log, applied through `applied`, contradicts one whose epoch `theirs` runs through `their_applied`.
+    /// Returns whether this log, applied through `applied`, contradicts one whose epoch `theirs` runs through
+    /// `their_applied`.
     pub fn contradict(&self, applied: u64, theirs: &Epoch, their_applied: u64) -> bool {
         let mut last_index = applied;
         for own in self.0.iter().rev() {
@@ -89,7 +90,7 @@ impl Epochs {
     }
 }
 
-/// Whether two epochs of the same term have different entries.
+/// Returns whether two epochs of the same term have different entries.
 fn differ(one: &Epoch, other: &Epoch) -> bool {
     one.first_index != other.first_index || (one.mark != other.mark && one.mark != 0 && other.mark != 0)
 }

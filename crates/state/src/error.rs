@@ -1,5 +1,5 @@
-//! The two ways a request can fail: with a reply that is the same on all members, or by stopping the node. The type
-//! says which; nothing else may leave apply.
+//! Defines the two ways in which applying a request can fail. An [`ApplyError`] is a reply that is the same on all
+//! members, and a [`Fatal`] error stops the node. Apply returns no other errors.
 
 use std::fmt;
 
@@ -9,51 +9,51 @@ use cetera_storage::revlog::LogError;
 use crate::auth::AuthError;
 use crate::version::Version;
 
-/// A refusal that follows from the log and the replicated state alone, so every member reaches it. Names are those of
-/// G-17, where code and text of each stand. It costs a log index and no revision (D-9).
+/// A rejection that depends only on the log and the replicated state, so every member reaches it. The names follow
+/// G-17, which defines their codes and messages. A rejected request consumes a log index but no revision (D-9).
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 pub enum ApplyError {
-    /// KV-1: no key given.
+    /// KV-1: the key is empty.
     EmptyKey,
-    /// KV-15, TX-2: a key that must exist does not; or an empty operation in a transaction.
+    /// KV-15, TX-2: a required key does not exist, or a transaction contains an empty operation.
     KeyNotFound,
     /// KV-15: `ignore_value` together with a value.
     ValueProvided,
     /// KV-15: `ignore_lease` together with a lease.
     LeaseProvided,
-    /// TX-1.
+    /// TX-1: a transaction has too many operations.
     TooManyOps,
-    /// TX-3.
+    /// TX-3: a transaction modifies a key twice.
     DuplicateKey,
-    /// KV-6.
+    /// KV-6: the sort order or target is unknown.
     InvalidSortOption,
-    /// KV-2, KV-18.
+    /// KV-2, KV-18: the revision has been compacted.
     Compacted,
-    /// KV-2, KV-18.
+    /// KV-2, KV-18: the revision does not exist yet.
     FutureRevision,
-    /// an alarm NOSPACE is active.
+    /// a NOSPACE alarm is active.
     NoSpace,
-    /// an alarm CORRUPT is active.
+    /// a CORRUPT alarm is active.
     Corrupt,
-    /// KV-16, L-4.
+    /// KV-16, L-4: the lease does not exist.
     LeaseNotFound,
-    /// L-1.
+    /// L-1: the lease ID is in use.
     LeaseExist,
-    /// L-3.
+    /// L-3: the TTL exceeds the maximum.
     LeaseTtlTooLarge,
-    /// The id of a member to be added is taken.
+    /// The ID of the member to add is in use.
     MemberExist,
     /// C-1: another member has one of the peer URLs.
     PeerUrlExist,
-    /// C-4: unknown, or removed earlier; a removed id never returns.
+    /// C-4: the member is unknown or was removed. A removed ID can never be reused.
     MemberNotFound,
-    /// C-6.
+    /// C-6: the member to promote is not a learner.
     MemberNotLearner,
-    /// C-3.
+    /// C-3: the cluster already has the maximum number of learners.
     TooManyLearners,
     /// C-4: the change would leave no voter.
     MemberNotEnoughStarted,
-    /// What users and roles refuse.
+    /// An authentication or authorization error.
     Auth(AuthError),
 }
 
@@ -62,24 +62,24 @@ impl fmt::Display for ApplyError {
         f.write_str(match self {
             Self::EmptyKey => "no key given",
             Self::KeyNotFound => "key not found",
-            Self::ValueProvided => "a value was given although it is to be ignored",
-            Self::LeaseProvided => "a lease was given although it is to be ignored",
+            Self::ValueProvided => "a value cannot be combined with ignore_value",
+            Self::LeaseProvided => "a lease cannot be combined with ignore_lease",
             Self::TooManyOps => "too many operations in a transaction",
             Self::DuplicateKey => "a transaction changes a key twice",
             Self::InvalidSortOption => "unknown sort order or target",
             Self::Compacted => "the revision has been compacted",
             Self::FutureRevision => "the revision is in the future",
-            Self::NoSpace => "out of space: an alarm is active",
-            Self::Corrupt => "corruption: an alarm is active",
+            Self::NoSpace => "a NOSPACE alarm is active",
+            Self::Corrupt => "a CORRUPT alarm is active",
             Self::LeaseNotFound => "lease not found",
-            Self::LeaseExist => "lease exists",
-            Self::LeaseTtlTooLarge => "lease time to live is too large",
-            Self::MemberExist => "member exists",
+            Self::LeaseExist => "lease already exists",
+            Self::LeaseTtlTooLarge => "lease TTL is too large",
+            Self::MemberExist => "member already exists",
             Self::PeerUrlExist => "peer URL in use",
             Self::MemberNotFound => "member not found",
             Self::MemberNotLearner => "member is not a learner",
             Self::TooManyLearners => "too many learners",
-            Self::MemberNotEnoughStarted => "no voter would be left",
+            Self::MemberNotEnoughStarted => "cannot remove the last voting member",
             Self::Auth(error) => return error.fmt(f),
         })
     }
@@ -87,35 +87,35 @@ impl fmt::Display for ApplyError {
 
 impl std::error::Error for ApplyError {}
 
-/// The member cannot go on applying: going on would make it differ from the others.
+/// An error that stops the member, because continuing would make it diverge from the others.
 #[derive(Debug)]
 pub enum Fatal {
-    /// The bytes of a committed entry are not what they must be.
+    /// A committed entry is malformed.
     Malformed {
         /// Log index of the entry.
         index: u64,
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// A committed entry holds a request this build does not know: it is older than the log it follows.
+    /// A committed entry contains a request that this build does not support, because a newer release wrote it.
     UnknownRequest {
         /// Log index of the entry.
         index: u64,
         /// Its field number in `InternalRaftRequest`.
         field: u32,
     },
-    /// The group raised the feature level above what this build knows.
+    /// The cluster's feature level is higher than this build supports.
     FeatureLevel {
         /// The level in the log, or in the checkpoint.
         level: u64,
-        /// The highest this build knows.
+        /// The highest level that this build supports.
         known: u64,
     },
-    /// The cluster's version is above this server's (V-2).
+    /// The cluster version is newer than this server's (V-2).
     ClusterVersion {
-        /// The cluster's.
+        /// The cluster version.
         cluster: Version,
-        /// This server's.
+        /// This server's version.
         server: Version,
     },
     /// The revision log failed.
@@ -127,10 +127,10 @@ impl fmt::Display for Fatal {
         match self {
             Self::Malformed { index, what } => write!(f, "entry {index} is malformed: {what}"),
             Self::UnknownRequest { index, field } => {
-                write!(f, "entry {index} holds request {field}, which this version does not know")
+                write!(f, "entry {index} contains unsupported request type {field}; upgrade this member")
             }
             Self::FeatureLevel { level, known } => {
-                write!(f, "the cluster is at feature level {level}, this version knows {known}")
+                write!(f, "cluster feature level {level} exceeds the supported {known}; upgrade this member")
             }
             Self::ClusterVersion { cluster, server } => {
                 write!(
@@ -145,7 +145,7 @@ impl fmt::Display for Fatal {
 }
 
 impl Fatal {
-    /// Whether the store has lost what it held: another member may still have it.
+    /// Returns whether the local store is corrupt, in which case another member may still have the data.
     pub fn is_damage(&self) -> bool {
         matches!(self, Self::Log(error) if error.is_damage())
     }
@@ -166,7 +166,7 @@ impl From<LogError> for Fatal {
     }
 }
 
-/// Inside apply: either kind. [`split`] sorts them at its edge.
+/// Either kind of error, for use inside apply. [`split`] separates them before apply returns.
 #[derive(Debug)]
 pub(crate) enum Failure {
     Refused(ApplyError),
@@ -207,7 +207,7 @@ impl From<MvccError> for Failure {
     }
 }
 
-/// Sorts a result into what is replied and what stops the node.
+/// Separates rejections, which become replies, from errors that stop the node.
 pub(crate) fn split<T>(result: Result<T, Failure>) -> Result<Result<T, ApplyError>, Fatal> {
     match result {
         Ok(value) => Ok(Ok(value)),

@@ -1,5 +1,5 @@
-//! All of the state at one moment, for whoever writes it in another format. It costs reference counts and small copies, and
-//! may be read on any thread for as long as it takes.
+//! Exports a consistent snapshot of the whole state for conversion to another format. An export costs only reference
+//! counts and small copies, and any thread may read it for as long as it needs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,17 +16,17 @@ use crate::member::Member;
 use crate::state::State;
 use crate::version::{DowngradeInfo, Version};
 
-/// See the module.
+/// The whole state at one applied index.
 pub struct StateExport {
     /// Keys and history.
     pub view: View,
     /// Users and roles.
     pub auth: Arc<AuthStore>,
-    /// Members, by id.
+    /// Members, sorted by ID.
     pub members: Arc<Vec<Member>>,
-    /// Ids of members that were removed.
+    /// IDs of removed members.
     pub removed_members: Arc<BTreeSet<u64>>,
-    /// The raft configuration.
+    /// The Raft configuration.
     pub conf_state: ConfState,
     /// Active alarms.
     pub alarms: Arc<Vec<AlarmMember>>,
@@ -34,7 +34,7 @@ pub struct StateExport {
     pub cluster_version: Option<Version>,
     /// The downgrade job.
     pub downgrade: DowngradeInfo,
-    /// Index of the last entry in it.
+    /// Index of the last applied entry.
     pub applied_index: u64,
     /// Term of that entry.
     pub applied_term: u64,
@@ -42,7 +42,7 @@ pub struct StateExport {
 }
 
 impl State {
-    /// The state as it is now. Flushes the revision log, as [`State::view`] does.
+    /// Exports the current state. Flushes the revision log, as [`State::view`] does.
     pub fn export(&mut self) -> Result<StateExport, LogError> {
         Ok(StateExport {
             view: self.view()?,
@@ -61,10 +61,10 @@ impl State {
 }
 
 impl StateExport {
-    /// Every lease as etcd stores it, in no particular order.
+    /// Returns all leases in etcd's storage format, in no particular order.
     ///
-    /// The remaining TTL is left out. Unless lease checkpointing is enabled, etcd never clears that field, and renews the
-    /// lease for the remaining TTL while it reports the full one.
+    /// The remaining TTL is left out. Unless lease checkpointing is enabled, etcd never clears that field, and renews
+    /// the lease for the remaining TTL while it reports the full one.
     pub fn leases(&self) -> impl Iterator<Item = leasepb::Lease> {
         let stored = |(id, lease): (i64, &crate::lease::Lease)| leasepb::Lease { id, ttl: lease.ttl, remaining_ttl: 0 };
         self.leases.iter().map(stored)

@@ -1,9 +1,10 @@
-//! Fingerprints that can be summed: the order in which facts come and go does not matter, so the sum over a table is
-//! kept up to date at the price of one fingerprint per change.
+//! Computes the fingerprints that are summed into the state hash. A sum does not depend on the order of insertions and
+//! removals, so it can be maintained with one fingerprint per change.
 //!
-//! They find members that drifted apart by a fault, not by malice: an attacker who chooses keys can collide them.
+//! The fingerprints detect accidental divergence and are not cryptographic: an attacker who chooses keys can produce
+//! collisions.
 
-/// What a fingerprint is of; a fact of one kind never stands for one of another.
+/// The type of the fingerprinted item. It keeps equal data of different types distinct.
 #[derive(Copy, Clone)]
 pub(crate) enum Kind {
     Lease = 1,
@@ -27,7 +28,7 @@ pub(crate) enum Kind {
 const MULTIPLY: u64 = 0x9e37_79b9_7f4a_7c15;
 const FINISH: u64 = 0xd6e8_feb8_6659_fd93;
 
-/// 64 bits of a fact made of numbers and bytes.
+/// Returns the 64-bit fingerprint of an item that consists of numbers and bytes.
 pub(crate) fn fingerprint(kind: Kind, numbers: &[u64], bytes: &[u8]) -> u64 {
     let mut state = fold(kind as u64 ^ FINISH, MULTIPLY);
     for &number in numbers {
@@ -35,7 +36,7 @@ pub(crate) fn fingerprint(kind: Kind, numbers: &[u64], bytes: &[u8]) -> u64 {
     }
     let mut chunks = bytes.chunks_exact(8);
     for chunk in &mut chunks {
-        let number = u64::from_le_bytes(chunk.try_into().expect("chunks of eight"));
+        let number = u64::from_le_bytes(chunk.try_into().expect("chunks are eight bytes long"));
         state = fold(state ^ number, MULTIPLY).wrapping_add(number);
     }
     let mut tail = [0; 8];

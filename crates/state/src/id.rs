@@ -1,9 +1,10 @@
-//! Ids as etcd computes them: members, clusters, requests. Pure functions of their arguments; never reads a clock.
+//! Computes member, cluster and request IDs as etcd does. The caller supplies the time; this module never reads a
+//! clock.
 
 use sha1::{Digest, Sha1};
 
-/// A member's id (ID-1; etcd `membership.computeMemberID`): the first eight bytes of the SHA-1 of the sorted peer URLs,
-/// the cluster token and, for `member add` only, the time. `member add` passes an empty token (ID-2).
+/// Computes a member ID (ID-1; etcd `membership.computeMemberID`): the first eight bytes of the SHA-1 of the sorted
+/// peer URLs, the cluster token and, for `member add` only, the time. `member add` passes an empty token (ID-2).
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();
@@ -18,7 +19,7 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
     first_eight(sha)
 }
 
-/// A cluster's id (ID-3): the first eight bytes of the SHA-1 of the founding members' ids in ascending order.
+/// Computes a cluster ID (ID-3): the first eight bytes of the SHA-1 of the initial members' IDs in ascending order.
 pub fn cluster_id(member_ids: &[u64]) -> u64 {
     let mut ids = member_ids.to_vec();
     ids.sort_unstable();
@@ -31,12 +32,12 @@ pub fn cluster_id(member_ids: &[u64]) -> u64 {
 
 fn first_eight(sha: Sha1) -> u64 {
     let sum: [u8; 20] = sha.finalize().into();
-    u64::from_be_bytes(sum[..8].try_into().expect("eight of twenty bytes"))
+    u64::from_be_bytes(sum[..8].try_into().expect("the slice is eight bytes long"))
 }
 
-/// Gives out request ids (ID-5; etcd `idutil.Generator`): 16 bits of the member, 40 bits of the time at which the
-/// generator was made, an 8-bit counter that runs over into the time. Unique over members and restarts as long as a
-/// member takes fewer than 256 ids per millisecond on average.
+/// Generates request IDs (ID-5; etcd `idutil.Generator`). An ID has 16 bits of the member ID, 40 bits of the
+/// generator's creation time, and an 8-bit counter that overflows into the time. IDs are unique across members and
+/// restarts as long as a member uses fewer than 256 per millisecond on average.
 #[derive(Clone, Debug)]
 pub struct RequestIds {
     prefix: u64,
@@ -48,18 +49,18 @@ const COUNTER_BITS: u32 = 8;
 const SUFFIX_MASK: u64 = (1 << SUFFIX_BITS) - 1;
 
 impl RequestIds {
-    /// A generator for the member, started at `now_ms` milliseconds of Unix time.
+    /// Creates a generator for a member. `now_ms` is the Unix time in milliseconds.
     pub fn new(member_id: u64, now_ms: u64) -> Self {
         Self { prefix: member_id << SUFFIX_BITS, suffix: (now_ms << COUNTER_BITS) & SUFFIX_MASK }
     }
 
-    /// The next request id.
+    /// Returns the next request ID.
     pub fn next_id(&mut self) -> u64 {
         self.suffix = self.suffix.wrapping_add(1) & SUFFIX_MASK;
         self.prefix | self.suffix
     }
 
-    /// The next lease id (L-1): a request id without its top bit, never 0.
+    /// Returns the next lease ID (L-1), which is a request ID with its top bit cleared. It is never 0.
     pub fn next_lease_id(&mut self) -> i64 {
         loop {
             let id = (self.next_id() & (i64::MAX as u64)) as i64;
@@ -94,7 +95,7 @@ mod tests {
         assert_eq!(cluster_id(&[3, 1, 2]), cluster_id(&[1, 2, 3]));
     }
 
-    /// ID-2: the time makes ids of repeated additions differ.
+    /// ID-2: the time gives repeated additions different IDs.
     #[test]
     fn time_makes_added_members_differ() {
         let url = urls(&["http://a:2380"]);
@@ -108,7 +109,7 @@ mod tests {
         assert_eq!(ids.next_id(), 0x9abc_2345_6789_ab01);
         assert_eq!(ids.next_id(), 0x9abc_2345_6789_ab02);
         assert_eq!(ids.next_lease_id(), 0x1abc_2345_6789_ab03);
-        // The counter runs over into the time, and the time wraps without touching the member.
+        // The counter overflows into the time, and the time wraps without affecting the member bits.
         let mut ids = RequestIds::new(1, (1 << 40) - 1);
         for _ in 0..255 {
             ids.next_id();

@@ -1,5 +1,5 @@
-//! A state from what another format holds: the way back of [`crate::StateExport`]. It is the state of a new cluster, whose
-//! members have applied nothing but their own founding.
+//! Builds a state from data in another format, which is the inverse of [`crate::StateExport`]. The result is the state
+//! of a new cluster whose members have applied only their bootstrap entries.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,14 +21,14 @@ use crate::state::{State, StateLimits};
 use crate::version::{AUTH_FEATURE_LEVEL, DowngradeInfo, Version};
 use crate::versions::Versions;
 
-/// Why there is no state.
+/// The reason why an import failed.
 #[derive(Debug)]
 pub enum ImportError {
-    /// A record, or the revision log.
+    /// A record is invalid, or the revision log failed.
     Store(cetera_mvcc::ImportError),
-    /// A lease stands there twice, or has no id.
+    /// A lease ID is duplicated or 0.
     Lease(i64),
-    /// This build is too old for it.
+    /// The data requires a newer release.
     Fatal(Fatal),
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for ImportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Store(error) => error.fmt(f),
-            Self::Lease(id) => write!(f, "lease {id:016x}: not a lease, or there twice"),
+            Self::Lease(id) => write!(f, "invalid or duplicate lease ID {id:016x}"),
             Self::Fatal(fatal) => fatal.fmt(f),
         }
     }
@@ -44,10 +44,10 @@ impl fmt::Display for ImportError {
 
 impl std::error::Error for ImportError {}
 
-/// What a state is besides records and leases.
+/// The parts of a state other than records and leases.
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// Members of the new cluster; all of them vote.
+    /// Members of the new cluster, all of which are voters.
     pub members: Vec<Member>,
     /// Users and roles.
     pub auth: AuthStore,
@@ -57,20 +57,20 @@ pub struct Facts {
     pub cluster_version: Option<Version>,
     /// The downgrade job.
     pub downgrade: DowngradeInfo,
-    /// Where the last compaction was that is through.
+    /// Revision of the last finished compaction.
     pub finished_compact: Option<i64>,
-    /// Where the last compaction was asked for.
+    /// Revision of the last requested compaction.
     pub scheduled_compact: Option<i64>,
 }
 
-/// See the module.
+/// An import in progress.
 pub struct StateImport {
     store: StoreImport,
     leases: LeaseTable,
 }
 
 impl StateImport {
-    /// With these leases, over an empty log.
+    /// Starts an import with these leases. `log` must be empty.
     pub fn new(log: RevLog, leases: impl IntoIterator<Item = leasepb::Lease>) -> Result<Self, ImportError> {
         let mut table = LeaseTable::default();
         for leasepb::Lease { id, ttl, remaining_ttl } in leases {
@@ -82,7 +82,7 @@ impl StateImport {
         Ok(Self { store: StoreImport::new(log), leases: table })
     }
 
-    /// Takes the next record, in the order of revisions.
+    /// Adds a record. Records must arrive in revision order.
     pub fn record(&mut self, record: &Record<'_>) -> Result<(), ImportError> {
         let pair = self.store.record(record).map_err(ImportError::Store)?;
         if record.tombstone {
@@ -93,9 +93,9 @@ impl StateImport {
         Ok(())
     }
 
-    /// The state after the founding of its cluster: one entry of term 1 for each member.
+    /// Returns the state after bootstrap, which counts as one applied entry of term 1 per member.
     pub fn finish(self, facts: Facts, limits: StateLimits) -> Result<State, ImportError> {
-        // Older members would stop at the first login.
+        // Auth data requires the feature level, because older releases would stop at the first login.
         let feature_level = if facts.auth.is_pristine() { 0 } else { AUTH_FEATURE_LEVEL };
         let mut versions = Versions { cluster: None, downgrade: facts.downgrade, feature_level };
         if let Some(cluster) = facts.cluster_version {

@@ -1,8 +1,8 @@
-//! Keys: what Put, DeleteRange, Range, Txn and Compact of the log do to the store and to the leases, and what they
-//! answer. One file per operation.
+//! Applies Put, DeleteRange, Range, Txn and Compact to the store and the lease table, and encodes their responses. Each
+//! operation has its own submodule.
 //!
-//! Every operation checks first and writes then. Once something is written nothing can be refused any more: there is
-//! no rollback below, and none is needed.
+//! Every operation validates first and then writes. Nothing can be rejected after the first write, so the store needs
+//! no rollback.
 
 pub(crate) mod compact;
 mod compare;
@@ -21,31 +21,31 @@ use crate::lease::LeaseTable;
 pub use range::query as range_query;
 pub use read::{ReadError, is_read_only, is_serializable, read_txn};
 
-/// What one entry may change: the keys, at one main revision, and what hangs on the leases.
+/// The state that one entry may modify: keys, at a single main revision, and their attachments to leases.
 pub(crate) struct Writing<'a> {
     pub(crate) txn: WriteTxn<'a>,
     pub(crate) leases: &'a mut LeaseTable,
     pub(crate) compacted: i64,
-    /// Whether anybody gets to see what is read.
+    /// Whether a client is waiting for the response. If not, reads that only fill the response are skipped.
     pub(crate) answers: bool,
 }
 
 impl Writing<'_> {
-    /// Ends the entry whose execution gave `result`: its revision and what it made.
+    /// Commits the entry and returns its revision together with `result`.
     ///
     /// # Panics
-    /// If it was refused after its first write.
+    /// Panics if the request was rejected after its first write.
     fn finish<T>(self, result: Result<T, Failure>, events: &mut Vec<EventRec>) -> Result<(i64, T), Failure> {
         if let (Err(Failure::Refused(error)), true) = (&result, self.txn.written() > 0) {
-            panic!("refused after {} writes: {error}", self.txn.written());
+            panic!("request rejected after {} writes: {error}", self.txn.written());
         }
-        // After a failure of the log the node stops; the transaction still has to end.
+        // Commit even after a log failure. The node then stops, but the transaction must still be closed.
         let revision = self.txn.commit(events);
         Ok((revision, result?))
     }
 }
 
-/// A result of an operation: the revision for its header, and the fields of its response but the header.
+/// The result of an operation: the revision for its header, and the encoded response without the header.
 pub(crate) struct Answer {
     pub(crate) revision: i64,
     pub(crate) body: Bytes,
@@ -53,12 +53,12 @@ pub(crate) struct Answer {
 
 impl Answer {
     fn new(revision: i64, body: BytesMut) -> Self {
-        // An empty buffer costs nothing; a full one is handed on without a copy.
+        // An empty body needs no allocation, and any other is passed on without copying.
         Self { revision, body: if body.is_empty() { Bytes::new() } else { body.freeze() } }
     }
 }
 
-/// What compares and ranges read: the store with a transaction's own writes, or a snapshot.
+/// The data that comparisons and ranges read: either the store including a transaction's own writes, or a view.
 pub(crate) trait Source {
     fn revision(&self) -> i64;
     fn compacted(&self) -> i64;
@@ -148,7 +148,7 @@ fn visit<'a>(
     Ok(())
 }
 
-/// A payload of the revision log as a KeyValue.
+/// Decodes a payload of the revision log as a `KeyValue`.
 fn key_value(payload: &[u8]) -> KeyValueRef<'_> {
     KeyValueRef::decode(payload).expect("a checksummed payload of the revision log is a KeyValue")
 }

@@ -1,9 +1,8 @@
-//! The replicated lease table: which leases exist, how long they were granted for, what is recorded of their remaining
-//! time, and which keys hang on them. No deadlines here: time is the lessor's, and apply knows no clock (D-10).
+//! Holds the replicated lease table: each lease's granted TTL, recorded remaining TTL and attached keys. Deadlines
+//! belong to the leader's lessor, because apply has no clock (D-10).
 //!
-//! Leases lie in [`SHARDS`] copy-on-write shards, so that a checkpoint takes the whole table in a few hundred reference
-//! counts, and a write afterwards copies one shard, not the table. The way back from a key to its lease is derived and
-//! never leaves this module.
+//! The table has [`SHARDS`] copy-on-write shards. A checkpoint captures it with a few hundred reference counts, and a
+//! later write copies only one shard. The reverse index from keys to leases is derived and private to this module.
 
 mod keys;
 
@@ -16,13 +15,13 @@ use crate::auth::SortedKeys;
 use crate::error::ApplyError;
 use crate::hash::{Kind, fingerprint};
 
-/// No lease has this id.
+/// The ID that means "no lease".
 pub const NO_LEASE: i64 = 0;
 
-/// The longest time to live that can be granted, in seconds (L-3; etcd `MaxLeaseTTL`).
+/// The maximum TTL in seconds (L-3; etcd `MaxLeaseTTL`).
 pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 
-/// Copy-on-write units of the table.
+/// Number of copy-on-write shards.
 const SHARDS: usize = 256;
 
 type Key = Arc<[u8]>;
@@ -31,20 +30,20 @@ type Shard = BTreeMap<i64, Lease>;
 /// One lease.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Lease {
-    /// Seconds granted.
+    /// The granted TTL in seconds.
     pub ttl: i64,
-    /// Seconds left when last recorded in the log, 0 if nothing is recorded: then all of `ttl` (L-13, L-15).
+    /// The remaining TTL in seconds as last recorded in the log. 0 means that the full `ttl` remains (L-13, L-15).
     pub remaining_ttl: i64,
     keys: Arc<Keys>,
 }
 
 impl Lease {
-    /// Attached keys, in order.
+    /// Returns the attached keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.keys.iter().map(|key| &**key)
     }
 
-    /// How many keys are attached.
+    /// Returns the number of attached keys.
     pub fn key_count(&self) -> usize {
         self.keys.len()
     }
@@ -56,7 +55,7 @@ impl SortedKeys for Lease {
     }
 }
 
-/// All leases and what hangs on them.
+/// All leases and their attached keys.
 #[derive(Clone, Debug)]
 pub struct LeaseTable {
     shards: Vec<Arc<Shard>>,
@@ -73,42 +72,43 @@ impl Default for LeaseTable {
 }
 
 impl LeaseTable {
-    /// How many leases exist.
+    /// Returns the number of leases.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is no lease.
+    /// Returns whether there are no leases.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The lease with this id.
+    /// Returns the lease with this ID.
     pub fn get(&self, id: i64) -> Option<&Lease> {
         self.shards[shard_of(id)].get(&id)
     }
 
-    /// The lease a key hangs on, [`NO_LEASE`] if none.
+    /// Returns the lease that a key is attached to, or [`NO_LEASE`].
     pub fn lease_of(&self, key: &[u8]) -> i64 {
         self.attached.get(key).copied().unwrap_or(NO_LEASE)
     }
 
-    /// Every lease with its id. The order is the same on all members, but means nothing.
+    /// Returns all leases with their IDs. The order is arbitrary but the same on all members.
     pub fn iter(&self) -> impl Iterator<Item = (i64, &Lease)> {
         self.shards.iter().flat_map(|shard| shard.iter().map(|(&id, lease)| (id, lease)))
     }
 
-    /// Sum of fingerprints: equal tables have equal sums, whatever their history.
+    /// Returns the sum of fingerprints. Equal tables have equal sums regardless of their history.
     pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// The table as it is now, to be written elsewhere.
+    /// Returns a snapshot that another thread can serialize.
     pub(crate) fn snapshot(&self) -> LeaseSnapshot {
         LeaseSnapshot { shards: self.shards.clone() }
     }
 
-    /// A new lease (L-1, L-3; etcd `lessor.Grant`). The proposer chose the id and raised a short time to live (L-2).
+    /// Grants a lease (L-1, L-3; etcd `lessor.Grant`). The proposer has already chosen the ID and applied the minimum
+    /// TTL (L-2).
     pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> Result<(), ApplyError> {
         if id == NO_LEASE {
             return Err(ApplyError::LeaseNotFound);
@@ -123,10 +123,10 @@ impl LeaseTable {
         Ok(())
     }
 
-    /// Takes a lease out, its attachments too. The caller deletes the keys, in the order in which the lease gives them
+    /// Removes a lease and its attachments. The caller deletes the keys, in the order in which the lease returns them
     /// (L-4).
     pub(crate) fn remove(&mut self, id: i64) -> Option<Lease> {
-        // Looked up first: a missing lease must not cost the copy of a shard.
+        // Check first, so that a missing lease does not cause a shard to be copied.
         self.get(id)?;
         let lease = self.shard_mut(id).remove(&id)?;
         self.len -= 1;
@@ -138,7 +138,7 @@ impl LeaseTable {
         Some(lease)
     }
 
-    /// Records the remaining time of a lease, 0 = forget the record (L-13). False if there is no such lease.
+    /// Records the remaining TTL of a lease; 0 clears the record (L-13). Returns false if the lease does not exist.
     pub(crate) fn record_remaining(&mut self, id: i64, remaining_ttl: i64) -> bool {
         if self.get(id).is_none() {
             return false;
@@ -151,9 +151,9 @@ impl LeaseTable {
         true
     }
 
-    /// The key was written with lease `id`, [`NO_LEASE`] for none: it leaves its old lease (L-14). Only a key that
-    /// `existed` can have one, which spares new keys the search. A lease that does not exist holds no key; a put that
-    /// carries one on (`ignore_lease`) keeps the number in its KeyValue all the same.
+    /// Moves a written key from its old lease to lease `id`, which may be [`NO_LEASE`] (L-14). Only a key that
+    /// `existed` can have an old lease, so new keys skip the lookup. If lease `id` does not exist, the key is not
+    /// attached, although a put with `ignore_lease` still keeps the ID in its `KeyValue`.
     pub(crate) fn assign(&mut self, key: &[u8], id: i64, existed: bool) {
         if existed && !self.attached.is_empty() {
             if self.lease_of(key) == id {
@@ -166,12 +166,12 @@ impl LeaseTable {
         }
     }
 
-    /// The key is gone (L-14).
+    /// Detaches a key from its lease, if it has one (L-14).
     pub(crate) fn detach(&mut self, key: &[u8]) {
         let Some(id) = self.attached.remove(key) else {
             return;
         };
-        let lease = self.shard_mut(id).get_mut(&id).expect("a key hangs on a lease that exists");
+        let lease = self.shard_mut(id).get_mut(&id).expect("an attached key's lease exists");
         Arc::make_mut(&mut lease.keys).remove(key);
         self.sum = self.sum.wrapping_sub(attachment_print(id, key));
     }
@@ -195,14 +195,14 @@ impl LeaseTable {
         Arc::make_mut(&mut self.shards[shard_of(id)])
     }
 
-    /// Panics if the table contradicts itself. Linear; for tests and simulation.
+    /// Panics if the table is inconsistent. Takes linear time; intended for tests and simulation.
     pub fn check_invariants(&self) {
         let mut sum = 0u64;
         let mut attachments = 0;
         for (id, lease) in self.iter() {
             sum = sum.wrapping_add(lease_print(id, lease));
             for key in lease.keys() {
-                assert_eq!(self.lease_of(key), id, "a key of a lease points back at it");
+                assert_eq!(self.lease_of(key), id, "the reverse index must map a key to its lease");
                 sum = sum.wrapping_add(attachment_print(id, key));
                 attachments += 1;
             }
@@ -213,7 +213,7 @@ impl LeaseTable {
     }
 }
 
-/// The keys of all leases together.
+/// Covers the keys of all leases.
 impl SortedKeys for LeaseTable {
     fn first_from(&self, from: &[u8]) -> Option<&[u8]> {
         let range = (Bound::Included(from), Bound::Unbounded);
@@ -221,20 +221,20 @@ impl SortedKeys for LeaseTable {
     }
 }
 
-/// The table of one moment, for a checkpoint. Send; shares what has not changed since.
+/// A snapshot of the table for a checkpoint. It is `Send` and shares unchanged shards with the table.
 #[derive(Clone, Debug)]
 pub struct LeaseSnapshot {
     shards: Vec<Arc<Shard>>,
 }
 
 impl LeaseSnapshot {
-    /// Every lease with its id.
+    /// Returns all leases with their IDs.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &Lease)> {
         self.shards.iter().flat_map(|shard| shard.iter().map(|(&id, lease)| (id, lease)))
     }
 }
 
-/// Ids count up in their low bits; a multiplication spreads them.
+/// Returns the shard of a lease. IDs are sequential in their low bits, so a multiplication spreads them.
 fn shard_of(id: i64) -> usize {
     ((id as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize % SHARDS
 }

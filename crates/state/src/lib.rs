@@ -1,12 +1,15 @@
-//! The replicated state machine: [`State::apply`] takes committed log entries in order and changes keys, leases,
-//! members, alarms, versions, users and roles, the same way on every member.
+//! Implements the replicated state machine. [`State::apply`] takes committed log entries in order and updates keys,
+//! leases, members, alarms, versions, users and roles identically on every member.
 //!
-//! Promises: deterministic (no clock, no randomness, no thread, no local configuration but [`StateLimits`]) and total:
-//! an entry ends in a reply that is the same everywhere ([`ApplyError`] included), or in [`Fatal`], and the node stops.
-//! A failed request costs an index and no revision (D-9). Responses are encoded once, without their header.
+//! Invariants:
+//! - Apply is deterministic. It uses no clock, randomness or threads, and no local configuration except
+//!   [`StateLimits`].
+//! - Apply is total. An entry produces either a reply that is the same on all members, possibly an [`ApplyError`], or a
+//!   [`Fatal`] error that stops the node. A rejected request consumes a log index but no revision (D-9).
+//! - The crate builds without an async runtime, sockets or an RPC library.
 //!
-//! Never does: deciding what to propose, telling time, answering anyone. Requests are judged by [`validate`] before
-//! they are proposed; reads go to a [`cetera_mvcc::View`] and do not come here.
+//! Responses are encoded once, without their header. The crate neither decides what to propose nor sends responses.
+//! Requests are checked with [`validate`] before they are proposed, and reads go directly to a [`cetera_mvcc::View`].
 
 pub mod alarm;
 mod apply;

@@ -1,5 +1,5 @@
-//! Who belongs to the group: members, removed ids, and the raft configuration that follows from them. Changes come only
-//! from membership entries and attribute requests in the log (etcd `api/membership`).
+//! Tracks cluster membership: the members, the removed IDs, and the resulting Raft configuration. It changes only
+//! through membership entries and attribute requests in the log (etcd `api/membership`).
 
 mod json;
 
@@ -16,44 +16,44 @@ use crate::hash::{Kind, fingerprint};
 /// A member (etcd `membership.Member`).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Member {
-    /// ID-1.
+    /// The member ID (ID-1).
     pub id: u64,
-    /// Where other members reach it.
+    /// The URLs for peer traffic.
     pub peer_urls: Vec<String>,
-    /// Whether it does not vote.
+    /// Whether the member is a non-voting learner.
     pub is_learner: bool,
-    /// Empty until the member published itself (B-9).
+    /// Empty until the member has published its attributes (B-9).
     pub name: String,
-    /// Where clients reach it; empty until it published itself.
+    /// The URLs for client traffic. Empty until the member has published its attributes.
     pub client_urls: Vec<String>,
 }
 
 impl Member {
-    /// Whether the member ever published itself.
+    /// Returns whether the member has ever published its attributes.
     pub fn is_started(&self) -> bool {
         !self.name.is_empty()
     }
 }
 
-/// What an accepted membership entry did.
+/// The effect of an accepted membership entry.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum MemberChange {
     /// A voter or learner joined.
     Added(Member),
-    /// A learner votes from now on.
+    /// A learner became a voter.
     Promoted(u64),
-    /// A member is gone; its id never returns.
+    /// A member was removed. Its ID can never be reused.
     Removed(u64),
     /// A member has new peer URLs.
     Updated(Member),
 }
 
-/// Why a membership entry did nothing.
+/// The reason why a membership entry had no effect.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// The same on all members.
+    /// The change was rejected, with the same error on all members.
     Refused(ApplyError),
-    /// The entry is not what a member writes.
+    /// The entry is invalid; no member would write it.
     Malformed(String),
 }
 
@@ -69,16 +69,16 @@ impl From<JsonError> for Refusal {
     }
 }
 
-/// The group's members.
+/// The members of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     members: BTreeMap<u64, Member>,
     removed: Arc<BTreeSet<u64>>,
     voters: BTreeSet<u64>,
     learners: BTreeSet<u64>,
-    /// What readers get; replaced on change.
+    /// Shared with readers, and replaced on every change.
     list: Arc<Vec<Member>>,
-    /// The sum of the fingerprints of all this.
+    /// The sum of the fingerprints of the members, the removed IDs and the configuration.
     sum: u64,
 }
 
@@ -96,32 +96,33 @@ impl Membership {
         this
     }
 
-    /// All members by id.
+    /// Returns all members, sorted by ID.
     pub fn list(&self) -> Arc<Vec<Member>> {
         self.list.clone()
     }
 
-    /// One member.
+    /// Returns the member with this ID.
     pub fn get(&self, id: u64) -> Option<&Member> {
         self.members.get(&id)
     }
 
-    /// Ids that were members once.
+    /// Returns the IDs of removed members.
     pub fn removed(&self) -> &BTreeSet<u64> {
         &self.removed
     }
 
-    /// The same, shared.
+    /// Returns a shared handle to the IDs of removed members.
     pub fn removed_list(&self) -> Arc<BTreeSet<u64>> {
         self.removed.clone()
     }
 
-    /// What members add to the hash of the state. It is computed when they change, and costs a published state nothing.
+    /// Returns the contribution of the membership to the state hash. It is cached on every change, so publishing a
+    /// state does not compute it.
     pub(crate) fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// The same, from the members themselves.
+    /// Computes that contribution from scratch.
     pub(crate) fn compute_sum(&self) -> u64 {
         let members = self.members.values().map(|member| fingerprint(Kind::Member, &[], &write_member(member)));
         let ids = |kind, ids: &BTreeSet<u64>| {
@@ -134,7 +135,7 @@ impl Membership {
             .wrapping_add(ids(Kind::Learner, &self.learners))
     }
 
-    /// The raft configuration after the last applied entry.
+    /// Returns the Raft configuration after the last applied entry.
     pub fn conf_state(&self) -> ConfState {
         ConfState {
             voters: self.voters.iter().copied().collect(),
@@ -143,8 +144,9 @@ impl Membership {
         }
     }
 
-    /// Checks and performs a membership entry (etcd `ValidateConfigurationChange`, `applyConfChange`). Refused, it
-    /// changes nothing, and must be given to raft as a change of node 0. `max_learners` is for entries that do not say it.
+    /// Validates and applies a membership entry (etcd `ValidateConfigurationChange`, `applyConfChange`). A rejected
+    /// entry changes nothing and must be passed to Raft as a change of node 0. `max_learners` applies to entries that
+    /// carry no limit of their own.
     pub(crate) fn apply(&mut self, change: &ConfChange, max_learners: usize) -> Result<MemberChange, Refusal> {
         let id = change.node_id;
         if self.removed.contains(&id) {
@@ -156,10 +158,10 @@ impl Membership {
                 let Context { member, is_promote, max_learners: said } = read_context(&change.context)?;
                 let max_learners = said.unwrap_or(max_learners);
                 same_id(id, member.id)?;
-                // Whom the two sides of the entry do not agree on, raft would count otherwise than the list of members.
+                // Raft follows the entry's type and the member list follows its context, so the two must agree.
                 if learner != member.is_learner || (is_promote && learner) {
                     return Err(Refusal::Malformed(format!(
-                        "{id:x} joins as a learner by one half of the entry alone"
+                        "the entry's type and context disagree on whether {id:x} is a learner"
                     )));
                 }
                 let done = if is_promote { self.promote(id)? } else { self.add(member, learner, max_learners)? };
@@ -174,13 +176,13 @@ impl Membership {
             }
             Ok(ConfChangeType::ConfChangeRemoveNode) => self.remove(id)?,
             Ok(ConfChangeType::ConfChangeUpdateNode) => self.update(id, &change.context)?,
-            Err(_) => return Err(Refusal::Malformed(format!("unknown type of membership change {}", change.r#type))),
+            Err(_) => return Err(Refusal::Malformed(format!("unknown membership change type {}", change.r#type))),
         };
         self.refresh();
         Ok(done)
     }
 
-    /// A member publishes its name and client URLs (B-9; etcd `UpdateAttributes`).
+    /// Sets the name and client URLs that a member publishes (B-9; etcd `UpdateAttributes`).
     pub(crate) fn set_attributes(&mut self, id: u64, name: &str, client_urls: &[String]) -> Result<(), ApplyError> {
         let member = self.members.get_mut(&id).ok_or(ApplyError::MemberNotFound)?;
         member.name = name.to_owned();
@@ -215,7 +217,7 @@ impl Membership {
         if !self.members.contains_key(&id) {
             return Err(ApplyError::MemberNotFound.into());
         }
-        // A group without voters cannot go on; raft itself would stop at it (etcd panics: "removed all voters").
+        // A cluster without voters cannot continue, and Raft itself would stop (etcd panics with "removed all voters").
         if self.voters.len() == 1 && self.voters.contains(&id) {
             return Err(ApplyError::MemberNotEnoughStarted.into());
         }
@@ -226,7 +228,7 @@ impl Membership {
         Ok(MemberChange::Removed(id))
     }
 
-    /// C-5: peer URLs only.
+    /// Updates only the peer URLs (C-5).
     fn update(&mut self, id: u64, context: &[u8]) -> Result<MemberChange, Refusal> {
         if !self.members.contains_key(&id) {
             return Err(ApplyError::MemberNotFound.into());
@@ -254,7 +256,7 @@ fn same_id(entry: u64, context: u64) -> Result<(), Refusal> {
     if entry == context {
         return Ok(());
     }
-    Err(Refusal::Malformed(format!("membership change of {entry:x} with a context of {context:x}")))
+    Err(Refusal::Malformed(format!("membership change for {entry:x} has a context for {context:x}")))
 }
 
 #[cfg(test)]

@@ -1,20 +1,21 @@
-//! What a request costs against the quota (Q-1, TX-13; etcd `BackendQuota.Cost`). Whether it fits is decided before the
-//! proposal, against the disk of one member; apply only looks at the replicated alarm.
+//! Computes the quota cost of a request (Q-1, TX-13; etcd `BackendQuota.Cost`). The member that receives a request
+//! checks the cost against its own store before proposing. Apply checks only the replicated alarm.
 
 use cetera_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
 
-/// Estimated bytes of a key's bookkeeping.
+/// Estimated overhead per key in bytes.
 const KEY_OVERHEAD: u64 = 256;
 
 /// Cost of a LeaseGrant in bytes.
 pub const LEASE_GRANT: u64 = 64;
 
-/// Cost of a Put in bytes.
+/// Returns the cost of a Put in bytes.
 pub fn put(request: &PutRequest) -> u64 {
     KEY_OVERHEAD + request.key.len() as u64 + request.value.len() as u64
 }
 
-/// Cost of a Txn in bytes: its dearer branch, nested transactions included. 0 = it writes no key.
+/// Returns the cost of a Txn in bytes, which is that of its more expensive branch, including nested transactions. It is
+/// 0 if the transaction has no puts.
 pub fn txn(request: &TxnRequest) -> u64 {
     branch(&request.success).max(branch(&request.failure))
 }

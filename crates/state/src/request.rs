@@ -1,5 +1,5 @@
-//! What a log entry asks for: `InternalRaftRequest` (D-7) read one level deep, so that an entry costs the decoding of
-//! the one message it holds. Keys and values share the entry's buffer.
+//! Decodes the `InternalRaftRequest` in a log entry (D-7). The top level is scanned directly, so an entry costs only
+//! the decoding of the one request that it contains. Keys and values share the entry's buffer.
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{
@@ -16,14 +16,14 @@ use crate::wire::{Field, next_field};
 
 /// A log entry's payload.
 pub(crate) struct Entry {
-    /// `header.ID`, or the old `ID` (etcd `apply.Apply`): names the waiter of whoever proposed it.
+    /// `header.ID`, or the legacy `ID` field (etcd `apply.Apply`). It identifies the waiter on the proposing member.
     pub(crate) request_id: u64,
-    /// Who asked. The id in it may be another one.
+    /// The caller's identity. Its ID may differ from `request_id`.
     pub(crate) header: RequestHeader,
     pub(crate) request: Request,
 }
 
-/// The requests this build applies, in the order of D-7, but for those about users and roles: they are rare.
+/// The requests that this build can apply, in the order of D-7. Auth requests are rare and share one variant.
 pub(crate) enum Request {
     Range(RangeRequest),
     Put(PutRequest),
@@ -37,13 +37,13 @@ pub(crate) enum Request {
     ClusterVersionSet(ClusterVersionSetRequest),
     ClusterMemberAttrSet(ClusterMemberAttrSetRequest),
     DowngradeInfoSet(DowngradeInfoSetRequest),
-    /// Means nothing, for tests of etcd's (etcd `DowngradeVersionTest`).
+    /// A no-op that etcd's tests use (etcd `DowngradeVersionTest`).
     DowngradeVersionTest,
     FeatureLevelSet(FeatureLevelSetRequest),
     Auth(AuthRequest),
 }
 
-/// Reads an entry. A request this build does not know stops the node: the others know what it does.
+/// Decodes an entry. An unknown request is fatal, because skipping it would diverge from the members that apply it.
 pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
     let malformed = |error: prost::DecodeError| Fatal::Malformed { index, what: error.to_string() };
     let mut input = data.clone();
@@ -67,7 +67,7 @@ pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
         }
     }
     let Some((number, bytes)) = found else {
-        return Err(Fatal::Malformed { index, what: "no request in it".into() });
+        return Err(Fatal::Malformed { index, what: "it contains no request".into() });
     };
     let request_id = if id != 0 { id } else { header.id };
     let request = match decode_request(number, bytes).map_err(malformed)? {
@@ -79,7 +79,7 @@ pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
 }
 
 impl Request {
-    /// As etcd's metrics name it (`uberApplier.dispatch`).
+    /// Returns the request type, as named in etcd's metrics (`uberApplier.dispatch`).
     pub(crate) fn op(&self) -> &'static str {
         match self {
             Request::Range(_) => "Range",
@@ -101,7 +101,7 @@ impl Request {
     }
 }
 
-/// None: a request about users and roles, or one that is not known.
+/// Decodes the request in field `number`. Returns `None` for auth requests and unknown requests.
 fn decode_request(number: u32, bytes: Bytes) -> Result<Option<Request>, prost::DecodeError> {
     Ok(Some(match number {
         raft_request::RANGE => Request::Range(RangeRequest::decode(bytes)?),

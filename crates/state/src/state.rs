@@ -1,4 +1,8 @@
-//! The state itself: everything replicated, at one index of the log.
+//! Defines [`State`], which holds all replicated data at one log index, and its hashes.
+//!
+//! Invariant: hashes are comparable only at the same applied index, and full state hashes only if both members have
+//! also finished the same compaction. A new kind of state must add nothing to the hash or to checkpoints while it is
+//! unused. Otherwise members that run an older release would appear to diverge and be fenced.
 
 use std::sync::Arc;
 
@@ -18,12 +22,13 @@ use crate::versions::Versions;
 /// The [`State::origin`] of a cluster that was bootstrapped without data.
 pub const EMPTY_ORIGIN: u64 = 1;
 
-/// What the configuration says that apply must respect.
+/// The local configuration that affects apply.
 #[derive(Copy, Clone, Debug)]
 pub struct StateLimits {
-    /// `--max-learners` (C-3), for entries of etcd: they do not say it, so all members of a mixed group must agree.
+    /// `--max-learners` (C-3). It applies to entries written by etcd, which carry no limit, so all members of a mixed
+    /// cluster must agree on it.
     pub max_learners: usize,
-    /// This server's version; a cluster above it stops the node (V-2).
+    /// This server's version. A newer cluster version stops the node (V-2).
     pub server_version: Version,
     /// The highest feature level this server applies. Lower than [`KNOWN_FEATURE_LEVEL`] only in tests.
     pub known_feature_level: u64,
@@ -35,8 +40,7 @@ impl Default for StateLimits {
     }
 }
 
-/// The replicated state machine: one group's whole applied state. Entries change it (see [`State::apply`]), nothing
-/// else does.
+/// The replicated state machine. Only log entries change it; see [`State::apply`].
 pub struct State {
     pub(crate) store: Store,
     pub(crate) leases: LeaseTable,
@@ -50,17 +54,17 @@ pub struct State {
     pub(crate) limits: StateLimits,
 }
 
-/// What members compare to find out whether they drifted apart: equal at equal applied index and equal `finished`.
+/// The hash that members compare to detect divergence. It must match if the applied index and `finished` are equal.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct StateHash {
-    /// Keys and their history, leases, members, alarms, versions, users and roles.
+    /// Covers keys and their history, leases, members, alarms, versions, users and roles.
     pub sum: u64,
-    /// The compaction whose background pass the store's part belongs to; -1 before the first.
+    /// Revision of the last compaction whose background pass is reflected in `sum`, or -1 before the first.
     pub finished: i64,
 }
 
 impl State {
-    /// The state before the first entry, over an empty store.
+    /// Creates the state before the first entry. `store` must be empty.
     pub fn create(store: Store, limits: StateLimits) -> State {
         State {
             store,
@@ -76,114 +80,114 @@ impl State {
         }
     }
 
-    /// Index of the last applied entry, 0 before the first.
+    /// Returns the index of the last applied entry, or 0 before the first.
     pub fn applied_index(&self) -> u64 {
         self.applied_index
     }
 
-    /// Term of the last applied entry.
+    /// Returns the term of the last applied entry.
     pub fn applied_term(&self) -> u64 {
         self.applied_term
     }
 
-    /// The most recent terms of the applied log.
+    /// Returns the most recent terms of the applied log.
     pub fn epochs(&self) -> &Epochs {
         &self.epochs
     }
 
-    /// Current revision of the store.
+    /// Returns the current revision of the store.
     pub fn revision(&self) -> i64 {
         self.store.revision()
     }
 
-    /// A snapshot of keys and history for readers. Flushes the revision log: fails if the disk is full, and may then
-    /// be tried again.
+    /// Returns a snapshot of keys and history for readers. This flushes the revision log, so it fails if the disk is
+    /// full. It can be retried.
     pub fn view(&mut self) -> Result<View, LogError> {
         self.store.view()
     }
 
-    /// The leases.
+    /// Returns the lease table.
     pub fn leases(&self) -> &LeaseTable {
         &self.leases
     }
 
-    /// The members, by id.
+    /// Returns the members, sorted by ID.
     pub fn members(&self) -> Arc<Vec<Member>> {
         self.members.list()
     }
 
-    /// Members, removed ids and the raft configuration.
+    /// Returns the members, the removed IDs and the Raft configuration.
     pub fn membership(&self) -> &Membership {
         &self.members
     }
 
-    /// The raft configuration after the last applied entry.
+    /// Returns the Raft configuration after the last applied entry.
     pub fn conf_state(&self) -> ConfState {
         self.members.conf_state()
     }
 
-    /// The active alarms.
+    /// Returns the active alarms.
     pub fn alarms(&self) -> Arc<Vec<AlarmMember>> {
         self.alarms.list()
     }
 
-    /// Whether writes that cost space are refused.
+    /// Returns whether a NOSPACE alarm is rejecting writes that need space.
     pub fn no_space(&self) -> bool {
         self.alarms.no_space()
     }
 
-    /// Cluster version, downgrade, feature level.
+    /// Returns the cluster version, the downgrade job and the feature level.
     pub fn versions(&self) -> &Versions {
         &self.versions
     }
 
-    /// The decided cluster version (V-1).
+    /// Returns the cluster version, once it is decided (V-1).
     pub fn cluster_version(&self) -> Option<Version> {
         self.versions.cluster()
     }
 
-    /// The feature level all members have.
+    /// Returns the feature level that all members support.
     pub fn feature_level(&self) -> u64 {
         self.versions.feature_level()
     }
 
-    /// Users and roles as they are now, for readers: to be published together with [`State::view`], so that what a reader
-    /// may see is decided by the rights of that very moment.
+    /// Returns a snapshot of users and roles for readers. Publish it together with [`State::view`], so that a read is
+    /// authorized against the same state that serves it.
     pub fn auth_view(&self) -> Arc<AuthStore> {
         self.auth.clone()
     }
 
-    /// Takes the users and roles of another state: what [`cetera_plant::Bug::SnapshotKeepsRoles`] does.
+    /// Copies the users and roles of another state, for the injected bug [`cetera_plant::Bug::SnapshotKeepsRoles`].
     pub fn keep_roles(&mut self, other: &State) {
         self.auth = other.auth.clone();
     }
 
-    /// The store, to ask it about its size and health.
+    /// Returns the store, for queries about its size and health.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The store, for its background work: compaction and rewrite steps, retired files, compaction hashes. Writing to
-    /// it or moving its watermark would make this member differ from the others.
+    /// Returns the store for background work: compaction and rewrite steps, retired files and compaction hashes.
+    /// Writing keys or moving the watermark through it would make this member diverge.
     pub fn store_mut(&mut self) -> &mut Store {
         &mut self.store
     }
 
-    /// The hash of everything replicated. Costs a few fingerprints: the large parts are kept summed.
+    /// Returns the hash of all replicated data. It costs a few fingerprints, because the large parts keep running sums.
     pub fn hash(&self) -> StateHash {
         let (store_sum, finished) = self.store.hash_sum();
         StateHash { sum: store_sum.wrapping_add(self.members.sum()).wrapping_add(self.tables_sum()), finished }
     }
 
-    /// A hash of everything replicated except the store's records. Unlike [`State::hash`], it does not depend on how far
-    /// compaction has progressed, so it is comparable at any applied index. Never 0.
+    /// Returns a hash of all replicated data except the store's records. Unlike [`State::hash`], it does not depend on
+    /// how far compaction has progressed, so it is comparable at any applied index. It is never 0.
     pub fn outline(&self) -> u64 {
         let numbers = [self.revision() as u64, self.store.compacted() as u64, self.members.sum(), self.tables_sum()];
         fingerprint(Kind::Outline, &numbers, b"").max(1)
     }
 
-    /// A fingerprint of the data that a new cluster starts from. All members restored from one snapshot get the same value.
-    /// Values below 256, other than [`EMPTY_ORIGIN`], are reserved for the caller.
+    /// Returns a fingerprint of the data that a new cluster starts from. All members restored from one snapshot get the
+    /// same value. Values below 256, other than [`EMPTY_ORIGIN`], are reserved for the caller.
     pub fn origin(&self) -> u64 {
         if self.revision() == 1 && self.cluster_version().is_none() && self.leases.is_empty() && self.auth.is_pristine()
         {
@@ -194,7 +198,7 @@ impl State {
         fingerprint(Kind::Origin, &numbers, b"").max(256)
     }
 
-    /// The part of the hash that covers leases, users, roles, alarms and versions.
+    /// Returns the part of the hash that covers leases, users, roles, alarms and versions.
     fn tables_sum(&self) -> u64 {
         let mut sum = self.leases.sum().wrapping_add(self.auth.sum());
         let mut add = |kind, numbers: &[u64], bytes: &[u8]| sum = sum.wrapping_add(fingerprint(kind, numbers, bytes));
@@ -210,7 +214,7 @@ impl State {
         sum
     }
 
-    /// Panics if the state contradicts itself. Linear; for tests and simulation.
+    /// Panics if the state is inconsistent. Takes linear time; intended for tests and simulation.
     pub fn check_invariants(&self) {
         self.store.check_invariants();
         self.leases.check_invariants();
@@ -218,10 +222,10 @@ impl State {
         let members = self.members.list();
         let conf_state = self.members.conf_state();
         assert_eq!(members.len(), conf_state.voters.len() + conf_state.learners.len());
-        assert_eq!(self.members.sum(), self.members.compute_sum(), "the sum over the members is kept");
+        assert_eq!(self.members.sum(), self.members.compute_sum(), "the cached membership fingerprint is stale");
         for member in members.iter() {
             let side = if member.is_learner { &conf_state.learners } else { &conf_state.voters };
-            assert!(side.contains(&member.id), "member {:x} is in the raft configuration", member.id);
+            assert!(side.contains(&member.id), "member {:x} is missing from the Raft configuration", member.id);
             assert!(!self.members.removed().contains(&member.id), "member {:x} was removed", member.id);
         }
     }

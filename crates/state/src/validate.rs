@@ -1,5 +1,5 @@
-//! What a client request must satisfy before it is read or proposed (etcd `api/v3rpc/key.go`): pure functions of the
-//! request, in etcd's order of checks (TX-2), because the first one that fails is the one a client sees.
+//! Validates a client request before it is served or proposed (etcd `api/v3rpc/key.go`). The checks depend only on the
+//! request. They run in etcd's order (TX-2), because the client sees the first failure.
 
 mod overlap;
 
@@ -10,10 +10,10 @@ use cetera_proto::etcdserverpb::{
 
 use crate::error::ApplyError;
 
-/// What a server is configured to accept.
+/// The configured limits on requests.
 #[derive(Copy, Clone, Debug)]
 pub struct RequestLimits {
-    /// `--max-txn-ops`: compares, or operations of one branch (TX-1).
+    /// `--max-txn-ops`: the maximum number of comparisons, or of operations in one branch (TX-1).
     pub max_txn_ops: usize,
 }
 
@@ -23,7 +23,7 @@ impl Default for RequestLimits {
     }
 }
 
-/// KV-1, KV-6.
+/// Validates a Range (KV-1, KV-6).
 pub fn range(request: &RangeRequest) -> Result<(), ApplyError> {
     if request.key.is_empty() {
         return Err(ApplyError::EmptyKey);
@@ -32,7 +32,7 @@ pub fn range(request: &RangeRequest) -> Result<(), ApplyError> {
     if known { Ok(()) } else { Err(ApplyError::InvalidSortOption) }
 }
 
-/// KV-1, KV-15.
+/// Validates a Put (KV-1, KV-15).
 pub fn put(request: &PutRequest) -> Result<(), ApplyError> {
     if request.key.is_empty() {
         return Err(ApplyError::EmptyKey);
@@ -46,19 +46,19 @@ pub fn put(request: &PutRequest) -> Result<(), ApplyError> {
     Ok(())
 }
 
-/// KV-1.
+/// Validates a DeleteRange (KV-1).
 pub fn delete_range(request: &DeleteRangeRequest) -> Result<(), ApplyError> {
     if request.key.is_empty() { Err(ApplyError::EmptyKey) } else { Ok(()) }
 }
 
-/// TX-1 to TX-3.
+/// Validates a Txn (TX-1 to TX-3).
 pub fn txn(request: &TxnRequest, limits: &RequestLimits) -> Result<(), ApplyError> {
     check_ops(request, limits.max_txn_ops)?;
     overlap::check(&request.success)?;
     overlap::check(&request.failure)
 }
 
-/// `budget`: what is left of [`RequestLimits::max_txn_ops`] after the enclosing levels.
+/// Validates one level of a transaction. `budget` is what the enclosing levels leave of [`RequestLimits::max_txn_ops`].
 fn check_ops(request: &TxnRequest, budget: usize) -> Result<(), ApplyError> {
     let count = request.compare.len().max(request.success.len()).max(request.failure.len());
     let Some(rest) = budget.checked_sub(count) else {

@@ -1,24 +1,24 @@
-//! Versions of servers and clusters, jobs that change them, and the level of features that this build knows.
+//! Defines server and cluster versions, downgrade jobs, and the feature levels that this build supports.
 
 use std::fmt;
 
 /// A version of the server or the cluster.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Version {
-    /// First number.
+    /// The major version.
     pub major: u64,
-    /// Second number.
+    /// The minor version.
     pub minor: u64,
-    /// Third number; 0 in cluster versions.
+    /// The patch version, which is 0 in cluster versions.
     pub patch: u64,
 }
 
 impl Version {
-    /// What this server reports and compares with.
+    /// The version that this server reports and compares with the cluster's.
     pub const SERVER: Version = Version { major: 3, minor: 7, patch: 4 };
 
-    /// Reads `3.7.0`. As lenient as what etcd uses (`semver.NewVersion`): a leading `v`, missing numbers, and a
-    /// pre-release or build suffix, which is dropped.
+    /// Parses a version such as `3.7.0`. Like etcd's `semver.NewVersion`, it accepts a leading `v`, missing numbers,
+    /// and a pre-release or build suffix, which it drops.
     pub fn parse(text: &str) -> Option<Version> {
         let text = text.strip_prefix('v').unwrap_or(text);
         let core = text.split(['-', '+']).next().unwrap_or_default();
@@ -40,20 +40,25 @@ impl fmt::Display for Version {
     }
 }
 
-/// A downgrade job as replicated (etcd `version.DowngradeInfo`).
+/// A replicated downgrade job (etcd `version.DowngradeInfo`).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct DowngradeInfo {
-    /// Whether a job is under way.
+    /// Whether a downgrade is in progress.
     pub enabled: bool,
-    /// Where it goes; empty without a job.
+    /// The target version, or empty if there is no downgrade.
     pub target_version: String,
 }
 
-/// The highest feature level this build can apply. Level 0 is etcd's log without users and roles and nothing else; level 1
-/// says that every member is Cetera and reads `feature_level_set`, level 2 that every member applies requests about users
-/// and roles. A change of what an entry means takes the next number.
+/// The highest feature level that this build can apply.
+///
+/// - Level 0 is etcd's log format without auth requests.
+/// - Level 1 means that every member is Cetera and understands `feature_level_set`.
+/// - Level 2 means that every member applies auth requests.
+///
+/// A member stops at an entry that it does not understand, so a new kind of entry, or a new meaning for one, needs the
+/// next level.
 pub const KNOWN_FEATURE_LEVEL: u64 = 2;
-/// The level from which on users and roles may be changed.
+/// The lowest feature level at which users and roles may be changed.
 pub const AUTH_FEATURE_LEVEL: u64 = 2;
 
 #[cfg(test)]

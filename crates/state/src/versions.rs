@@ -1,10 +1,10 @@
-//! What the group has decided about versions: the cluster version (V-1), a downgrade under way (M-8), and the level of
-//! features of our own that every member has. Holds decisions; deciding is the leader's work, not this crate's.
+//! Stores the cluster's replicated version decisions: the cluster version (V-1), any downgrade in progress (M-8), and
+//! the Cetera feature level. The leader makes these decisions; this module only records them.
 
 use crate::error::Fatal;
 use crate::version::{DowngradeInfo, Version};
 
-/// The replicated decisions.
+/// The replicated version decisions.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Versions {
     pub(crate) cluster: Option<Version>,
@@ -13,22 +13,22 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The decided cluster version, None until the first decision.
+    /// Returns the cluster version, or `None` until it is first decided.
     pub fn cluster(&self) -> Option<Version> {
         self.cluster
     }
 
-    /// The downgrade job.
+    /// Returns the downgrade job.
     pub fn downgrade(&self) -> &DowngradeInfo {
         &self.downgrade
     }
 
-    /// The feature level all members have.
+    /// Returns the feature level that all members support.
     pub fn feature_level(&self) -> u64 {
         self.feature_level
     }
 
-    /// A new cluster version. Fatal if this server is older than it (V-2; etcd `MustDetectDowngrade`).
+    /// Sets the cluster version. It is fatal if this server is older (V-2; etcd `MustDetectDowngrade`).
     pub(crate) fn set_cluster(&mut self, cluster: Version, server: Version) -> Result<(), Fatal> {
         if (server.major, server.minor) < (cluster.major, cluster.minor) {
             return Err(Fatal::ClusterVersion { cluster, server });
@@ -42,7 +42,7 @@ impl Versions {
             DowngradeInfo { enabled, target_version: if enabled { target.to_owned() } else { String::new() } };
     }
 
-    /// Raises the feature level; a lower one changes nothing. Fatal if `known` is below it.
+    /// Raises the feature level, ignoring a lower one. It is fatal if `level` exceeds `known`.
     pub(crate) fn raise_feature_level(&mut self, level: u64, known: u64) -> Result<(), Fatal> {
         if level > known {
             return Err(Fatal::FeatureLevel { level, known });
@@ -56,7 +56,7 @@ impl Versions {
 mod tests {
     use super::*;
 
-    /// V-2: patch numbers do not count.
+    /// V-2: patch numbers are ignored.
     #[test]
     fn a_cluster_version_above_the_server_is_fatal() {
         let server = Version { major: 3, minor: 7, patch: 4 };

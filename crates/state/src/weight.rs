@@ -1,4 +1,5 @@
-//! How much an entry is going to delete, told before it is applied: one short request may name millions of keys.
+//! Estimates how many keys an entry will delete before it is applied, because one small request can cover millions of
+//! keys.
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{DeleteRangeRequest, LeaseRevokeRequest};
@@ -16,8 +17,8 @@ const OP_DELETE_RANGE: u32 = 3;
 const OP_TXN: u32 = 4;
 
 impl State {
-    /// How many keys a log entry deletes at most, if it is the next to be applied; of a transaction both branches count.
-    /// O(log n) for each range in it, and 0 for what is no request.
+    /// Returns an upper bound on the keys that a log entry deletes if it is applied next, counting both branches of a
+    /// transaction. Takes O(log n) per range, and returns 0 for a malformed entry.
     pub fn deletions(&self, entry: &Bytes) -> u64 {
         for (number, request) in messages(entry.clone()) {
             match number {
@@ -54,7 +55,7 @@ impl State {
     }
 }
 
-/// The messages and strings in a message, with their field numbers, as far as it can be read.
+/// Iterates over the length-delimited fields of a message with their numbers, stopping at the first decoding error.
 fn messages(mut message: Bytes) -> impl Iterator<Item = (u32, Bytes)> {
     std::iter::from_fn(move || next_field(&mut message).ok().flatten()).filter_map(|(number, field)| match field {
         Field::Message(bytes) => Some((number, bytes)),

@@ -1,4 +1,4 @@
-//! The few protobuf primitives with which responses are written straight into one buffer, without building messages.
+//! Provides protobuf primitives that encode responses directly into one buffer, without building message structs.
 
 use std::convert::Infallible;
 
@@ -12,7 +12,7 @@ const HEADER_REVISION: u32 = 3;
 /// `header` of every response.
 pub(crate) const HEADER: u32 = 1;
 
-/// Appends an integer field; zero is omitted, as Go omits it.
+/// Appends an integer field. Omits zero, as Go does.
 pub(crate) fn int_field(out: &mut BytesMut, field: u32, value: i64) {
     if value != 0 {
         key(out, field, WireType::Varint);
@@ -25,7 +25,7 @@ pub(crate) fn bool_field(out: &mut BytesMut, field: u32, value: bool) {
     int_field(out, field, i64::from(value));
 }
 
-/// Appends an embedded message whose bytes are at hand; an empty one is written too.
+/// Appends an already encoded message, even if it is empty.
 pub(crate) fn bytes_field(out: &mut BytesMut, field: u32, message: &[u8]) {
     out.reserve(11 + message.len());
     key(out, field, WireType::LengthDelimited);
@@ -33,7 +33,7 @@ pub(crate) fn bytes_field(out: &mut BytesMut, field: u32, message: &[u8]) {
     out.put_slice(message);
 }
 
-/// Appends an embedded message whose bytes `write` appends. They are moved once, to make room for their length.
+/// Appends a message that `write` encodes. If its length needs more than one byte, the encoded bytes are moved once.
 pub(crate) fn message_field<E>(
     out: &mut BytesMut,
     field: u32,
@@ -54,7 +54,7 @@ pub(crate) fn message_field<E>(
     Ok(())
 }
 
-/// Appends the header of a response inside a transaction: a revision and nothing else (TX-9).
+/// Appends the header of a response inside a transaction, which carries only a revision (TX-9).
 pub(crate) fn revision_header(out: &mut BytesMut, revision: i64) {
     let done: Result<(), Infallible> = message_field(out, HEADER, |out| {
         int_field(out, HEADER_REVISION, revision);
@@ -70,13 +70,14 @@ fn key(out: &mut BytesMut, field: u32, wire_type: WireType) {
 /// One top-level field of a message.
 pub(crate) enum Field {
     Int(u64),
-    /// Shares the buffer it came from.
+    /// Shares the input buffer.
     Message(Bytes),
-    /// Of another wire type, skipped.
+    /// A field of any other wire type, which is skipped.
     Other,
 }
 
-/// Takes the next field off the front of `input`; None at its end. An error says what is wrong.
+/// Consumes the next field of `input`. Returns `None` at the end, or a description of the error if the input is
+/// malformed.
 pub(crate) fn next_field(input: &mut Bytes) -> Result<Option<(u32, Field)>, String> {
     if input.is_empty() {
         return Ok(None);
@@ -88,7 +89,7 @@ pub(crate) fn next_field(input: &mut Bytes) -> Result<Option<(u32, Field)>, Stri
         WireType::LengthDelimited => {
             let len = decode_varint(input).map_err(text)?;
             let len = usize::try_from(len).ok().filter(|&len| len <= input.len());
-            Field::Message(input.split_to(len.ok_or_else(|| format!("field {number} is cut short"))?))
+            Field::Message(input.split_to(len.ok_or_else(|| format!("field {number} is truncated"))?))
         }
         other => {
             skip_field(other, number, input, DecodeContext::default()).map_err(text)?;

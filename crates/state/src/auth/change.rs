@@ -1,8 +1,8 @@
-//! Changes of users and roles, with etcd's results and refusals (`auth.authStore`). Each checks first; a refused one
-//! copies nothing. Who may make them is asked elsewhere.
+//! Changes users and roles, with the same results and errors as etcd (`auth.authStore`). Each change is validated
+//! first, so a rejected one copies nothing. The caller is authorized elsewhere.
 //!
-//! Every change raises the revision by one, also one that leaves things as they were, like the same permission granted
-//! again. What does not: turning users and roles on, and granting a role that the user has.
+//! Every change increments the auth revision, even if it has no effect, such as granting the same permission again. The
+//! exceptions are enabling auth and granting a role that the user already has.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::store::{AuthStore, User};
 use super::{AuthError, ROOT};
 
 impl AuthStore {
-    /// Turned on again, it stays as it is.
+    /// Enables auth. Does nothing if it is already enabled.
     pub(super) fn enable(self: &mut Arc<Self>) -> Result<(), AuthError> {
         if self.enabled {
             return Ok(());
@@ -31,7 +31,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Whether it was on.
+    /// Disables auth. Returns whether it was enabled.
     pub(super) fn disable(self: &mut Arc<Self>) -> bool {
         let was_on = self.enabled;
         if was_on {
@@ -61,7 +61,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// A user without a password stays without one, and that is no error.
+    /// Changes a password. For a user without a password, this succeeds and leaves the user without one.
     pub(super) fn user_change_password(
         self: &mut Arc<Self>,
         request: &AuthUserChangePasswordRequest,
@@ -76,7 +76,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// The role `root` need not exist.
+    /// Grants a role to a user. The `root` role does not have to exist.
     pub(super) fn user_grant_role(self: &mut Arc<Self>, name: &str, role: &str) -> Result<(), AuthError> {
         let user = self.user(name).ok_or(AuthError::UserNotFound)?;
         if role != ROOT && self.role(role).is_none() {
@@ -112,7 +112,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// it is taken from all who have it.
+    /// Deletes a role and revokes it from all users.
     pub(super) fn role_delete(self: &mut Arc<Self>, name: &str) -> Result<(), AuthError> {
         self.check_not_locked_out(name == ROOT)?;
         self.role(name).ok_or(AuthError::RoleNotFound)?;
@@ -122,7 +122,7 @@ impl AuthStore {
         Ok(())
     }
 
-    ///
+    /// Grants a permission to a role.
     pub(super) fn role_grant_permission(
         self: &mut Arc<Self>,
         request: &AuthRoleGrantPermissionRequest,
@@ -136,7 +136,7 @@ impl AuthStore {
             Some(there) => there.perm_type = granted.perm_type,
             None => {
                 let place = role.partition_point(|there| there.key <= granted.key);
-                // Copies, so that they do not hold on to the log entry that they came in.
+                // Copy the keys so that they do not keep the log entry's buffer alive.
                 let key = Bytes::copy_from_slice(&granted.key);
                 let range_end = Bytes::copy_from_slice(&granted.range_end);
                 role.insert(place, Permission { perm_type: granted.perm_type, key, range_end });
@@ -146,7 +146,7 @@ impl AuthStore {
         Ok(())
     }
 
-    ///
+    /// Revokes a permission from a role.
     pub(super) fn role_revoke_permission(
         self: &mut Arc<Self>,
         request: &AuthRoleRevokePermissionRequest,
@@ -161,12 +161,12 @@ impl AuthStore {
         Ok(())
     }
 
-    ///
+    /// Rejects a change that would remove root access while auth is enabled.
     fn check_not_locked_out(&self, takes_root: bool) -> Result<(), AuthError> {
         if self.enabled && takes_root { Err(AuthError::InvalidAuthMgmt) } else { Ok(()) }
     }
 
-    /// The store at its next revision, to be changed. What readers hold stays as it is.
+    /// Increments the revision and returns the store for modification. Snapshots that readers hold are unaffected.
     fn changed(self: &mut Arc<Self>) -> &mut Self {
         let store = Arc::make_mut(self);
         store.revision += 1;
@@ -174,13 +174,13 @@ impl AuthStore {
     }
 }
 
-///
+/// Returns whether a permission's key range is valid.
 fn is_range(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || range_end == [0] || key < range_end)
 }
 
-/// The bcrypt hash that a request brings. One that brings the password itself, as etcd wrote it before 3.5, is
-/// refused: hashing takes a random salt, which would make the members differ.
+/// Decodes the bcrypt hash in a request. Rejects a plaintext password, as etcd logged it before 3.5, because
+/// hashing needs a random salt and the members would diverge.
 fn hashed_password(password: &str, hashed: &str) -> Result<Bytes, AuthError> {
     if !password.is_empty() && hashed.is_empty() {
         return Err(AuthError::NoPasswordUser);

@@ -1,4 +1,4 @@
-//! Whether somebody may do something: pure functions of an [`AuthStore`], for apply and for readers.
+//! Checks permissions for apply and for readers. The checks are pure functions of an [`AuthStore`].
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::etcdserverpb::RequestHeader;
@@ -7,17 +7,17 @@ use super::intervals::SortedKeys;
 use super::store::{AuthStore, Rights};
 use super::{AuthError, ROOT};
 
-/// Who asks: a user, and the auth revision at which it was found out.
+/// A user, and the auth revision at which it was identified.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Identity<'a> {
-    /// The user's name. It need not exist any more.
+    /// The user's name. The user may no longer exist.
     pub user: &'a str,
-    /// The auth revision at which the user was identified; 0 for nobody.
+    /// The auth revision at which the user was identified, or 0 for an anonymous caller.
     pub revision: u64,
 }
 
 impl Identity<'_> {
-    /// Somebody who did not say who it is.
+    /// An anonymous caller.
     pub const NOBODY: Identity<'static> = Identity { user: "", revision: 0 };
 }
 
@@ -27,35 +27,35 @@ impl<'a> From<&'a RequestHeader> for Identity<'a> {
     }
 }
 
-/// What somebody must have the right to.
+/// A required permission.
 #[derive(Copy, Clone)]
 pub enum Need<'a> {
-    /// To be somebody, whoever it is.
+    /// Any authenticated user.
     Login,
-    /// To have the role `root`.
+    /// The `root` role.
     Root,
-    /// To read a key, or all keys of a range.
+    /// Read access to a key or to all keys of a range.
     Read {
-        /// The key, or the first one.
+        /// The key, or the start of the range.
         key: &'a [u8],
         /// As in a `RangeRequest`.
         range_end: &'a [u8],
     },
-    /// To write a key, or all keys of a range.
+    /// Write access to a key or to all keys of a range.
     Write {
-        /// The key, or the first one.
+        /// The key, or the start of the range.
         key: &'a [u8],
         /// As in a `RangeRequest`.
         range_end: &'a [u8],
     },
-    /// To read all of these keys. The role `root` has it whatever the identity's revision.
+    /// Read access to all of these keys. The `root` role has it regardless of the identity's revision.
     ReadAll(&'a dyn SortedKeys),
-    /// To write all of these keys. The role `root` has it whatever the identity's revision.
+    /// Write access to all of these keys. The `root` role has it regardless of the identity's revision.
     WriteAll(&'a dyn SortedKeys),
 }
 
 impl AuthStore {
-    /// Ok if `identity` has the right to `need`, and always while users and roles are off.
+    /// Checks that `identity` has the permission `need`. Always succeeds while auth is disabled.
     #[inline]
     pub fn check(&self, identity: Identity<'_>, need: Need<'_>) -> Result<(), AuthError> {
         if self.enabled { self.check_enabled(identity, need) } else { Ok(()) }
@@ -72,7 +72,7 @@ impl AuthStore {
         }
     }
 
-    /// Etcd's `IsAdminPermitted`: it asks for the role as it is now, and not how old the identity is.
+    /// Checks that the user currently has the `root` role, ignoring the identity's revision (etcd `IsAdminPermitted`).
     fn check_root(&self, identity: Identity<'_>) -> Result<(), AuthError> {
         if identity.user.is_empty() {
             return Err(AuthError::UserEmpty);
@@ -81,8 +81,9 @@ impl AuthStore {
         if user.has_role(ROOT) { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 
-    /// Etcd's `isOpPermitted`. An identity that is newer than these users and roles is refused like an older one: this
-    /// member lags behind, or its data came from a backup, and who has lost a right since must not have it here.
+    /// Checks access to keys (etcd `isOpPermitted`). An identity from a newer auth revision is rejected like an older
+    /// one. In that case this member lags or was restored from a backup, and a user who has since lost a permission
+    /// must not have it here.
     fn check_keys(&self, identity: Identity<'_>, may: impl FnOnce(&Rights) -> bool) -> Result<(), AuthError> {
         login(identity)?;
         if identity.revision < self.revision && is_planted(Bug::RightsOfProposal) {
@@ -95,7 +96,8 @@ impl AuthStore {
         if user.has_role(ROOT) || may(self.rights(user)) { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 
-    /// Etcd's `checkLeasePutsKeys` and its like: nothing but a login is needed where there are no keys.
+    /// Checks access to a set of keys (etcd `checkLeasePutsKeys` and similar). An empty set requires only an
+    /// authenticated user.
     fn check_all(
         &self,
         identity: Identity<'_>,
@@ -114,8 +116,8 @@ fn login(identity: Identity<'_>) -> Result<(), AuthError> {
     if identity.revision == 0 { Err(AuthError::UserEmpty) } else { Ok(()) }
 }
 
-/// The header of what a member asks for by itself, such as the end of a lease that is over: that needs every right, and must
-/// not fail because users changed meanwhile. It is what etcd writes there too.
+/// Returns the header for a request that a member makes for itself, such as revoking an expired lease. Such a request
+/// needs every permission and must not fail because users changed in the meantime. etcd writes the same header.
 pub fn system_header(id: u64) -> RequestHeader {
     RequestHeader { id, username: ROOT.to_owned(), auth_revision: u64::MAX }
 }

@@ -1,44 +1,44 @@
-//! What users and roles refuse.
+//! Defines the authentication and authorization errors.
 
 use std::fmt;
 
-/// A refusal that follows from the users and roles alone. Names are those of etcd's table of errors, where code and text
-/// of each stand.
+/// A rejection that depends only on users and roles. The names follow etcd's error table, which defines their codes and
+/// messages.
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 pub enum AuthError {
-    /// there is no user `root`.
+    /// the `root` user does not exist.
     RootUserNotExist,
-    /// user `root` does not have the role `root`.
+    /// the `root` user does not have the `root` role.
     RootRoleNotExist,
-    /// A user of this name exists.
+    /// A user with this name already exists.
     UserAlreadyExist,
-    /// No name was given, or the caller did not say who it is.
+    /// The user name is empty, or the caller is anonymous.
     UserEmpty,
     /// No such user.
     UserNotFound,
-    /// A role of this name exists.
+    /// A role with this name already exists.
     RoleAlreadyExist,
     /// No such role.
     RoleNotFound,
-    /// No name was given for a role.
+    /// The role name is empty.
     RoleEmpty,
-    /// wrong user or password.
+    /// the user name or password is incorrect.
     AuthFailed,
-    /// the user logs in with a certificate only, or what came for a password is no hash. Not in etcd's table of
-    /// errors: it is sent with code Unknown and the text `auth: authentication failed, password was given for no password
-    /// user`.
+    /// the user can only log in with a certificate, or the request has no valid password hash. This error is not
+    /// in etcd's table. It is sent with code Unknown and the message `auth: authentication failed, password was given
+    /// for no password user`.
     NoPasswordUser,
     /// a grant without a permission.
     PermissionNotGiven,
-    /// The caller has no right to this.
+    /// The caller lacks the required permission.
     PermissionDenied,
     /// The user does not have the role.
     RoleNotGranted,
     /// the role does not have exactly this permission.
     PermissionNotGranted,
-    /// users and roles are off.
+    /// auth is disabled.
     AuthNotEnabled,
-    /// would lock everybody out, or names no range.
+    /// the change would remove root access, or its key range is invalid.
     InvalidAuthMgmt,
     /// users or roles changed since the caller was identified.
     AuthOldRevision,
@@ -47,23 +47,23 @@ pub enum AuthError {
 impl fmt::Display for AuthError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::RootUserNotExist => "there is no user root",
-            Self::RootRoleNotExist => "user root does not have the role root",
-            Self::UserAlreadyExist => "the user exists",
+            Self::RootUserNotExist => "the root user does not exist",
+            Self::RootRoleNotExist => "the root user does not have the root role",
+            Self::UserAlreadyExist => "the user already exists",
             Self::UserEmpty => "no user name given",
             Self::UserNotFound => "user not found",
-            Self::RoleAlreadyExist => "the role exists",
+            Self::RoleAlreadyExist => "the role already exists",
             Self::RoleNotFound => "role not found",
             Self::RoleEmpty => "no role name given",
-            Self::AuthFailed => "wrong user or password",
+            Self::AuthFailed => "incorrect user name or password",
             Self::NoPasswordUser => "the user has no password",
             Self::PermissionNotGiven => "no permission given",
             Self::PermissionDenied => "permission denied",
             Self::RoleNotGranted => "the user does not have the role",
             Self::PermissionNotGranted => "the role does not have the permission",
-            Self::AuthNotEnabled => "users and roles are off",
-            Self::InvalidAuthMgmt => "an invalid change of users and roles",
-            Self::AuthOldRevision => "users or roles have changed since",
+            Self::AuthNotEnabled => "auth is disabled",
+            Self::InvalidAuthMgmt => "invalid change to users or roles",
+            Self::AuthOldRevision => "users or roles changed after the caller was identified",
         })
     }
 }

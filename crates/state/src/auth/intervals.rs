@@ -1,14 +1,14 @@
-//! Sets of keys made of ranges: what a user may read, and what it may write.
+//! Represents the keys that a user may read or write as a union of ranges.
 
 use bytes::Bytes;
 
-/// Keys that can be walked in order. A lease's keys are, and the table of all leases.
+/// An ordered set of keys, such as the keys of one lease or of all leases.
 pub trait SortedKeys {
-    /// The first key that is not before `from`.
+    /// Returns the first key at or after `from`.
     fn first_from(&self, from: &[u8]) -> Option<&[u8]>;
 }
 
-/// Keys in ascending order, as an answer about a lease lists them.
+/// The keys must be in ascending order, as in a LeaseTimeToLive response.
 impl SortedKeys for [Bytes] {
     fn first_from(&self, from: &[u8]) -> Option<&[u8]> {
         self.get(self.partition_point(|key| key < from)).map(|key| &key[..])
@@ -21,16 +21,17 @@ impl SortedKeys for Vec<Bytes> {
     }
 }
 
-/// From a key on, up to but without an end.
+/// A half-open range of keys.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Interval {
     start: Bytes,
-    /// None: all that follows.
+    /// `None` means no upper bound.
     end: Option<Bytes>,
 }
 
 impl Interval {
-    /// A range as etcd writes it: no end means one key, and the end `"\0"` all keys from `key` on. None if it holds nothing.
+    /// Converts a range in etcd's notation, where an empty end means a single key and `"\0"` means no upper bound.
+    /// Returns `None` for an empty range.
     fn new(key: &Bytes, range_end: &Bytes) -> Option<Interval> {
         let end = match &range_end[..] {
             [] => Some([key, &[0][..]].concat().into()),
@@ -42,12 +43,12 @@ impl Interval {
     }
 }
 
-/// A union of ranges: sorted, and with a gap between any two, so that a range is in the set only if it is in one of them.
+/// A union of ranges. They are sorted and never touch, so the set covers a range only if a single interval does.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct Intervals(Vec<Interval>);
 
 impl Intervals {
-    /// The union of ranges given as (key, range_end).
+    /// Builds the union of `(key, range_end)` pairs.
     pub(super) fn union<'a>(ranges: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Intervals {
         let mut all: Vec<Interval> = ranges.filter_map(|(key, end)| Interval::new(key, end)).collect();
         all.sort_by(|a, b| a.start.cmp(&b.start));
@@ -66,8 +67,8 @@ impl Intervals {
         Intervals(merged)
     }
 
-    /// Whether all keys of a request's range are in the set. A range that is empty because its end is not behind its key
-    /// counts as that key, as in etcd.
+    /// Returns whether the set contains every key of a request's range. As in etcd, a range that is empty because its
+    /// end is not after its key counts as that key.
     pub(super) fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         let Some(interval) = self.find(key) else { return false };
         match (range_end, &interval.end) {
@@ -77,7 +78,8 @@ impl Intervals {
         }
     }
 
-    /// Whether all of `keys` are in the set. It walks over ranges and gaps, whichever are fewer, not over every key.
+    /// Returns whether the set contains all of `keys`. It skips from interval to interval instead of visiting every
+    /// key.
     pub(super) fn cover_all(&self, keys: &(impl SortedKeys + ?Sized)) -> bool {
         let mut next = keys.first_from(&[]);
         while let Some(key) = next {
@@ -90,7 +92,7 @@ impl Intervals {
         true
     }
 
-    /// The range that holds a key.
+    /// Returns the interval that contains `key`.
     fn find(&self, key: &[u8]) -> Option<&Interval> {
         let behind = self.0.partition_point(|interval| &interval.start[..] <= key);
         let interval = &self.0[behind.checked_sub(1)?];
@@ -113,7 +115,7 @@ mod tests {
         }
     }
 
-    /// Every key that [`KEYS`] and [`ENDS`] can tell apart, and one behind each.
+    /// Returns every key in [`KEYS`] and [`ENDS`], and the successor of each.
     fn universe() -> Vec<Vec<u8>> {
         let mut all: Vec<Vec<u8>> = KEYS.iter().chain(&ENDS).map(|key| key.to_vec()).collect();
         all.extend(all.clone().into_iter().map(|key| [&key[..], b"\0"].concat()));
@@ -143,7 +145,7 @@ mod tests {
             }
             let (key, end) = (pick(&KEYS), pick(&ENDS));
             if end.is_empty() || end == b"\0" || end > key {
-                // A range without an end holds keys behind all that are listed here.
+                // An unbounded range also contains keys after all those listed here.
                 let far = plain.iter().any(|range| range.1 == b"\0");
                 let want =
                     universe.iter().filter(|k| in_range(k, (key, end))).all(|k| allowed(k)) && (end != b"\0" || far);

@@ -1,5 +1,5 @@
-//! Signed tokens as etcd writes and reads them (A-10), without the signing: what is to be signed, and what a token says once
-//! its signature was checked. Knows no key and no clock.
+//! Encodes and decodes JWTs in etcd's format (A-10). The caller signs and verifies them; this module uses no keys and
+//! no clock.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::token_options::SignMethod;
 
-/// Whom a token names.
+/// The identity in a token.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Claims {
     /// The user.
@@ -18,16 +18,16 @@ pub struct Claims {
     pub revision: u64,
 }
 
-/// A token taken apart. It says nothing yet: first check [`Unverified::signature`] over [`Unverified::signed`].
+/// A parsed token that is not trusted yet. First verify [`Unverified::signature`] over [`Unverified::signed`].
 pub struct Unverified<'a> {
     /// The text that was signed.
     pub signed: &'a str,
-    /// Its signature, in the form that the method has in tokens: that of ECDSA is two numbers of equal length.
+    /// The signature in its JWT encoding. An ECDSA signature is two numbers of equal length.
     pub signature: Vec<u8>,
     payload: Value,
 }
 
-/// What is to be signed for a user that logs in; `ends_s` in seconds of Unix time.
+/// Returns the header and payload to sign for a login. `ends_s` is the expiry in Unix seconds.
 pub fn to_sign(method: SignMethod, claims: &Claims, ends_s: u64) -> String {
     let header = format!(r#"{{"alg":"{}","typ":"JWT"}}"#, method.name());
     let user = Value::from(&claims.user[..]);
@@ -39,14 +39,14 @@ pub fn to_sign(method: SignMethod, claims: &Claims, ends_s: u64) -> String {
     text
 }
 
-/// The token: what was signed, and the signature.
+/// Appends the signature to the signed text to form a token.
 pub fn token(mut signed: String, signature: &[u8]) -> String {
-    write!(signed, ".{}", BASE64_URL_SAFE_NO_PAD.encode(signature)).expect("a String takes everything");
+    write!(signed, ".{}", BASE64_URL_SAFE_NO_PAD.encode(signature)).expect("writing to a String cannot fail");
     signed
 }
 
-/// Takes a token apart. None if it is no token, or says that it is signed in another way than `method`: the token does not
-/// choose how it is checked.
+/// Parses a token. Returns `None` if it is malformed or names an algorithm other than `method`, because a token must
+/// not choose how it is verified.
 pub fn read(token: &str, method: SignMethod) -> Option<Unverified<'_>> {
     let (signed, signature) = token.rsplit_once('.')?;
     let (header, payload) = signed.split_once('.').filter(|(_, payload)| !payload.contains('.'))?;
@@ -58,10 +58,10 @@ pub fn read(token: &str, method: SignMethod) -> Option<Unverified<'_>> {
 }
 
 impl Unverified<'_> {
-    /// Whom the token names, if its time has begun (`nbf`) and not ended (`exp`); without such a claim, or with 0 in it, it
-    /// always has. `now_s` in seconds of Unix time.
+    /// Returns the claims if the token is valid at `now_s` (Unix seconds) according to `nbf` and `exp`. A time claim
+    /// that is missing or 0 imposes no limit.
     ///
-    /// To be asked only after the signature was checked.
+    /// Call this only after verifying the signature.
     pub fn claims(&self, now_s: f64) -> Option<Claims> {
         let time = |name| match self.payload.get(name) {
             None => Some(None),
@@ -87,7 +87,7 @@ mod tests {
         token(format!("{header}.{payload}"), b"signature")
     }
 
-    /// A-10: made by Go's `jwt` with the claims that etcd gives it.
+    /// A-10: the expected token was produced by Go's `jwt` with etcd's claims.
     #[test]
     fn as_etcd_writes_it() {
         let claims = Claims { user: "alice".into(), revision: 7 };

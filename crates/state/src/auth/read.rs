@@ -1,4 +1,4 @@
-//! Answers about users and roles, for apply and for services that read. Headers are left to whoever answers.
+//! Serves queries about users and roles, for apply and for the services. The caller adds the response header.
 
 use std::fmt;
 
@@ -10,16 +10,16 @@ use cetera_proto::etcdserverpb::{
 
 use super::{AuthError, AuthStore, Identity, Need, ROOT};
 
-/// What a password is compared with. See [`AuthStore::credentials`].
+/// The data needed to verify a password. See [`AuthStore::credentials`].
 #[derive(Clone, Eq, PartialEq)]
 pub struct Credentials {
-    /// What bcrypt made of the user's password.
+    /// The bcrypt hash of the user's password.
     pub password_hash: Bytes,
-    /// The auth revision at which this was the hash.
+    /// The auth revision at which the hash was read.
     pub revision: u64,
 }
 
-/// Without the hash: it may end up in a log.
+/// Omits the hash, because the output may be logged.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Credentials(revision {})", self.revision)
@@ -27,8 +27,8 @@ impl fmt::Debug for Credentials {
 }
 
 impl AuthStore {
-    /// What a user's password is compared with (A-13; etcd `CheckPassword`). Compare where nobody waits for it, and with some
-    /// other hash if there is no such user: else the time tells that.
+    /// Returns the hash to compare a user's password with (A-13; etcd `CheckPassword`). Run the comparison on a
+    /// background thread. If the user does not exist, compare with a dummy hash so that the timing does not reveal it.
     pub fn credentials(&self, user: &str) -> Result<Credentials, AuthError> {
         if !self.enabled {
             return Err(AuthError::AuthNotEnabled);
@@ -40,12 +40,12 @@ impl AuthStore {
         Ok(Credentials { password_hash: user.password.clone(), revision: self.revision })
     }
 
-    /// Whether users and roles are on, and their revision; everybody may ask.
+    /// Returns whether auth is enabled, and the auth revision. Requires no permission.
     pub fn status(&self) -> AuthStatusResponse {
         AuthStatusResponse { header: None, enabled: self.enabled, auth_revision: self.revision }
     }
 
-    /// The roles of a user, for root and for the user itself.
+    /// Returns the roles of a user. Permitted for root and for that user.
     pub fn user_get(&self, identity: Identity<'_>, name: &str) -> Result<AuthUserGetResponse, AuthError> {
         if let Err(error) = self.check(identity, Need::Root)
             && name != identity.user
@@ -56,7 +56,7 @@ impl AuthStore {
         Ok(AuthUserGetResponse { header: None, roles: user.roles.clone() })
     }
 
-    /// What a role allows, for root and for who has the role.
+    /// Returns the permissions of a role. Permitted for root and for users with that role.
     pub fn role_get(&self, identity: Identity<'_>, name: &str) -> Result<AuthRoleGetResponse, AuthError> {
         if let Err(error) = self.check(identity, Need::Root)
             && !self.user(identity.user).is_some_and(|user| user.has_role(name))
@@ -68,20 +68,20 @@ impl AuthStore {
         Ok(AuthRoleGetResponse { header: None, perm })
     }
 
-    /// The names of all users, for root.
+    /// Returns the names of all users. Requires root.
     pub fn user_list(&self, identity: Identity<'_>) -> Result<AuthUserListResponse, AuthError> {
         self.check(identity, Need::Root)?;
         Ok(AuthUserListResponse { header: None, users: self.user_names().map(str::to_owned).collect() })
     }
 
-    /// The names of all roles, for root.
+    /// Returns the names of all roles. Requires root.
     pub fn role_list(&self, identity: Identity<'_>) -> Result<AuthRoleListResponse, AuthError> {
         self.check(identity, Need::Root)?;
         Ok(AuthRoleListResponse { header: None, roles: self.role_names().map(str::to_owned).collect() })
     }
 }
 
-/// How the role `root` is shown.
+/// Returns the permission that is shown for the `root` role.
 fn everything() -> Permission {
     Permission { perm_type: permission::Type::Readwrite as i32, key: Bytes::new(), range_end: Bytes::from_static(&[0]) }
 }

@@ -1,5 +1,5 @@
-//! Users and roles in a checkpoint: records, each behind its length. The first says whether they are on, and their revision;
-//! then come all roles, then all users. Long lists go on in further records.
+//! Serializes users and roles in a checkpoint as length-prefixed records. The first record has the enabled flag and the
+//! auth revision. All roles follow, and then all users. Long lists are split into continuation records.
 
 use bytes::{Buf, Bytes};
 use cetera_proto::authpb;
@@ -7,12 +7,12 @@ use prost::Message;
 
 use super::AuthStore;
 
-/// A chunk ends behind the record that brings it past this size. Bytes.
+/// A chunk ends after the record that takes it past this size in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// What one record holds of a role's permissions, or of the names of a user's roles. Bytes.
+/// Approximate limit in bytes on the permissions or role names in one record.
 const RECORD_BYTES: usize = 256 << 10;
 
-/// Only one of the first three is set.
+/// Exactly one of the first three fields is set.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Record {
     #[prost(message, optional, tag = "1")]
@@ -21,7 +21,7 @@ struct Record {
     role: Option<authpb::Role>,
     #[prost(message, optional, tag = "3")]
     user: Option<authpb::User>,
-    /// More of the role or user in the record before.
+    /// Whether this continues the role or user of the previous record.
     #[prost(bool, tag = "4")]
     continued: bool,
 }
@@ -34,7 +34,7 @@ struct Settings {
     revision: u64,
 }
 
-/// Hands the chunks of a store to `sink`, in order; none if nothing ever changed.
+/// Passes the chunks of a store to `sink` in order. Writes nothing if the store has never changed.
 pub(crate) fn write_records(
     store: &AuthStore,
     sink: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,
@@ -68,7 +68,7 @@ pub(crate) fn write_records(
     if out.is_empty() { Ok(()) } else { sink(&out) }
 }
 
-/// A list in pieces of about [`RECORD_BYTES`]; one piece if it is empty.
+/// Splits a list into pieces of about [`RECORD_BYTES`]. An empty list yields one empty piece.
 fn pieces<T>(list: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let (mut pieces, mut start, mut sum) = (Vec::new(), 0, 0);
     for (at, item) in list.iter().enumerate() {
@@ -84,9 +84,9 @@ fn pieces<T>(list: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
     pieces
 }
 
-/// The store in the chunks that [`write_records`] made. An error says what is wrong.
+/// Rebuilds a store from the chunks that [`write_records`] produced.
 pub(crate) fn read_records(chunks: Vec<Vec<u8>>) -> Result<AuthStore, &'static str> {
-    const BAD: &str = "users and roles";
+    const BAD: &str = "invalid user or role record";
     let (mut settings, mut roles, mut users) = (None, Vec::<authpb::Role>::new(), Vec::<authpb::User>::new());
     for chunk in chunks {
         let mut input = Bytes::from(chunk);

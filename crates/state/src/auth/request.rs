@@ -1,4 +1,4 @@
-//! Applying the requests about users and roles.
+//! Applies auth requests from the log.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::{AuthError, AuthStore, Identity, Need, TokenEffect, tokens};
 
-/// A request about users and roles in the log.
+/// An auth request in the log.
 pub(crate) enum AuthRequest {
     Status,
     Authenticate(Box<InternalAuthenticateRequest>),
@@ -20,11 +20,11 @@ pub(crate) enum AuthRequest {
     UserList,
     RoleGet(Box<AuthRoleGetRequest>),
     RoleList,
-    /// For root only.
+    /// Requires root.
     Change(Change),
 }
 
-/// One that changes something. All answers are empty.
+/// A request that modifies the auth store. Its response is empty.
 pub(crate) enum Change {
     Enable,
     Disable,
@@ -39,11 +39,11 @@ pub(crate) enum Change {
     RoleRevokePermission(Box<AuthRoleRevokePermissionRequest>),
 }
 
-/// What came of a request: the response without its header, encoded, and what happened to tokens.
+/// The encoded response without its header, and the effect on tokens.
 pub(crate) type Done = (Vec<u8>, Option<TokenEffect>);
 
 impl AuthRequest {
-    /// As etcd's metrics name it.
+    /// Returns the request type, as named in etcd's metrics.
     pub(crate) fn op(&self) -> &'static str {
         match self {
             Self::Status => "AuthStatus",
@@ -68,7 +68,7 @@ impl AuthRequest {
         }
     }
 
-    /// The request in a log entry, if it is one about users and roles.
+    /// Extracts the auth request from a log entry, if it has one.
     pub(crate) fn read(entry: InternalRaftRequest) -> Option<AuthRequest> {
         let e = entry;
         None.or(e.auth_status.map(|_| Self::Status))
@@ -92,7 +92,7 @@ impl AuthRequest {
                 .map(Self::Change))
     }
 
-    /// Does it, in the name of `identity`, as the log entry at `index`.
+    /// Applies the request on behalf of `identity`, as the log entry at `index`.
     pub(crate) fn apply(
         &self,
         store: &mut Arc<AuthStore>,
@@ -139,8 +139,8 @@ impl Change {
     }
 }
 
-/// The password was compared before this was proposed. A request without random letters wants no simple token: its
-/// member signs one itself.
+/// Assigns a simple token. The password was verified before the request was proposed. An empty `simple_token`
+/// means that the proposing member signs a token itself.
 fn authenticate(store: &AuthStore, request: &InternalAuthenticateRequest, index: u64) -> Result<Done, AuthError> {
     let credentials = store.credentials(&request.name);
     credentials.map_err(|error| if error == AuthError::NoPasswordUser { AuthError::AuthFailed } else { error })?;

@@ -1,4 +1,5 @@
-//! The tables of users and roles, and what follows from them: the rights of each user, and the fingerprint of it all.
+//! Holds the tables of users and roles, and the data derived from them: each user's permissions and the fingerprint for
+//! the state hash.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,11 +17,11 @@ use crate::hash::{Kind, fingerprint};
 /// The auth revision before the first change.
 const FIRST_REVISION: u64 = 1;
 
-/// All users and roles at one moment. See the module.
+/// A snapshot of all users and roles.
 #[derive(Clone)]
 pub struct AuthStore {
     pub(super) enabled: bool,
-    /// Counts the changes.
+    /// The auth revision, which counts changes.
     pub(super) revision: u64,
     users: BTreeMap<Arc<str>, Arc<User>>,
     roles: BTreeMap<Arc<str>, Arc<Role>>,
@@ -28,16 +29,16 @@ pub struct AuthStore {
     sum: u64,
 }
 
-/// What is known of a user.
+/// A stored user.
 #[derive(Default)]
 pub(super) struct User {
-    /// What bcrypt made of the password.
+    /// The bcrypt hash of the password.
     pub(super) password: Bytes,
-    /// Such a user logs in with a certificate only.
+    /// Whether the user can only log in with a certificate.
     pub(super) no_password: bool,
     /// Sorted.
     pub(super) roles: Vec<String>,
-    /// Made of the roles when first asked for, and anew after one of them changed.
+    /// Computed from the roles on first use, and reset when one of them changes.
     rights: OnceLock<Rights>,
 }
 
@@ -48,22 +49,22 @@ pub(super) struct Rights {
     pub(super) write: Intervals,
 }
 
-/// What a role allows: sorted by key, and by the order of granting where keys are equal.
+/// The permissions of a role, sorted by key and then in the order they were granted.
 pub(super) type Role = Vec<Permission>;
 
-/// Why users and roles of another store were not taken over.
+/// The reason why users and roles could not be imported.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct ImportError(pub &'static str);
 
 impl fmt::Display for ImportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "users and roles: {}", self.0)
+        write!(f, "cannot import users and roles: {}", self.0)
     }
 }
 
 impl std::error::Error for ImportError {}
 
-/// Without names and hashes: it may end up in a log.
+/// Omits names and hashes, because the output may be logged.
 impl fmt::Debug for AuthStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { enabled, revision, users, roles, .. } = self;
@@ -79,7 +80,7 @@ impl Default for AuthStore {
 }
 
 impl AuthStore {
-    /// The store that holds what etcd's buckets hold: `authEnabled` and `authRevision`, users and roles.
+    /// Builds a store from the contents of etcd's buckets: `authEnabled`, `authRevision`, users and roles.
     pub fn import(
         enabled: bool,
         revision: u64,
@@ -90,14 +91,14 @@ impl AuthStore {
         for role in roles {
             let name = name(&role.name)?;
             if store.roles.contains_key(name) {
-                return Err(ImportError("a role stands there twice"));
+                return Err(ImportError("duplicate role name"));
             }
             store.put_role(name, role.key_permission);
         }
         for user in users {
             let name = name(&user.name)?;
             if store.users.contains_key(name) {
-                return Err(ImportError("a user stands there twice"));
+                return Err(ImportError("duplicate user name"));
             }
             let no_password = user.options.is_some_and(|options| options.no_password);
             let mut roles = user.roles;
@@ -107,33 +108,33 @@ impl AuthStore {
         Ok(store)
     }
 
-    /// Whether rights are checked.
+    /// Returns whether auth is enabled.
     pub fn is_enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Counts the changes of users and roles.
+    /// Returns the auth revision, which counts changes to users and roles.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Every user as etcd stores it, by name.
+    /// Returns all users in etcd's storage format, sorted by name.
     pub fn users(&self) -> impl Iterator<Item = authpb::User> {
         self.users.iter().map(|(name, user)| user.to_etcd(name))
     }
 
-    /// Every role as etcd stores it, by name.
+    /// Returns all roles in etcd's storage format, sorted by name.
     pub fn roles(&self) -> impl Iterator<Item = authpb::Role> {
         self.roles.iter().map(|(name, role)| role_to_etcd(name, role))
     }
 
-    /// Whether nothing ever changed: then there is nothing to store, and the hash of the state is what it was before there
-    /// were users and roles.
+    /// Returns whether the store has never changed. Such a store adds nothing to checkpoints or to the state hash,
+    /// which therefore match those of older releases without auth.
     pub(crate) fn is_pristine(&self) -> bool {
         !self.enabled && self.revision == FIRST_REVISION && self.users.is_empty() && self.roles.is_empty()
     }
 
-    /// What users and roles add to the hash of the state.
+    /// Returns the contribution of users and roles to the state hash.
     pub(crate) fn sum(&self) -> u64 {
         if self.is_pristine() {
             return 0;
@@ -157,7 +158,8 @@ impl AuthStore {
         self.roles.keys().map(|name| &**name)
     }
 
-    /// What a user's roles allow together. Lasting: computed once, until one of the roles changes.
+    /// Returns the union of the permissions of a user's roles. The result is cached until one of the roles
+    /// changes.
     pub(super) fn rights<'a>(&'a self, user: &'a User) -> &'a Rights {
         user.rights.get_or_init(|| {
             let granted = |wanted: permission::Type| {
@@ -185,14 +187,14 @@ impl AuthStore {
         }
     }
 
-    /// Adds or replaces a role. Users who have it get their rights anew.
+    /// Adds or replaces a role, and resets the cached permissions of its users.
     pub(super) fn put_role(&mut self, name: &str, role: Role) {
         self.remove_role(name);
         self.sum = self.sum.wrapping_add(role_print(name, &role));
         self.roles.insert(name.into(), Arc::new(role));
     }
 
-    /// Takes a role away, but not from the users who have it.
+    /// Removes a role without revoking it from its users.
     pub(super) fn remove_role(&mut self, name: &str) {
         if let Some(role) = self.roles.remove(name) {
             self.sum = self.sum.wrapping_sub(role_print(name, &role));
@@ -205,7 +207,7 @@ impl AuthStore {
         }
     }
 
-    /// Takes a role from all users who have it.
+    /// Revokes a role from all users who have it.
     pub(super) fn take_from_users(&mut self, role: &str) {
         for (name, user) in self.users.iter_mut().filter(|(_, user)| user.has_role(role)) {
             let changed = user.without_role(role);
@@ -214,17 +216,20 @@ impl AuthStore {
         }
     }
 
-    /// Panics if the store contradicts itself. Linear; for tests and simulation.
+    /// Panics if the store is inconsistent. Takes linear time; intended for tests and simulation.
     pub(crate) fn check_invariants(&self) {
         let users = self.users.iter().map(|(name, user)| user.print(name));
         let roles = self.roles.iter().map(|(name, role)| role_print(name, role));
-        assert_eq!(self.sum, users.chain(roles).fold(0, u64::wrapping_add), "the sum over users and roles is kept");
+        assert_eq!(self.sum, users.chain(roles).fold(0, u64::wrapping_add), "the cached auth fingerprint is stale");
         for (name, user) in &self.users {
-            assert!(user.roles.is_sorted_by(|a, b| a < b), "the roles of {name} are sorted and different");
+            assert!(user.roles.is_sorted_by(|a, b| a < b), "the roles of {name} must be sorted and unique");
             let known = |role: &String| role == ROOT || self.roles.contains_key(&role[..]);
-            assert!(user.roles.iter().all(known), "the roles of {name} are there");
+            assert!(user.roles.iter().all(known), "the roles of {name} must exist");
         }
-        assert!(!self.enabled || self.user(ROOT).is_some_and(|root| root.has_role(ROOT)), "somebody can do everything");
+        assert!(
+            !self.enabled || self.user(ROOT).is_some_and(|root| root.has_role(ROOT)),
+            "auth is enabled without a root user that has the root role"
+        );
     }
 }
 

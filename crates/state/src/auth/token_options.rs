@@ -1,46 +1,47 @@
-//! What `--auth-token` may say (A-10; etcd `auth.NewTokenProvider`): `simple`, or `jwt` with its options. Reads no file and
-//! no key: whoever does that finds in [`JwtOptions`] which are needed.
+//! Parses `--auth-token`, which is `simple`, or `jwt` with options (A-10; etcd `auth.NewTokenProvider`). The caller
+//! loads the key files named in [`JwtOptions`].
 
 use std::fmt;
 use std::time::Duration;
 
-/// How long a signed token lives unless `ttl` says otherwise (etcd `DefaultTTL`).
+/// The default lifetime of a signed token (etcd `DefaultTTL`).
 pub const JWT_TTL_DEFAULT: Duration = Duration::from_secs(300);
 
-/// The kind of tokens that a member gives out.
+/// The kind of token that a member issues.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum TokenOptions {
-    /// Remembered by each member, see [`super::tokens`].
+    /// Simple tokens, which each member stores. See [`super::tokens`].
     Simple,
-    /// Signed; nobody remembers them.
+    /// Signed tokens, which are stateless.
     Jwt(JwtOptions),
-    /// An empty text: nobody can log in with a password, and no token counts.
+    /// The flag is empty: password logins fail and no token is accepted.
     Off,
 }
 
-/// How tokens are signed and checked.
+/// Options for signing and verifying tokens.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct JwtOptions {
-    /// `sign-method`. Tokens signed in another way are refused.
+    /// `sign-method`. Tokens signed with any other method are rejected.
     pub sign_method: SignMethod,
-    /// `pub-key`: the file with the key that checks, in PEM. Unused for HMAC.
+    /// `pub-key`: the PEM file with the verification key. Unused for HMAC.
     pub public_key: Option<String>,
-    /// `priv-key`: the file with the key that signs, in PEM; for HMAC the key itself, byte for byte.
+    /// `priv-key`: the PEM file with the signing key. For HMAC, the file's raw bytes are the key.
     pub private_key: Option<String>,
     /// `ttl`.
     pub ttl: Duration,
-    /// Options that etcd warns of and does not know.
+    /// Unrecognized options, for which etcd logs a warning.
     pub unknown: Vec<String>,
 }
 
 impl JwtOptions {
-    /// Whether this member can only check tokens: somebody else signs them, and nobody logs in here.
+    /// Returns whether this member can only verify tokens. In that case they are signed elsewhere, and logins fail
+    /// here.
     pub fn is_verify_only(&self) -> bool {
         self.private_key.is_none()
     }
 }
 
-/// An algorithm by its name in a token's header.
+/// A signing algorithm, as named in a token's header.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub enum SignMethod {
@@ -60,7 +61,7 @@ pub enum SignMethod {
 }
 
 impl SignMethod {
-    /// Every method with the name that options and tokens call it by.
+    /// All methods, with the names used in options and tokens.
     pub const ALL: [(&str, SignMethod); 13] = [
         ("HS256", Self::Hs256),
         ("HS384", Self::Hs384),
@@ -77,32 +78,32 @@ impl SignMethod {
         ("EdDSA", Self::EdDsa),
     ];
 
-    /// What options and tokens call it.
+    /// Returns the name used in options and tokens.
     pub fn name(self) -> &'static str {
         let found = Self::ALL.iter().find(|(_, method)| *method == self);
-        found.map(|(name, _)| *name).expect("all are listed")
+        found.map(|(name, _)| *name).expect("ALL lists every method")
     }
 
-    /// Whether one secret both signs and checks.
+    /// Returns whether one shared secret both signs and verifies.
     pub fn is_hmac(self) -> bool {
         matches!(self, Self::Hs256 | Self::Hs384 | Self::Hs512)
     }
 }
 
-/// Why etcd does not start with such a flag, and what to change.
+/// An invalid `--auth-token` value.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum TokenOptionsError {
     /// Neither `simple` nor `jwt`.
     UnknownKind(String),
-    /// Not `name=value`. A file whose name has an `=` in it cannot be given.
+    /// An option is not `name=value`. File names therefore cannot contain `=`.
     NotAPair(String),
-    /// Given more than once.
+    /// An option is given more than once.
     Twice(String),
-    /// No `sign-method`, or none that is known.
+    /// `sign-method` is missing or unknown.
     SignMethod(String),
-    /// No duration.
+    /// `ttl` is not a positive duration.
     Ttl(String),
-    /// `priv-key` is missing, or with other methods than HMAC both keys are.
+    /// `priv-key` is missing for HMAC, or both keys are missing for another method.
     MissingKey(SignMethod),
 }
 
@@ -114,9 +115,9 @@ impl fmt::Display for TokenOptionsError {
             Self::Twice(name) => write!(f, "token option {name} is given twice"),
             Self::SignMethod(name) => {
                 let names = SignMethod::ALL.map(|(name, _)| name).join(", ");
-                write!(f, "jwt needs sign-method, one of {names}; it is {name:?}")
+                write!(f, "jwt needs sign-method to be one of {names}, but got {name:?}")
             }
-            Self::Ttl(text) => write!(f, "token option ttl is {text:?}, not a duration above zero such as 10m"),
+            Self::Ttl(text) => write!(f, "token option ttl must be a positive duration such as 10m, but got {text:?}"),
             Self::MissingKey(method) if method.is_hmac() => f.write_str("jwt with an HMAC method needs priv-key"),
             Self::MissingKey(_) => f.write_str("jwt needs priv-key to sign, or pub-key to only check tokens"),
         }
@@ -126,7 +127,7 @@ impl fmt::Display for TokenOptionsError {
 impl std::error::Error for TokenOptionsError {}
 
 impl TokenOptions {
-    /// Reads the flag's value. `duration` reads Go's notation of durations.
+    /// Parses the flag's value. `duration` parses Go's duration syntax.
     pub fn parse(text: &str, duration: impl Fn(&str) -> Option<Duration>) -> Result<Self, TokenOptionsError> {
         let mut parts = text.split(',');
         let kind = parts.next().unwrap_or_default();
@@ -141,7 +142,7 @@ impl TokenOptions {
         }
         match kind {
             "" => Ok(Self::Off),
-            // Its options are read and mean nothing, as in etcd.
+            // As in etcd, its options are parsed but ignored.
             "simple" => Ok(Self::Simple),
             "jwt" => jwt(&options, duration).map(Self::Jwt),
             other => Err(TokenOptionsError::UnknownKind(other.into())),
@@ -151,11 +152,11 @@ impl TokenOptions {
 
 fn jwt(options: &[(&str, &str)], duration: impl Fn(&str) -> Option<Duration>) -> Result<JwtOptions, TokenOptionsError> {
     const KNOWN: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
-    // One that is empty counts as not given.
+    // An empty value counts as unset.
     let value = |name: &str| options.iter().find(|(n, v)| *n == name && !v.is_empty()).map(|(_, value)| *value);
     let ttl = match value("ttl") {
         None => JWT_TTL_DEFAULT,
-        // Etcd takes zero and less, and gives out tokens that have ended.
+        // etcd accepts zero and negative values, and then issues expired tokens.
         Some(text) => duration(text).filter(|ttl| !ttl.is_zero()).ok_or_else(|| TokenOptionsError::Ttl(text.into()))?,
     };
     let name = value("sign-method").unwrap_or_default();
@@ -208,7 +209,7 @@ mod tests {
             ("jwt,sign-method=none,priv-key=k", "needs sign-method"),
             ("jwt,sign-method=HS256,pub-key=k", "needs priv-key"),
             ("jwt,sign-method=ES256", "needs priv-key to sign, or pub-key"),
-            ("jwt,sign-method=ES256,priv-key=k,ttl=ten", "not a duration"),
+            ("jwt,sign-method=ES256,priv-key=k,ttl=ten", "must be a positive duration"),
             ("jwt,sign-method=ES256,priv-key=a=b", "not name=value"),
             ("jwt,sign-method", "not name=value"),
             ("simple,", "not name=value"),

@@ -1,40 +1,43 @@
-//! Simple tokens: 16 random letters, a point, and the log index at which they were assigned. The log carries them,
-//! the replicated state does not: each member remembers those it has applied, and forgets them by its own clock.
+//! Implements simple tokens, which consist of 16 random letters, a period, and the log index at which they were
+//! assigned.
+//!
+//! Tokens appear in the log but are not part of the replicated state. Each member stores the tokens that it has applied
+//! and expires them by its own clock.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How long a token lives after its last use, unless configured (etcd `simpleTokenTTLDefault`).
+/// The default lifetime of a token after its last use (etcd `simpleTokenTTLDefault`).
 pub const TTL_DEFAULT_MS: u64 = 300_000;
-/// Tokens that are remembered at most; beyond, the one assigned or used the longest ago goes. Some 150 MB.
+/// Maximum number of stored tokens (about 150 MB). Beyond it, the least recently assigned or used token is evicted.
 pub const TOKENS_MAX: usize = 1 << 20;
 
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-/// Random letters of a token.
+/// Number of random letters in a token.
 const PREFIX_LEN: usize = 16;
 
-/// What a log entry did to simple tokens.
+/// The effect of a log entry on simple tokens.
 #[derive(Clone, Eq, PartialEq)]
 pub enum TokenEffect {
-    /// Somebody logged in.
+    /// A user logged in.
     Assigned {
         /// The whole token.
         token: String,
-        /// Whose it is.
+        /// The token's owner.
         user: String,
     },
-    /// The tokens of a user count no more: it is gone, or has another password.
+    /// A user's tokens were revoked because the user was deleted or its password changed.
     Revoked {
         /// The user.
         user: String,
     },
-    /// No token counts any more: users and roles were turned off, or another state took the place of the member's own.
+    /// All tokens were revoked because auth was disabled or the member's state was replaced.
     AllRevoked,
 }
 
-/// Without the token: it may end up in a log.
+/// Omits the token, because the output may be logged.
 impl fmt::Debug for TokenEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -45,48 +48,49 @@ impl fmt::Debug for TokenEffect {
     }
 }
 
-/// The letters of a new token, for `InternalAuthenticateRequest.simple_token`. `random` gives bytes that nobody can guess.
+/// Generates the letters of a new token, for `InternalAuthenticateRequest.simple_token`. `random` must return
+/// unpredictable bytes.
 pub fn random_prefix(random: impl FnMut() -> u8) -> String {
     let fair = u8::MAX - u8::MAX % LETTERS.len() as u8;
     let letters = std::iter::repeat_with(random).filter(|byte| *byte < fair);
     letters.take(PREFIX_LEN).map(|byte| char::from(LETTERS[usize::from(byte) % LETTERS.len()])).collect()
 }
 
-/// The token that the log entry at `index` assigns.
+/// Returns the token that the log entry at `index` assigns.
 pub(super) fn token(prefix: &str, index: u64) -> String {
     format!("{prefix}.{index}")
 }
 
-/// The log index in a token: a member that has not applied it cannot know the token yet, and waits. None: this is no simple
-/// token.
+/// Returns the log index in a simple token, or `None` for any other string. A member must apply that index before it
+/// can validate the token.
 pub fn assigned_at(token: &str) -> Option<u64> {
     let (_, index) = token.split_once('.')?;
     let digits = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
     if digits { index.parse().ok() } else { None }
 }
 
-/// The tokens that a member remembers. Fed with every [`TokenEffect`], in order.
+/// A member's table of simple tokens. It must receive every [`TokenEffect`], in order.
 pub struct SimpleTokens {
     ttl_ms: u64,
     tokens: HashMap<Arc<str>, Token>,
-    /// Every token once, by when it is to be looked at again: not after its end.
+    /// One entry per token, queued with the time of its next expiry check, which is never after it expires.
     due: VecDeque<(u64, Arc<str>)>,
 }
 
 struct Token {
     user: Arc<str>,
-    /// Moved by who only looks.
+    /// Atomic so that lookups can extend it through a shared reference.
     ends_ms: AtomicU64,
 }
 
 impl SimpleTokens {
-    /// An empty table. `ttl_ms` of 0 means [`TTL_DEFAULT_MS`], as in etcd.
+    /// Creates an empty table. As in etcd, a `ttl_ms` of 0 means [`TTL_DEFAULT_MS`].
     pub fn new(ttl_ms: u64) -> Self {
         let ttl_ms = if ttl_ms == 0 { TTL_DEFAULT_MS } else { ttl_ms };
         Self { ttl_ms, tokens: HashMap::new(), due: VecDeque::new() }
     }
 
-    /// Does what an applied entry did. `now_ms` never goes back.
+    /// Applies the effect of a log entry. `now_ms` must be monotonic.
     pub fn apply(&mut self, effect: &TokenEffect, now_ms: u64) {
         match effect {
             TokenEffect::Assigned { token, user } => {
@@ -102,34 +106,34 @@ impl SimpleTokens {
         }
     }
 
-    /// Whose token this is. Its time begins anew. Many may ask at the same time.
+    /// Returns the owner of a valid token and resets the token's TTL. Lookups may run concurrently.
     pub fn user_of(&self, token: &str, now_ms: u64) -> Option<Arc<str>> {
         let found = self.tokens.get(token)?;
         let ends_ms = found.ends_ms.load(Ordering::Relaxed);
         if now_ms >= ends_ms {
             return None;
         }
-        // Once a millisecond: what is written, the other processors have to fetch.
+        // Write at most once per millisecond, because each write invalidates the cache line on other CPUs.
         if ends_ms < now_ms + self.ttl_ms {
             found.ends_ms.store(now_ms + self.ttl_ms, Ordering::Relaxed);
         }
         Some(found.user.clone())
     }
 
-    /// Forgets all of them. Clients log in again by themselves.
+    /// Removes all tokens. Clients log in again automatically.
     pub fn clear(&mut self) {
         self.tokens.clear();
         self.due.clear();
     }
 
-    /// Drops what has ended, and makes room for one more.
+    /// Removes expired tokens and makes space for one more.
     fn forget_ended(&mut self, now_ms: u64) {
         while let Some((due_ms, _)) = self.due.front()
             && (*due_ms <= now_ms || self.due.len() >= TOKENS_MAX)
         {
-            let (due_ms, token) = self.due.pop_front().expect("looked at above");
+            let (due_ms, token) = self.due.pop_front().expect("checked above");
             match self.tokens.get(&token).map(|found| found.ends_ms.load(Ordering::Relaxed)) {
-                // Used since.
+                // The token was used after it was queued.
                 Some(ends_ms) if ends_ms > now_ms && ends_ms > due_ms => self.due.push_back((ends_ms, token)),
                 _ => drop(self.tokens.remove(&token)),
             }
@@ -180,10 +184,10 @@ mod tests {
         tokens.apply(&assigned("a.1", "alice"), 0);
         tokens.apply(&assigned("b.2", "bob"), 0);
         assert_eq!(tokens.user_of("a.1", 99).as_deref(), Some("alice"));
-        assert_eq!(tokens.user_of("b.2", 100), None, "nobody used it");
+        assert_eq!(tokens.user_of("b.2", 100), None, "the unused token has expired");
         assert_eq!(tokens.user_of("a.1", 198).as_deref(), Some("alice"));
         tokens.apply(&assigned("c.3", "bob"), 250);
-        assert_eq!((tokens.tokens.len(), tokens.due.len()), (2, 2), "what ended is forgotten");
+        assert_eq!((tokens.tokens.len(), tokens.due.len()), (2, 2), "expired tokens are removed");
         tokens.apply(&TokenEffect::Revoked { user: "bob".into() }, 250);
         assert_eq!(tokens.user_of("c.3", 250), None);
         assert_eq!(tokens.user_of("a.1", 250).as_deref(), Some("alice"));

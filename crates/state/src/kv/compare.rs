@@ -1,4 +1,4 @@
-//! Compares of a transaction (TX-4, TX-5; etcd `applyCompare`).
+//! Evaluates the comparisons of a transaction (TX-4, TX-5; etcd `applyCompare`).
 
 use std::cmp::Ordering;
 
@@ -11,7 +11,7 @@ use cetera_proto::etcdserverpb::{
 use super::{Source, key_value};
 use crate::error::Failure;
 
-/// Whether all of them hold.
+/// Returns whether all comparisons hold.
 pub(super) fn all_hold(source: &impl Source, compares: &[Compare]) -> Result<bool, Failure> {
     for compare in compares {
         if !holds(source, compare)? {
@@ -21,8 +21,8 @@ pub(super) fn all_hold(source: &impl Source, compares: &[Compare]) -> Result<boo
     Ok(true)
 }
 
-/// Whether it holds for every key in its range. No key at all counts as one whose numbers are zero; a value that is
-/// not there compares as nothing does.
+/// Returns whether a comparison holds for every key in its range. An empty range counts as one key whose numeric fields
+/// are zero, and a value comparison against it always fails.
 fn holds(source: &impl Source, compare: &Compare) -> Result<bool, Failure> {
     if compare.range_end.is_empty() {
         return match source.get(&compare.key) {
@@ -59,13 +59,13 @@ fn holds_for(source: &impl Source, compare: &Compare, live: &KeyRevision) -> Res
             };
             key_value(&payload).value.cmp(wanted)
         }
-        // As etcd has it: what it does not know is equal.
+        // As in etcd, an unknown target compares as equal.
         Err(_) => Ordering::Equal,
     };
     Ok(satisfies(compare, ordering))
 }
 
-/// The number compared with; 0 if the request holds one for another target, or none.
+/// Returns the number to compare with, or 0 if the request has none for this target.
 fn wanted(compare: &Compare) -> i64 {
     match (CompareTarget::try_from(compare.target), &compare.target_union) {
         (Ok(CompareTarget::Version), Some(TargetUnion::Version(number)))

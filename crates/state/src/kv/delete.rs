@@ -1,4 +1,4 @@
-//! DeleteRange (KV-17).
+//! Applies DeleteRange (KV-17).
 
 use bytes::BytesMut;
 use cetera_mvcc::EventRec;
@@ -13,7 +13,7 @@ const DELETED: u32 = 2;
 /// `DeleteRangeResponse.prev_kvs`.
 const PREV_KVS: u32 = 3;
 
-/// A DeleteRange of its own.
+/// Applies a DeleteRange outside a transaction.
 pub(crate) fn apply(
     mut w: Writing<'_>,
     request: &DeleteRangeRequest,
@@ -25,7 +25,7 @@ pub(crate) fn apply(
     Ok(Answer::new(revision, body))
 }
 
-/// Deletes the keys, each of which leaves its lease (L-14), and appends the response's fields.
+/// Deletes the keys, detaches them from their leases (L-14), and appends the response's fields.
 pub(super) fn write(w: &mut Writing<'_>, request: &DeleteRangeRequest, out: &mut BytesMut) -> Result<(), Failure> {
     let mut previous = Vec::new();
     let Writing { txn, leases, answers, .. } = w;

@@ -1,4 +1,4 @@
-//! Put (KV-13 to KV-16).
+//! Applies Put (KV-13 to KV-16).
 
 use bytes::BytesMut;
 use cetera_mvcc::EventRec;
@@ -12,7 +12,7 @@ use crate::wire;
 /// `PutResponse.prev_kv`.
 const PREV_KV: u32 = 2;
 
-/// A Put of its own.
+/// Applies a Put outside a transaction.
 pub(crate) fn apply(mut w: Writing<'_>, request: &PutRequest, events: &mut Vec<EventRec>) -> Result<Answer, Failure> {
     check(&w, request)?;
     let mut body = BytesMut::new();
@@ -21,7 +21,7 @@ pub(crate) fn apply(mut w: Writing<'_>, request: &PutRequest, events: &mut Vec<E
     Ok(Answer::new(revision, body))
 }
 
-/// What can refuse a put, before any write (TX-7; etcd `checkPut`).
+/// Validates a put before any write (TX-7; etcd `checkPut`).
 pub(super) fn check(w: &Writing<'_>, request: &PutRequest) -> Result<(), ApplyError> {
     if request.key.is_empty() {
         return Err(ApplyError::EmptyKey);
@@ -39,8 +39,8 @@ pub(super) fn check(w: &Writing<'_>, request: &PutRequest) -> Result<(), ApplyEr
 pub(super) fn write(w: &mut Writing<'_>, request: &PutRequest, out: &mut BytesMut) -> Result<(), Failure> {
     let needs_previous = request.ignore_value || request.ignore_lease;
     let live = if needs_previous { w.get(&request.key) } else { None };
-    // [`check`] saw the key. It can only be gone by an unbounded delete earlier in the same transaction, which
-    // validation refuses; a log that holds one all the same gets an empty value and no lease, on all members.
+    // [`check`] found the key. Only an earlier unbounded delete in the same transaction can have removed it, and
+    // validation rejects that. If a log contains one anyway, every member writes an empty value and no lease.
     let previous = live.map(|live| w.payload(live.location)).transpose()?;
     let previous = previous.as_deref().map(key_value).unwrap_or_default();
     let value = if request.ignore_value { previous.value } else { &request.value };

@@ -1,4 +1,4 @@
-//! Range (KV-1 to KV-10), as a transaction or a log entry asks for it.
+//! Evaluates a Range (KV-1 to KV-10) for a transaction or a log entry.
 
 use bytes::BytesMut;
 use cetera_mvcc::{RangeQuery, SortOrder, SortTarget};
@@ -7,7 +7,7 @@ use cetera_proto::etcdserverpb::RangeRequest;
 use super::{Answer, Source};
 use crate::error::{ApplyError, Failure};
 
-/// A request as the store reads it. Refused if an enum is out of range (KV-6).
+/// Converts a request to a store query. Fails if an enum value is out of range (KV-6).
 pub fn query(request: &RangeRequest) -> Result<RangeQuery<'_>, ApplyError> {
     let unknown = |_| ApplyError::InvalidSortOption;
     Ok(RangeQuery {
@@ -26,15 +26,15 @@ pub fn query(request: &RangeRequest) -> Result<RangeQuery<'_>, ApplyError> {
     })
 }
 
-/// A Range of its own. The header's revision is the store's (KV-10).
+/// Evaluates a Range outside a transaction. The header carries the store's revision (KV-10).
 pub(crate) fn apply(source: &impl Source, request: &RangeRequest) -> Result<Answer, Failure> {
     let mut body = BytesMut::new();
     write(source, request, &mut body)?;
     Ok(Answer::new(source.revision(), body))
 }
 
-/// What can refuse a range inside a transaction, before any write (TX-7; etcd `checkRange`). A negative revision counts
-/// as long gone here, though outside of a transaction it means the latest.
+/// Validates a range in a transaction before any write (TX-7; etcd `checkRange`). A negative revision counts as
+/// compacted here, although outside a transaction it means the latest revision.
 pub(super) fn check(source: &impl Source, request: &RangeRequest) -> Result<(), ApplyError> {
     query(request)?;
     if request.revision > source.revision() {

@@ -1,4 +1,4 @@
-//! Transactions that only read (TX-12): never in the log, evaluated on a snapshot by whichever thread received them.
+//! Evaluates read-only transactions (TX-12). They never enter the log, and any thread can run them against a view.
 
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{LogError, View};
@@ -8,14 +8,14 @@ use super::{range, txn};
 use crate::error::{ApplyError, Failure};
 use crate::wire;
 
-/// Whether a transaction holds nothing but ranges, on both sides (etcd `IsTxnReadonly`). One with a nested transaction
-/// never counts as such, one without operations always does.
+/// Returns whether both branches contain only ranges (etcd `IsTxnReadonly`). A transaction with a nested transaction is
+/// never read-only, and one without operations always is.
 pub fn is_read_only(request: &TxnRequest) -> bool {
     operations(request).all(|op| matches!(op.request, Some(Request::RequestRange(_))))
 }
 
-/// Whether a read-only transaction may be answered without asking the leader (etcd `IsTxnSerializable`): all of its
-/// ranges are serializable, or there are none (TX-12).
+/// Returns whether a read-only transaction may be served without contacting the leader (etcd `IsTxnSerializable`). That
+/// is the case if all of its ranges are serializable or it has none (TX-12).
 pub fn is_serializable(request: &TxnRequest) -> bool {
     operations(request).all(|op| matches!(&op.request, Some(Request::RequestRange(range)) if range.serializable))
 }
@@ -24,10 +24,10 @@ fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
 }
 
-/// Why a read was not answered.
+/// The reason why a read failed.
 #[derive(Debug)]
 pub enum ReadError {
-    /// What a client did wrong.
+    /// The request was rejected.
     Refused(ApplyError),
     /// The revision log could not be read.
     Log(LogError),
@@ -49,15 +49,16 @@ impl From<Failure> for ReadError {
         match failure {
             Failure::Refused(error) => Self::Refused(error),
             Failure::Fatal(crate::Fatal::Log(error)) => Self::Log(error),
-            Failure::Fatal(other) => unreachable!("a read met {other}"),
+            Failure::Fatal(other) => unreachable!("unexpected error in a read: {other}"),
         }
     }
 }
 
-/// Evaluates a read-only transaction: the revision for its header, and its TxnResponse's fields but the header.
+/// Evaluates a read-only transaction. Returns the revision for its header, and the encoded `TxnResponse` without the
+/// header.
 ///
 /// # Panics
-/// If it is not [`is_read_only`].
+/// Panics unless [`is_read_only`] returns true for the request.
 pub fn read_txn(view: &View, request: &TxnRequest) -> Result<(i64, Bytes), ReadError> {
     assert!(is_read_only(request), "a transaction that may write must go through the log");
     let mut path = Vec::new();
@@ -66,7 +67,7 @@ pub fn read_txn(view: &View, request: &TxnRequest) -> Result<(i64, Bytes), ReadE
     let ranges = || {
         txn::branch(request, succeeded).iter().map(|op| match &op.request {
             Some(Request::RequestRange(range)) => range,
-            _ => unreachable!("only ranges, as asserted"),
+            _ => unreachable!("a read-only transaction contains only ranges"),
         })
     };
     for request in ranges() {

@@ -1,9 +1,9 @@
-//! Txn (TX-4 to TX-11): decide the path, check everything on it, then write.
+//! Applies Txn (TX-4 to TX-11) in three passes:
 //!
-//! 1. [`choose`] evaluates the compares of the taken path, outer before nested, against the state before the
-//!    transaction (TX-6), and notes each decision.
-//! 2. [`check`] walks the path and asks of every operation what could refuse it (TX-7).
-//! 3. [`execute`] walks the path again and writes. Nothing can be refused any more.
+//! 1. [`choose`] evaluates the comparisons on the chosen path, outer before nested, against the state before the
+//!    transaction (TX-6), and records each decision.
+//! 2. [`check`] validates every operation on that path (TX-7).
+//! 3. [`execute`] performs the operations. Nothing can be rejected at this point.
 
 use bytes::BytesMut;
 use cetera_mvcc::EventRec;
@@ -24,7 +24,7 @@ const RESPONSE_PUT: u32 = 2;
 const RESPONSE_DELETE_RANGE: u32 = 3;
 const RESPONSE_TXN: u32 = 4;
 
-/// A transaction of its own.
+/// Applies a top-level transaction.
 pub(crate) fn apply(mut w: Writing<'_>, request: &TxnRequest, events: &mut Vec<EventRec>) -> Result<Answer, Failure> {
     let mut path = Vec::new();
     choose(&w, request, &mut path)?;
@@ -35,7 +35,8 @@ pub(crate) fn apply(mut w: Writing<'_>, request: &TxnRequest, events: &mut Vec<E
     Ok(Answer::new(revision, body))
 }
 
-/// Appends to `path` whether the compares hold: of this transaction, then of those nested in the chosen branch.
+/// Appends to `path` whether the comparisons hold, first for this transaction and then for those nested in the chosen
+/// branch.
 pub(super) fn choose(source: &impl Source, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Failure> {
     let succeeded = compare::all_hold(source, &request.compare)?;
     path.push(succeeded);
@@ -47,7 +48,7 @@ pub(super) fn choose(source: &impl Source, request: &TxnRequest, path: &mut Vec<
     Ok(())
 }
 
-/// The operations on one side.
+/// Returns the operations of one branch.
 pub(super) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &request.success } else { &request.failure }
 }
@@ -68,7 +69,7 @@ fn check(w: &Writing<'_>, request: &TxnRequest, path: &mut dyn Iterator<Item = b
     Ok(())
 }
 
-/// Performs the chosen branch and appends the fields of its TxnResponse but the header.
+/// Performs the chosen branch and appends its `TxnResponse`, without the header.
 fn execute(
     w: &mut Writing<'_>,
     request: &TxnRequest,
@@ -86,16 +87,16 @@ fn execute(
     Ok(())
 }
 
-/// Performs one operation and appends its ResponseOp. The headers inside carry a revision only, those of nested
-/// transactions nothing (TX-9).
+/// Performs one operation and appends its `ResponseOp`. Its header carries only a revision, and the header of a nested
+/// transaction is empty (TX-9).
 fn execute_op(
     w: &mut Writing<'_>,
     op: &RequestOp,
     path: &mut dyn Iterator<Item = bool>,
     out: &mut BytesMut,
 ) -> Result<(), Failure> {
-    // Most headers are known before the operation only as far as it is known whether it writes: a put does, a delete
-    // does if it finds a key. So the fields are made first where that is open.
+    // The revision in the header depends on whether the operation writes: a put does, and a delete does if it finds a
+    // key. These operations therefore run before their header is encoded.
     match &op.request {
         Some(Request::RequestRange(request)) => wire::message_field(out, RESPONSE_RANGE, |out| {
             wire::revision_header(out, w.revision());

@@ -1,20 +1,21 @@
-//! The keys of one lease, in order and in pieces: a checkpoint shares them all, and a change afterwards copies one.
+//! Stores the keys of one lease in sorted, copy-on-write pieces. A checkpoint shares all pieces, and a later change
+//! copies only one.
 
 use std::sync::Arc;
 
 type Key = Arc<[u8]>;
 
-/// Keys in a piece at most. Two pieces that could be one are left alone.
+/// Maximum number of keys in a piece. Small pieces are never merged.
 const PIECE_KEYS_MAX: usize = 512;
 
-/// See the module. No piece is empty.
+/// A sorted set of keys. No piece is empty.
 #[derive(Clone, Debug, Default, Eq)]
 pub(super) struct Keys {
     pieces: Vec<Arc<Vec<Key>>>,
     len: usize,
 }
 
-/// How keys came to their pieces does not count.
+/// Equality ignores how the keys are split into pieces.
 impl PartialEq for Keys {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())
@@ -26,19 +27,19 @@ impl Keys {
         self.len
     }
 
-    /// In order.
+    /// Returns the keys in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Key> {
         self.pieces.iter().flat_map(|piece| piece.iter())
     }
 
-    /// The first key that is not before `from`.
+    /// Returns the first key at or after `from`.
     pub(super) fn first_from(&self, from: &[u8]) -> Option<&Key> {
         let at = self.pieces.partition_point(|piece| piece.last().is_some_and(|last| **last < *from));
         let piece = self.pieces.get(at)?;
         piece.get(piece.partition_point(|key| **key < *from))
     }
 
-    /// A key that is there already stays.
+    /// Inserts a key, unless it is already present.
     pub(super) fn insert(&mut self, key: Key) {
         let Some(at) = self.piece_of(&key) else {
             self.pieces.push(Arc::new(vec![key]));
@@ -51,7 +52,7 @@ impl Keys {
         piece.insert(place, key);
         self.len += 1;
         if piece.len() > PIECE_KEYS_MAX {
-            // Keys often come in order: then the first part is full and stays so.
+            // Keys often arrive in order. In that case, split at the end so that the first piece stays full.
             let from = if is_last && place + 1 == piece.len() { place } else { piece.len() / 2 };
             let rest = piece.split_off(from);
             self.pieces.insert(at + 1, Arc::new(rest));
@@ -69,7 +70,7 @@ impl Keys {
         }
     }
 
-    /// The piece that holds a key, or would; None if there is none at all.
+    /// Returns the piece that contains or would contain `key`, or `None` if there are no pieces.
     fn piece_of(&self, key: &[u8]) -> Option<usize> {
         let behind = self.pieces.partition_point(|piece| *piece[0] <= *key);
         (!self.pieces.is_empty()).then(|| behind.saturating_sub(1))

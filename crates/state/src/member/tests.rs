@@ -86,7 +86,7 @@ fn refusals() {
     assert_eq!(conf(&group), (vec![1, 2], vec![3]));
 }
 
-/// What the entry says counts, for a member that was told otherwise since and applies it once more, too.
+/// The limit in the entry takes precedence, even when a member replays the entry with a different setting.
 #[test]
 fn how_many_learners_there_may_be_is_said_by_the_entry() {
     let mut group = group();
@@ -100,7 +100,7 @@ fn how_many_learners_there_may_be_is_said_by_the_entry() {
     group.apply(&add(&member(5, true)), 3).unwrap();
 }
 
-/// C-4: a removed id can never return.
+/// C-4: a removed ID can never be reused.
 #[test]
 fn a_removed_id_never_returns() {
     let mut group = group();
@@ -119,7 +119,7 @@ fn the_last_voter_stays() {
     assert_eq!(conf(&group), (vec![1], vec![]));
 }
 
-/// C-5: an update may name its own URLs, and never changes the learner flag or the attributes.
+/// C-5: an update may repeat the member's own URLs, and never changes the learner flag or the attributes.
 #[test]
 fn an_update_changes_peer_urls_only() {
     let mut group = group();
@@ -164,7 +164,7 @@ fn restored_from_its_parts() {
     assert_eq!(again.removed(), group.removed());
 }
 
-/// Raft follows the entry's kind and the list of members its context: they must say the same.
+/// Raft follows the entry's type and the member list follows its context, so the two must agree.
 #[test]
 fn a_member_of_two_minds_is_malformed() {
     let mut group = group();

@@ -1,12 +1,12 @@
-//! Whether a transaction would change a key twice (TX-3; etcd `checkIntervals`).
+//! Detects transactions that would modify a key twice (TX-3; etcd `checkIntervals`).
 //!
-//! Followed to the letter, quirks included, because a client sees what is refused:
-//! * a delete of everything from a key on (`range_end` = `"\0"`) covers nothing here, so a put after it is accepted
-//!   (recorded from etcd 3.5.30). One case is refused all the same: an `ignore_value` or `ignore_lease` put behind such
-//!   a delete, which makes etcd's apply loop panic;
-//! * puts of nested transactions are compared with deletes of this level and of nested transactions *before* them, not
-//!   after: put then delete passes, delete then put does not;
-//! * then and else of one nested transaction exclude each other and may put the same key.
+//! Clients can observe which requests are rejected, so this follows etcd exactly, including its quirks:
+//! * An unbounded delete (`range_end` = `"\0"`) covers nothing here, so a later put is accepted (recorded from etcd
+//!   3.5.30). One case is rejected anyway: a put with `ignore_value` or `ignore_lease` after such a delete, which makes
+//!   etcd's apply loop panic.
+//! * Puts in nested transactions are compared with the deletes of this level and of *earlier* nested transactions, but
+//!   not later ones. A put followed by a delete is accepted, and a delete followed by a put is not.
+//! * The two branches of a nested transaction are mutually exclusive and may put the same key.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use cetera_proto::etcdserverpb::{RequestOp, request_op::Request};
 
 use crate::error::ApplyError;
 
-/// Keys put below some level: the key, and whether one of its puts needs the key to be there (`ignore_*`).
+/// The keys put at or below one level, each with whether any of its puts requires the key to exist (`ignore_*`).
 type Puts<'a> = BTreeMap<&'a [u8], bool>;
 
-/// What the branches of a level change.
+/// The puts and deletes at or below one level.
 #[derive(Default)]
 struct Changes<'a> {
     puts: Puts<'a>,
@@ -63,13 +63,13 @@ fn collect(ops: &[RequestOp]) -> Result<Changes<'_>, ApplyError> {
     Ok(changes)
 }
 
-/// Deleted keys: disjoint spans by their start, each with its (exclusive) end; single keys as spans up to their
-/// successor, which an inclusive end says without building it.
+/// Deleted keys, as disjoint spans ordered by start. A single key is a span with an inclusive end, which avoids
+/// allocating its successor.
 #[derive(Default)]
 struct Spans<'a> {
-    /// start -> end; the bool says whether the end itself is deleted too.
+    /// Maps each start to its end, and whether that end is inclusive.
     spans: BTreeMap<&'a [u8], (&'a [u8], bool)>,
-    /// Lowest start of a delete without an end.
+    /// The lowest start of any unbounded delete.
     open_from: Option<&'a [u8]>,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Spans<'a> {
         self.spans.insert(start, end);
     }
 
-    /// The larger takes the smaller in.
+    /// Merges two sets by inserting the smaller into the larger.
     fn merge(&mut self, mut other: Spans<'a>) {
         if other.spans.len() > self.spans.len() {
             std::mem::swap(&mut self.spans, &mut other.spans);

@@ -60,7 +60,7 @@ fn op_counts() {
     assert_eq!(check(vec![], vec![r("a"), r("b")], 1), Err(ApplyError::TooManyOps));
     let compares = TxnRequest { compare: vec![Compare::default(); 3], ..Default::default() };
     assert_eq!(txn(&compares, &RequestLimits { max_txn_ops: 2 }), Err(ApplyError::TooManyOps));
-    // One of three is used by the level that holds the nested transaction.
+    // The enclosing level uses one of the three operations.
     assert_eq!(check(vec![t(vec![r("a"), r("b")], vec![])], vec![], 3), Ok(()));
     assert_eq!(check(vec![t(vec![], vec![r("a"), r("b"), r("c")])], vec![], 3), Err(ApplyError::TooManyOps));
     assert_eq!(RequestLimits::default().max_txn_ops, 128);
@@ -108,7 +108,7 @@ fn duplicate_keys() {
         (vec![t(vec![p("b")], vec![]), t(vec![d("b", "")], vec![])], Ok(())),
         (vec![t(vec![d("b", "")], vec![]), t(vec![p("b")], vec![])], duplicate),
         (vec![d("a", "\0"), p("b")], Ok(())),
-        // Not refused by etcd, whose apply loop then panics.
+        // etcd accepts this, and then its apply loop panics.
         (vec![d("a", "\0"), ignoring("b")], duplicate),
         (vec![d("c", "\0"), ignoring("b")], Ok(())),
         (vec![t(vec![d("a", "\0")], vec![]), t(vec![], vec![ignoring("b")])], duplicate),
