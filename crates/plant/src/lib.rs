@@ -1,28 +1,28 @@
-//! Bugs put in on purpose, for the simulator to find.
+//! Defines the injected bugs that the simulator must find.
 //!
-//! The places where one would go ask [`is_planted`]. Without the feature `plants` that is the constant `false`, and
-//! nothing of it is left in the build; with it, each thread plants at most one bug at a time.
+//! Each injection site calls [`is_planted`]. Without the `plants` feature, that function is the constant `false` and
+//! the bug is compiled out. With the feature, each thread can enable one bug at a time.
 
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
-        /// A bug.
+        /// An injected bug.
         #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         pub enum Bug {
             $($(#[doc = $doc])+ $variant,)+
         }
 
         impl Bug {
-            /// All of them, in the order of their declaration.
+            /// All bugs, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// Its name on a command line and in tables.
+            /// Returns the name used on the command line and in tables.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)+
                 }
             }
 
-            /// What is wrong.
+            /// Returns a one-sentence description.
             pub fn what(self) -> &'static str {
                 match self {
                     $(Self::$variant => concat!($($doc),+).trim_ascii(),)+
@@ -33,56 +33,56 @@ macro_rules! bugs {
 }
 
 bugs! {
-    // The host: who carries out a member's effects.
-    /// The write-ahead log is reported durable as soon as it is written, before its sync.
+    // The shell, which performs a member's effects.
+    /// The write-ahead log is reported durable after the write, before its fsync.
     AckBeforeSync = "ack-before-sync",
     /// The write-ahead log is never synced.
     NoSync = "no-sync",
 
     // Consensus.
-    /// A follower acknowledges entries before its disk has them.
+    /// A follower acknowledges entries before they are durable.
     AppendAckBeforeDurable = "append-ack-before-durable",
-    /// A vote leaves before the disk has it.
+    /// A vote is sent before it is durable.
     VoteBeforeDurable = "vote-before-durable",
-    /// A restarted member does not know for whom it voted.
+    /// A member forgets its vote when it restarts.
     VoteForgotten = "vote-forgotten",
-    /// A leader answers reads without asking whether it still leads.
+    /// A leader serves reads without confirming its leadership.
     ReadWithoutRound = "read-without-round",
-    /// A read that arrives while a confirmation round is under way is served by that round.
+    /// A read joins a confirmation round that is already in flight.
     ReadJoinsRound = "read-joins-round",
-    /// A proposal whose leader changes is proposed again.
+    /// A pending proposal is proposed again after a leader change.
     ProposalSentAgain = "proposal-sent-again",
 
     // Membership.
-    /// The group goes on counting a removed member.
+    /// A removed member still counts toward the quorum.
     RemovedMemberCounts = "removed-member-counts",
-    /// The group counts a learner as if it had a vote.
+    /// A learner counts as a voter.
     LearnerCounts = "learner-counts",
-    /// A learner is promoted however far behind it is.
+    /// A learner is promoted regardless of its lag.
     PromotedUnready = "promoted-unready",
-    /// A member whose disk was emptied starts as if it were new, and votes.
+    /// A member whose disk was wiped starts as a new member and votes.
     EmptiedMemberVotes = "emptied-member-votes",
 
-    // Members that lag.
-    /// A member that takes a snapshot over keeps the group as it knew it.
+    // Lagging members.
+    /// A member keeps its old membership when it installs a snapshot.
     SnapshotKeepsMembers = "snapshot-keeps-members",
-    /// A checkpoint counts as there before its name is durable.
+    /// A checkpoint is reported durable before its directory entry is synced.
     CheckpointNameNotSynced = "checkpoint-name-not-synced",
-    /// Entries read back from the disk are those one further on.
+    /// Entries read back from disk are shifted by one index.
     FetchedEntriesShifted = "fetched-entries-shifted",
-    /// Watchers go on behind a snapshot without what it skipped.
+    /// Watchers miss the changes covered by a snapshot.
     WatchGapAfterSnapshot = "watch-gap-after-snapshot",
 
     // Recovery.
-    /// A restarted member applies its whole log, committed or not.
+    /// A restarted member applies its whole log, including uncommitted entries.
     UncommittedApplied = "uncommitted-applied",
-    /// A checkpoint says that one entry more is applied than is.
+    /// A checkpoint records an applied index that is one too high.
     CheckpointIndexHigh = "checkpoint-index-high",
-    /// A torn batch at the end of the write-ahead log is taken for a whole one.
+    /// A torn batch at the end of the write-ahead log is accepted as complete.
     TornTailKept = "torn-tail-kept",
-    /// A damaged batch of the write-ahead log ends the log there, synced or not.
+    /// The write-ahead log is truncated at a corrupt batch, even if that batch was synced.
     DamageSkipped = "damage-skipped",
-    /// A key whose last change before a checkpoint is its deletion is back after a restart.
+    /// A key that was deleted before a checkpoint reappears after a restart.
     TombstoneLost = "tombstone-lost",
 
     // Disaster recovery.
@@ -94,67 +94,67 @@ bugs! {
     HistoryIgnored = "history-ignored",
 
     // Leases.
-    /// A member that led and does not any more goes on expiring leases, and its revocations reach the leader.
+    /// A former leader keeps expiring leases, and its revocations reach the new leader.
     RevokeByOldLeader = "revoke-by-old-leader",
-    /// A new leader counts a lease's time from its grant, not from when it began to lead.
+    /// A new leader measures a lease's TTL from its grant instead of from the leader change.
     LeaseEarlyAfterLeaderChange = "lease-early-after-leader-change",
-    /// A renewal is granted although the lease's revocation is proposed.
+    /// A lease is renewed after its revocation has been proposed.
     RenewalAfterRevocation = "renewal-after-revocation",
-    /// A member that must ask its leader again answers keep-alives itself.
+    /// A follower responds to keep-alives itself instead of resending them to a new leader.
     RenewalAnsweredByFollower = "renewal-answered-by-follower",
-    /// A checkpoint holds leases without the keys attached to them.
+    /// A checkpoint omits the keys attached to leases.
     LeaseKeysForgotten = "lease-keys-forgotten",
-    /// A revocation leaves the last of several keys.
+    /// Revoking a lease with several keys does not delete the last key.
     RevokeLeavesKey = "revoke-leaves-key",
-    /// A revocation of a lease with several keys deletes the first one a revision before the rest.
+    /// Revoking a lease with several keys deletes the first key one revision before the rest.
     RevokeTwoRevisions = "revoke-two-revisions",
 
     // Keys.
-    /// The compares of a nested transaction see what the outer one wrote before it.
+    /// Comparisons in a nested transaction see earlier writes of the outer transaction.
     CompareAfterWrite = "compare-after-write",
-    /// Every so often all members but one apply an entry.
+    /// One member occasionally skips an entry that the others apply.
     ApplyDependsOnMember = "apply-depends-on-member",
-    /// A read of the past shows the present.
+    /// A read at a past revision returns current data.
     PastIsPresent = "past-is-present",
-    /// A count of the past counts the present.
+    /// A count at a past revision counts the current keys.
     CountOfPresent = "count-of-present",
-    /// A compaction at a key's last revision takes the key out of the index.
+    /// Compacting at a key's last revision removes the key from the index.
     CompactionLosesKey = "compaction-loses-key",
 
     // Watches.
-    /// A watcher that has caught up goes live one revision too far.
+    /// A watcher skips one revision when it finishes catching up.
     WatchGapAtHandOver = "watch-gap-at-hand-over",
-    /// A watcher from a past revision is told the revision before it too.
+    /// A watcher that starts at a past revision also receives the preceding revision.
     WatchDuplicate = "watch-duplicate",
-    /// Progress names a revision whose events were not sent yet.
+    /// A progress response reports a revision whose events have not been sent yet.
     ProgressBeforeEvents = "progress-before-events",
-    /// A watcher of a compacted revision begins at the oldest one there is, without a word.
+    /// A watcher at a compacted revision silently starts at the oldest available revision.
     CompactedWatchBegins = "compacted-watch-begins",
-    /// A watcher of a revision to come is told of revisions before it.
+    /// A watcher that starts at a future revision receives earlier events.
     FutureWatchOldEvents = "future-watch-old-events",
-    /// prev_kv is the key after the change.
+    /// `prev_kv` holds the value after the change.
     PrevKvIsNew = "prev-kv-is-new",
-    /// The changes of one transaction reach a watcher in a response each.
+    /// A watcher receives each event of a transaction in a separate response.
     TxnSplitForWatcher = "txn-split-for-watcher",
 
     // Users and roles.
-    /// A member that takes a snapshot over keeps users and roles as it knew them.
+    /// A member keeps its old users and roles when it installs a snapshot.
     SnapshotKeepsRoles = "snapshot-keeps-roles",
-    /// A write is done whose user lost the right to it on the way through the log.
+    /// A write is applied even though its user lost the permission after it was proposed.
     RightsOfProposal = "rights-of-proposal",
-    /// Users whose role changes keep the rights that they had.
+    /// Users keep their old permissions when their role changes.
     RightsNotRenewed = "rights-not-renewed",
 }
 
 impl Bug {
-    /// Whether it can show only where clients log in.
+    /// Returns whether the bug can appear only when clients authenticate.
     pub fn needs_users(self) -> bool {
         matches!(self, Self::SnapshotKeepsRoles | Self::RightsOfProposal | Self::RightsNotRenewed)
     }
 }
 
 impl Bug {
-    /// The bug of this name.
+    /// Looks up a bug by name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|bug| bug.name() == name)
     }
@@ -172,27 +172,27 @@ mod planted {
         static KEPT: RefCell<BTreeMap<(u64, u64), Vec<u8>>> = const { RefCell::new(BTreeMap::new()) };
     }
 
-    /// Plants a bug on this thread, in place of the one before; `None` takes it out.
+    /// Enables a bug on this thread, replacing the previous one. `None` disables it.
     pub fn plant(bug: Option<Bug>) {
         PLANTED.set(bug);
         KEPT.take();
     }
 
-    /// Keeps a proposal of a member for [`Bug::ProposalSentAgain`].
+    /// Saves a member's proposal for [`Bug::ProposalSentAgain`].
     pub fn keep(member: u64, id: u64, request: &[u8]) {
         if is_planted(Bug::ProposalSentAgain) {
             KEPT.with_borrow_mut(|kept| kept.insert((member, id), request.to_vec()));
         }
     }
 
-    /// What was kept of a member.
+    /// Returns the proposals saved for a member.
     pub fn kept(member: u64) -> Vec<(u64, Vec<u8>)> {
         KEPT.with_borrow(|kept| {
             kept.range((member, 0)..=(member, u64::MAX)).map(|((_, id), request)| (*id, request.clone())).collect()
         })
     }
 
-    /// Whether this bug is planted on this thread.
+    /// Returns whether this bug is enabled on this thread.
     pub fn is_planted(bug: Bug) -> bool {
         PLANTED.get() == Some(bug)
     }
@@ -201,19 +201,19 @@ mod planted {
 #[cfg(feature = "plants")]
 pub use planted::{is_planted, keep, kept, plant};
 
-/// Whether this bug is planted: never, in this build.
+/// Returns false, because this build has no injected bugs.
 #[cfg(not(feature = "plants"))]
 #[inline(always)]
 pub const fn is_planted(_bug: Bug) -> bool {
     false
 }
 
-/// Keeps nothing, in this build.
+/// Does nothing in this build.
 #[cfg(not(feature = "plants"))]
 #[inline(always)]
 pub const fn keep(_member: u64, _id: u64, _request: &[u8]) {}
 
-/// Nothing, in this build.
+/// Returns an empty list in this build.
 #[cfg(not(feature = "plants"))]
 #[inline(always)]
 pub const fn kept(_member: u64) -> Vec<(u64, Vec<u8>)> {

@@ -116,20 +116,25 @@ fn row(bug: Bug, found: Option<&Found>, limit: u64) -> String {
 }
 
 const HEAD: &str = "\
-# Planted bugs
+# Injected bugs
 
-Bugs put in on purpose, each behind the build feature `plants`, and how soon the simulator finds it. Seeds are tried from
-0, each with the sizes of group that fit the bug; *runs* counts all of them up to the one that found it, and the seed that
-found it is clean without the bug. A bug that is not found within the limit fails the command. `cargo xtask test` looks for
-them all, too, and tries the seed named here first. Made by `cargo xtask plants`; the places are those where `crates/plant`
-is asked.
+The `plants` build feature compiles in deliberate bugs to check that the simulator finds them. `crates/plant` defines
+the bugs, and each injection site calls `is_planted`. `cargo xtask plants` generates this page.
 
-*Found by* is the first to see it: `members`, what only the world sees (logs, states, votes and leaders of all members
-side by side); `linearizable`, `watch`, `lease`, `rights`, what the clients saw; `liveness`, that it comes to rest once
-faults are over; `runbook`, the expected outcome of an operator action; `panic`, an assertion of the member itself. Bugs of
-users and roles are looked for in runs whose clients log in (`--users`), and disaster recovery bugs in `--runbooks` runs.
+The search tries seeds from 0, each with the cluster sizes that suit the bug. A seed counts only if it passes without
+the bug, and the command fails if a bug is not found within the seed limit. *Runs* is the number of runs up to and
+including the one that found the bug. `./scripts/test --all` repeats the search, starting with the seed listed here.
+Auth bugs use runs with authenticated clients (`--users`), and disaster recovery bugs use `--runbooks` runs.
 
-| bug | what is wrong | members | seed | runs | found by | limit, seeds |
+*Found by* names the first check that failed:
+
+- `members` compares the logs, states, votes and leaders of all members.
+- `linearizable`, `watch`, `lease` and `rights` (permissions) check what the clients observed.
+- `liveness` checks that the cluster settles after the faults stop.
+- `runbook` checks the expected outcome of an operator action.
+- `panic` is an assertion in the member itself.
+
+| bug | description | members | seed | runs | found by | seed limit |
 | --- | --- | --- | --- | --- | --- | --- |
 ";
 
