@@ -1,7 +1,7 @@
-//! etcd's raft messages to the library's and back.
+//! Converts between etcd's Raft messages and those of the `raft` library.
 //!
-//! The two agree on field numbers but not on membership changes (D-11) nor on a few fields of the library's
-//! own, which stay at their defaults here and never travel.
+//! The two use the same field numbers, but differ in membership changes (D-11) and in a few library-specific fields.
+//! Those fields keep their defaults and are never sent.
 
 use bytes::Bytes;
 use cetera_proto::raftpb;
@@ -29,7 +29,7 @@ pub(crate) fn conf_state_in(state: &raftpb::ConfState) -> eraftpb::ConfState {
     }
 }
 
-/// By id: the library's sets have an order of their own.
+/// Sorts the members by ID, because the library's sets have arbitrary order.
 pub(crate) fn conf_state_out(state: &eraftpb::ConfState) -> raftpb::ConfState {
     let sorted = |ids: &[u64]| {
         let mut ids = ids.to_vec();
@@ -45,8 +45,8 @@ pub(crate) fn conf_state_out(state: &eraftpb::ConfState) -> raftpb::ConfState {
     }
 }
 
-/// An entry for the library. It parses the membership changes among proposals and refuses etcd's numbers for them, so it
-/// is shown a rendering it understands, and etcd's bytes ride along in `context`, which never travels.
+/// Converts an entry for the library. The library parses proposed membership changes and rejects etcd's enum values, so
+/// `data` gets a translated change. The original bytes are kept in `context`, which is never sent.
 pub(crate) fn entry_in(entry: Entry) -> eraftpb::Entry {
     let (entry_type, data, context) = match entry.kind {
         EntryKind::Normal => (eraftpb::EntryType::EntryNormal, entry.data, Bytes::new()),
@@ -75,7 +75,7 @@ pub(crate) fn entry_out(entry: &eraftpb::Entry) -> Entry {
     Entry { index: entry.index, term: entry.term, kind, data }
 }
 
-/// The library's message type for etcd's, or `None` for the kinds that only etcd's own storage threads speak.
+/// Converts a message type. Returns `None` for the types that only etcd's storage threads use.
 fn message_type_in(kind: raftpb::MessageType) -> Option<eraftpb::MessageType> {
     use eraftpb::MessageType as Lib;
     use raftpb::MessageType as Etcd;
@@ -129,16 +129,18 @@ fn message_type_out(kind: eraftpb::MessageType) -> raftpb::MessageType {
     }
 }
 
-/// Who refuses a vote says what it knows to be committed, so that a candidate with the same entry knows it too. Both ends
-/// of that are the library's; on the wire the term of the entry takes the field that etcd leaves empty in such an answer,
-/// and does not look at.
+/// Returns whether `message` rejects a vote or pre-vote.
+///
+/// The library includes the sender's commit index and its term in such a rejection, so that a candidate with the same
+/// entry learns that it is committed. On the wire, that term uses `log_term`, which etcd leaves empty and ignores in
+/// these responses.
 pub(crate) fn refuses_vote(message: &eraftpb::Message) -> bool {
     use eraftpb::MessageType::{MsgRequestPreVoteResponse, MsgRequestVoteResponse};
     message.reject && matches!(message.msg_type, MsgRequestPreVoteResponse | MsgRequestVoteResponse)
 }
 
-/// `None` for a message the library must never see: an unknown kind, a membership change that does not parse, or one
-/// without the entries that its kind has (the library takes them for granted).
+/// Converts a message for the library. Returns `None` if its type is unknown, it contains a membership change that does
+/// not parse, or it lacks entries that the library assumes to be present.
 pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
     let kind = message_type_in(message.r#type())?;
     let whole = match kind {
@@ -152,7 +154,7 @@ pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
     let mut entries = Vec::with_capacity(message.entries.len());
     for entry in message.entries {
         let kind = EntryKind::from_wire(entry.r#type)?;
-        // The library parses membership changes of forwarded proposals with a parser that is not safe on hostile bytes.
+        // The library parses forwarded membership changes with a parser that is unsafe on untrusted input.
         if !kind.parses(&entry.data) {
             return None;
         }
@@ -219,7 +221,7 @@ pub(crate) fn message_out(message: &eraftpb::Message) -> raftpb::Message {
     out
 }
 
-/// The change as the library must apply it; `None` for UpdateNode, which changes no vote (D-11).
+/// Converts a membership change for the library. Returns `None` for UpdateNode, which does not affect voting (D-11).
 pub(crate) fn conf_change_in(change: &raftpb::ConfChange) -> Option<eraftpb::ConfChange> {
     use raftpb::ConfChangeType as Etcd;
     let kind = match change.r#type() {

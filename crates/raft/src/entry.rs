@@ -1,22 +1,22 @@
-//! What stands in the log.
+//! Defines Raft log entries.
 
 use bytes::Bytes;
 use cetera_proto::raftpb;
 use prost::Message as _;
 
-/// What an entry holds.
+/// The type of an entry's payload.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum EntryKind {
-    /// An `InternalRaftRequest`, or nothing (the first entry of a term).
+    /// An `InternalRaftRequest`, or empty for the first entry of a term.
     Normal,
     /// A `raftpb.ConfChange`.
     ConfChange,
-    /// A `raftpb.ConfChangeV2`; etcd proposes none, but the type exists on the wire.
+    /// A `raftpb.ConfChangeV2`. etcd never proposes one, but the wire format has the type.
     ConfChangeV2,
 }
 
 impl EntryKind {
-    /// From `raftpb.EntryType`'s number.
+    /// Converts a `raftpb.EntryType` value. Returns `None` if it is unknown.
     pub fn from_wire(number: i32) -> Option<Self> {
         match number {
             0 => Some(Self::Normal),
@@ -38,23 +38,23 @@ impl EntryKind {
 /// A log entry.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Position, from 1.
+    /// Position in the log, starting at 1.
     pub index: u64,
-    /// Term it was proposed in.
+    /// The term in which the entry was proposed.
     pub term: u64,
-    /// What `data` holds.
+    /// The type of `data`.
     pub kind: EntryKind,
     /// The payload.
     pub data: Bytes,
 }
 
 impl Entry {
-    /// As etcd's message.
+    /// Converts the entry to etcd's wire format.
     pub fn to_wire(&self) -> raftpb::Entry {
         raftpb::Entry { r#type: self.kind as i32, term: self.term, index: self.index, data: self.data.clone() }
     }
 
-    /// From etcd's message; `None` for an unknown entry type.
+    /// Converts from etcd's wire format. Returns `None` for an unknown entry type.
     pub fn from_wire(entry: raftpb::Entry) -> Option<Self> {
         let kind = EntryKind::from_wire(entry.r#type)?;
         Some(Self { index: entry.index, term: entry.term, kind, data: entry.data })

@@ -1,4 +1,4 @@
-//! The group: proposals, messages and time in; readies out.
+//! Implements [`Group`], which takes proposals, messages and ticks, and returns the resulting work as a [`Ready`].
 
 mod catch_up;
 mod commit_notice;
@@ -27,152 +27,151 @@ use crate::entry::{Entry, EntryKind};
 use crate::log::{Keep, MemoryLog, Terms};
 use crate::outbox::Outbox;
 
-/// Largest append message in bytes (R-1).
+/// Maximum size of an append message, in bytes (R-1).
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
-/// Append messages under way to one follower (R-1).
+/// Maximum number of append messages in flight to one follower (R-1).
 pub const INFLIGHT_MESSAGES_MAX: usize = 512;
-/// Proposed and not yet committed bytes above which proposals are dropped.
+/// Uncommitted bytes above which the leader drops proposals.
 pub const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
-/// Bytes of committed entries handed out in one ready.
+/// Maximum bytes of committed entries in one [`Ready`].
 pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 16 << 20;
 
-/// Election timeouts without any leader after which one that is not to lead stands all the same: its log may be the only one
+/// Election timeouts without a leader after which a barred member campaigns anyway, because its log may be the only one
 /// that can win.
 const BARRED_ELECTIONS: usize = 4;
 
-/// Election timeouts that a leader's disk may take for one write before the leader steps down.
+/// Election timeouts that one log write may take before the leader steps down.
 pub const STALL_ELECTIONS: usize = 2;
 
-/// What a member must know to take part.
+/// Raft settings of one member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Member id, not 0.
+    /// Member ID. Must not be 0.
     pub id: u64,
     /// Ticks without a leader before an election; also the check-quorum window.
     pub election_ticks: usize,
     /// Ticks between heartbeats.
     pub heartbeat_ticks: usize,
-    /// Ask before disturbing a leader (thesis 9.6).
+    /// Whether to hold a pre-vote before each election (Raft thesis, section 9.6).
     pub pre_vote: bool,
-    /// Whether a leader whose disk stands still for [`STALL_ELECTIONS`] lets another member lead.
+    /// Whether the leader steps down when its disk stalls for [`STALL_ELECTIONS`] election timeouts.
     pub yields_on_stall: bool,
-    /// Seed of the election timeouts.
+    /// Seed for the randomized election timeouts.
     pub seed: u64,
 }
 
 impl Default for Config {
-    /// Of nobody, with the flags' defaults.
+    /// Returns the default flag values, with an ID of 0.
     fn default() -> Self {
         Self { id: 0, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, yields_on_stall: true, seed: 0 }
     }
 }
 
-/// What a member finds on its disk: the group continues from here.
+/// The state recovered from disk, from which the group resumes.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered {
-    /// Term, vote and commit index last saved.
+    /// The last saved term, vote and commit index.
     pub hard_state: raftpb::HardState,
-    /// Members as of `applied`.
+    /// The membership as of `applied`.
     pub conf_state: raftpb::ConfState,
-    /// Index up to which the state machine has applied already.
+    /// The last index that the state machine has applied.
     pub applied: u64,
     /// Index and term of the entry before `entries[0]`; (0, 0) for a log that begins at 1.
     pub before: (u64, u64),
-    /// The durable log after `before`, contiguous. It may begin below `applied`: those are for members that lag.
+    /// The contiguous durable entries after `before`. Any entries up to `applied` are kept for lagging members.
     pub entries: Vec<Entry>,
-    /// The first entry that can be read back from the disk, if that is below the first of `entries`, and the terms from
-    /// the entry before it on.
+    /// The first index readable from disk, if it precedes `entries`, and the terms starting at the entry before it.
     pub on_disk: Option<(u64, Terms)>,
-    /// How much of what is applied stays in memory.
+    /// Limits on the applied entries kept in memory.
     pub keep: Keep,
 }
 
-/// A confirmed read: the state applied at `index` or later answers every read asked under `context`.
+/// A confirmed read index. Reads requested under `context` may be served once `index` is applied.
 #[derive(Clone, Debug)]
 pub struct ReadState {
-    /// Commit index at the confirmation.
+    /// The commit index at the time of confirmation.
     pub index: u64,
-    /// What the reader passed to [`Group::read_index`].
+    /// The context passed to [`Group::read_index`].
     pub context: Bytes,
 }
 
-/// Part a member plays.
+/// A member's Raft role.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Role {
-    /// Follows, or knows no leader.
+    /// Follows a leader, or knows of none.
     Follower,
-    /// Asks whether an election would be won.
+    /// Holds a pre-vote to find out whether it could win an election.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes.
     Candidate,
     /// Orders proposals.
     Leader,
 }
 
-/// What must be done now. Entries and hard state go to the log first; `committed` is already durable on a quorum
-/// (and here), `messages` may leave at once.
+/// Work for the caller. `entries` and `hard_state` must be written to the log, `committed` is already durable on a
+/// quorum and on this member, and `messages` may be sent immediately.
 #[derive(Debug, Default)]
 pub struct Ready {
-    /// To be passed to [`Group::persisted`] when entries and hard state are durable; 0 if nothing has to be.
+    /// Pass this to [`Group::persisted`] once the entries and hard state are durable. 0 if nothing must be written.
     pub number: u64,
     /// Term, vote and commit index, if they changed.
     pub hard_state: Option<raftpb::HardState>,
-    /// To append; an entry replaces what stands at its index, and everything after it.
+    /// Entries to append. An entry replaces any existing entry at its index and all later ones.
     pub entries: Vec<Entry>,
-    /// Whether a sync must follow (false if only the commit index moved, and not over a membership change).
+    /// Whether an fsync is required. False if only the commit index advanced, unless it passed a membership change.
     pub must_sync: bool,
-    /// For other members.
+    /// Messages to send to other members.
     pub messages: Vec<raftpb::Message>,
-    /// To apply, in order.
+    /// Entries to apply, in order.
     pub committed: Vec<Entry>,
-    /// Reads confirmed.
+    /// Confirmed reads.
     pub reads: Vec<ReadState>,
-    /// A snapshot to install, with its metadata.
+    /// The metadata of a snapshot to install.
     pub snapshot: Option<raftpb::SnapshotMetadata>,
 }
 
-/// A proposal that did not enter the log.
+/// The reason that a proposal did not enter the log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum ProposeError {
-    /// No leader is known, leadership moves, or too much is uncommitted.
+    /// There is no leader, leadership is being transferred, or too much data is uncommitted.
     Dropped,
 }
 
-/// One member's view of one consensus group.
+/// One member's view of a Raft group.
 pub struct Group {
     raw: RawNode<MemoryLog>,
     outbox: Outbox,
     rng: Rng,
     config: Config,
-    /// Term and role the election timeout was drawn for, and what was drawn.
+    /// The term and role for which the election timeout was chosen, and the chosen timeout.
     drawn_for: (u64, StateRole),
     drawn: usize,
-    /// Number of the newest ready, of the newest of which something must become durable, and of the newest known durable.
+    /// Numbers of the latest ready, the latest ready that must become durable, and the latest durable ready.
     newest: u64,
     issued: u64,
     persisted: u64,
-    /// A ready whose durability is awaited, and for how many ticks already.
+    /// The ready that is waiting to become durable, and how many ticks it has waited.
     awaited: (u64, usize),
-    /// Why this member must not go on.
+    /// The reason that this member must stop.
     broken: Option<String>,
     released: Vec<raftpb::Message>,
     told: Told,
-    /// This member is not to lead, and for how many ticks it has known of no other that does.
+    /// Whether this member is barred from leading, and how many ticks it has been without a leader.
     barred: bool,
     leaderless: usize,
     /// See [`Group::begin_anew_for_lagging`].
     unanswered: Unanswered,
     /// See [`Group::hold_back`].
     answered: BTreeSet<u64>,
-    /// Term and vote as of the newest ready.
+    /// The term and vote as of the latest ready.
     voted: (u64, u64),
 }
 
 impl Group {
-    /// Continues from what was recovered.
+    /// Creates a group that resumes from the recovered state.
     ///
     /// # Errors
-    /// The library's text if the configuration is impossible (id 0, election not above heartbeat).
+    /// Returns the library's message if the ID is 0 or the election timeout does not exceed the heartbeat interval.
     pub fn new(config: Config, mut recovered: Recovered) -> Result<Self, String> {
         if is_planted(Bug::VoteForgotten) {
             recovered.hard_state.vote = 0;
@@ -197,7 +196,7 @@ impl Group {
             check_quorum: true,
             pre_vote: config.pre_vote,
             read_only_option: raft::ReadOnlyOption::Safe,
-            // The library merges entries into a queued append without looking whether they follow the entry it names.
+            // The library would merge entries into a queued append without checking that they are contiguous with it.
             batch_append: false,
             // See `commit_notice`.
             skip_bcast_commit: true,
@@ -231,13 +230,14 @@ impl Group {
         Ok(group)
     }
 
-    /// One tick of logical time.
+    /// Advances logical time by one tick.
     pub fn tick(&mut self) {
         let is_led = self.leader() != raft::INVALID_ID && !self.leader_is_silent();
         self.leaderless = if is_led { 0 } else { self.leaderless + 1 };
         self.answered.clear();
         if !self.may_campaign() && self.would_campaign() {
-            // It may not stand, and must not keep others from it: the leader counts as silent all the same.
+            // This member may not campaign, but must still treat the leader as silent so that it grants votes to
+            // others.
             let raft = &mut self.raw.raft;
             raft.election_elapsed = raft.election_elapsed.max(self.config.election_ticks);
             return;
@@ -257,19 +257,19 @@ impl Group {
         self.step_proposal(entries)
     }
 
-    /// Takes a message of another member. Messages of unknown kind, or with entries that do not parse, are dropped.
+    /// Processes a message from another member. Drops messages of unknown type or with entries that do not parse.
     pub fn step(&mut self, message: raftpb::Message) {
         if let Some(mut message) = convert::message_in(message)
             && self.may_step(&message)
         {
             self.learn_from_refusal(&message);
             if message.msg_type == eraftpb::MessageType::MsgPropose {
-                // Nobody answers a proposal. One that is sent on, because leadership has moved, is of who sends it: its
-                // receiver may be the member it began at.
+                // Proposals get no response. One that is forwarded again after a leader change must name this member as
+                // its sender, because the receiver may be the member that first proposed it.
                 message.from = self.config.id;
             }
-            // The library's errors here mean "not from a member of this group" or "proposal dropped": the sender
-            // learns by time-out, as it would from a lost message.
+            // The library fails here only if the sender is not a member or a proposal is dropped. The sender times out,
+            // as it would for a lost message.
             let (proposes, last) = (message.msg_type == eraftpb::MessageType::MsgPropose, self.last_index());
             let held = self.hold_back(&message);
             let _ = self.raw.step(message);
@@ -282,8 +282,8 @@ impl Group {
         }
     }
 
-    /// Asks for a read index; answered by a [`ReadState`] with the same context, or never (leader change, nothing
-    /// committed in this term yet): the caller asks again.
+    /// Requests a read index, which arrives as a [`ReadState`] with the same context. The request is lost if the leader
+    /// changes or has not committed an entry in its term yet, so the caller must retry.
     pub fn read_index(&mut self, context: Bytes) {
         if is_planted(Bug::ReadWithoutRound) && self.role() == Role::Leader {
             let index = self.committed();
@@ -293,12 +293,12 @@ impl Group {
         self.raw.read_index(context.into());
     }
 
-    /// Whether [`Group::ready`] would return something.
+    /// Returns whether [`Group::ready`] has work to return.
     pub fn has_ready(&self) -> bool {
         !self.released.is_empty() || self.raw.has_ready()
     }
 
-    /// What is to be done now; `None` if nothing is.
+    /// Returns the pending work, if any.
     pub fn ready(&mut self) -> Option<Ready> {
         if !self.has_ready() {
             return None;
@@ -312,8 +312,8 @@ impl Group {
         ready.hard_state = theirs.hs().map(convert::hard_state_out);
         ready.must_sync = theirs.must_sync();
         ready.committed = theirs.take_committed_entries().iter().map(convert::entry_out).collect();
-        // A group of two that became one by a removal must not ask the removed for its vote after a power loss: that a
-        // membership change is committed is made durable, as nothing else of the commit index is.
+        // The commit index is normally not synced, but a committed membership change is. Otherwise, after a power loss,
+        // the remaining member of a two-member group could need the vote of the member that it removed.
         if ready.committed.iter().any(|entry| entry.kind != EntryKind::Normal) {
             ready.must_sync = true;
             ready.hard_state.get_or_insert_with(|| convert::hard_state_out(&self.raw.raft.hard_state()));
@@ -345,10 +345,10 @@ impl Group {
         let of_leader = theirs.take_messages().iter().map(convert::message_out).collect();
         ready.messages.extend(self.outbox.push_of_leader(of_leader));
         let held = theirs.take_persisted_messages().iter().map(convert::message_out).collect();
-        // What comes with a ready that writes nothing waits for the last one that does, not for one to come.
+        // Messages of a ready without writes wait for the last ready that had some, not for a future one.
         ready.messages.extend(self.outbox.push(self.issued, held));
         if let Some(metadata) = &ready.snapshot {
-            let conf_state = convert::conf_state_in(metadata.conf_state.as_ref().expect("just set"));
+            let conf_state = convert::conf_state_in(metadata.conf_state.as_ref().expect("conf_state was set above"));
             self.raw.mut_store().restore(metadata.index, metadata.term, conf_state);
         }
         self.raw.mut_store().append(theirs.entries());
@@ -359,7 +359,7 @@ impl Group {
         Some(ready)
     }
 
-    /// The ready of this number, and all before it, are durable.
+    /// Reports that ready `number` and all earlier ones are durable.
     pub fn persisted(&mut self, number: u64) {
         assert!(number <= self.issued, "ready {number} was never issued (newest {})", self.issued);
         if number > self.persisted {
@@ -369,14 +369,14 @@ impl Group {
         }
     }
 
-    /// Why this member must stop, if it must: what it knows cannot be what it told the others.
+    /// Returns the reason that this member must stop, if its log contradicts what it acknowledged earlier.
     pub fn broken(&self) -> Option<&str> {
         self.broken.as_deref()
     }
 
-    /// The state machine has applied through `index`; the log in memory may shrink to its bounds.
+    /// Reports that the state machine has applied through `index`, and trims the in-memory log to its limits.
     pub fn applied(&mut self, index: u64) {
-        // After a snapshot the state is ahead of what is known durable.
+        // After a snapshot, the applied index can be ahead of the durable index.
         let through = index.min(self.raw.raft.raft_log.persisted);
         if through > self.raw.raft.raft_log.applied() {
             self.raw.advance_apply_to(through);
@@ -408,13 +408,13 @@ impl Group {
         Ok(())
     }
 
-    /// Keeps from the library what it would stumble over.
+    /// Returns whether the library can safely process `message`.
     fn may_step(&mut self, message: &eraftpb::Message) -> bool {
         if admission::refusal(&self.raw, self.may_campaign(), message).is_some() {
             return false;
         }
         match message.msg_type {
-            // A commit index in a heartbeat is one that this member once said it has.
+            // The commit index in a heartbeat never exceeds what this member has acknowledged.
             eraftpb::MessageType::MsgHeartbeat if message.term >= self.term() && message.commit > self.last_index() => {
                 self.broken = Some(format!(
                     "member {:x} knows that entry {} is here, and the log ends at {}: the disk has lost what it had synced, or \
@@ -426,14 +426,14 @@ impl Group {
                 ));
                 false
             }
-            // A rejection of what was acknowledged since is old. The library would begin anew below what the member is
-            // known to have, and needs a snapshot where that is no longer in memory (its issue 557).
+            // A rejection of an index that was acknowledged since is stale. The library would restart below the matched
+            // index, and send a snapshot if those entries are no longer in memory (raft-rs issue 557).
             eraftpb::MessageType::MsgAppendResponse if message.reject && message.term == self.term() => {
                 let progress = self.raw.raft.prs().get(message.from);
                 progress.is_none_or(|progress| message.index > progress.matched)
             }
-            // A sole voter that is told to campaign would win at once; see `may_campaign`. One that has just taken a
-            // snapshot over has no entries for the library to look for membership changes in.
+            // A sole voter would win immediately; see `may_campaign`. A member that has just installed a snapshot lacks
+            // the entries that the library scans for membership changes.
             eraftpb::MessageType::MsgTimeoutNow => {
                 let is_whole = self.raw.raft.raft_log.applied() >= self.dropped();
                 is_whole && !self.is_sole_voter() && !self.barred

@@ -1,22 +1,23 @@
-//! One consensus group as a value: events in by method calls, effects out by [`Group::ready`]. No I/O, no clock, no
-//! thread, no randomness but a seeded one.
+//! Implements one member of a Raft group as a deterministic state machine. Input arrives through method calls, and
+//! [`Group::ready`] returns the resulting work. The crate uses no I/O, clock, threads or unseeded randomness.
 //!
-//! The algorithm is the `raft` library's. This crate is the only one that knows it; to everything above, the names are
-//! etcd's (`raftpb`), and the library's open questions are answered here once:
+//! The algorithm comes from the `raft` library. No other crate names that library's types: callers use etcd's
+//! (`raftpb`), and the log holds etcd's `InternalRaftRequest` and `ConfChange` byte for byte. This crate settles the
+//! choices that the library leaves open:
 //!
-//! * **What may leave before it is durable.** A leader's messages may leave at once; its own vote for an entry counts
-//!   only after [`Group::persisted`]. On everyone else the library marks all messages "after persistence", which would
-//!   put a heartbeat response behind a slow disk. [`outbox`] releases what carries no claim about the log as soon as
-//!   term and vote are durable, and the rest when every earlier ready is.
-//! * **The commit index** rides with the next entries; without any, the owner says when followers are told.
-//! * **Proposals travel at most once.** Nothing here retries; a dropped proposal is an error to its proposer.
-//! * **Election timeouts** are drawn from a generator seeded by the caller, so that a whole cluster runs from one seed.
-//! * **Membership changes** stay in etcd's encoding in the log and are translated when they are applied.
-//! * **Memory.** The log kept for followers is bounded in entries and bytes ([`log::KEEP_ENTRIES_MAX`],
-//!   [`log::KEEP_BYTES_MAX`]). A follower that needs more is sent what the disk has, read some MiB at a time, and a
-//!   snapshot if that does not reach.
-//! * **Snapshots** are files; the group sees their metadata only. Its owner says when one may be sent, and that one was
-//!   received.
+//! * **Sending before fsync.** A leader whose term is durable may send messages immediately, but its own copy of an
+//!   entry counts toward the quorum only after [`Group::persisted`]. On other members the library holds every message
+//!   until the log is durable, which would delay heartbeat responses on a slow disk. [`outbox`] releases messages that
+//!   assert nothing about the log once the term and vote are durable, and the rest once every earlier ready is durable.
+//! * **The commit index** is piggybacked on the next append. If there is none, the caller decides when to send it.
+//! * **Proposals are sent at most once.** Nothing here retries them; a dropped proposal returns an error.
+//! * **Election timeouts** come from a generator that the caller seeds, so a whole cluster can run from one seed.
+//! * **Membership changes** are logged in etcd's encoding and translated when they are applied.
+//! * **Memory.** The log kept for followers is limited to [`log::KEEP_ENTRIES_MAX`] entries and [`log::KEEP_BYTES_MAX`]
+//!   bytes. A follower that needs older entries gets them from disk, a few MiB at a time, or gets a snapshot if the
+//!   disk no longer has them.
+//! * **Snapshots** are files, and the group sees only their metadata. The caller reports when one is ready to send and
+//!   when one has been received.
 
 mod admission;
 pub mod convert;

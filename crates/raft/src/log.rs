@@ -1,10 +1,12 @@
-//! The log as the library's `Storage`: its tail in memory, the rest on the disk.
+//! Implements the library's `Storage` trait, with the tail of the log in memory and the rest on disk.
 //!
-//! Durability is not its business: entries are put here before they are on disk and the library is told separately
-//! when they are. Entries that are applied and durable may be dropped from the front at any time. What was dropped is
-//! still part of the log as far as the disk reaches: its terms are known here ([`Terms`]), and its entries are asked
-//! for ([`MemoryLog::take_wants`]), read elsewhere and handed in, some MiB at a time ([`MemoryLog::fetched`]). What the
-//! disk has let go of is answered with `Compacted`, which makes the leader fall back to a snapshot.
+//! This module does not handle durability: entries are added before they are on disk, and the library is notified
+//! separately once they are. Applied, durable entries may be dropped from memory at any time. They remain part of the
+//! log while the disk has them: their terms stay here ([`Terms`]), and the entries are requested
+//! ([`MemoryLog::take_wants`]), read by the caller and supplied a few MiB at a time ([`MemoryLog::fetched`]). A request
+//! for entries that the disk has released returns `Compacted`, which makes the leader send a snapshot.
+//!
+//! Invariant: entries that a snapshot replaced are never applied, sent or used in a vote again.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,24 +14,25 @@ use std::collections::{BTreeMap, VecDeque};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
-/// Applied entries kept for followers at most; etcd's `snapshot-catchup-entries`.
+/// Maximum number of applied entries kept in memory for followers; etcd's `snapshot-catchup-entries`.
 pub const KEEP_ENTRIES_MAX: usize = 5_000;
-/// Bytes of applied entries kept for followers at most.
+/// Maximum bytes of applied entries kept in memory for followers.
 pub const KEEP_BYTES_MAX: usize = 16 << 20;
-/// Bytes that the entries of one read of the disk take in memory, unless a single entry takes more. A member that lags
-/// costs the leader twice as much, about: one read is on its way to it, and the next is made.
+/// Maximum memory for the entries of one disk read, unless a single entry is larger. A lagging member costs the leader
+/// about twice this: one read is in flight to it while the next is prepared.
 pub const FETCH_BYTES_MAX: usize = 2 << 20;
-/// Reads that are remembered at most, oldest go first. With [`FETCH_BYTES_MAX`] it bounds what members that lag cost.
+/// Maximum number of cached disk reads; the oldest is evicted first. With [`FETCH_BYTES_MAX`], this bounds the memory
+/// used for lagging members.
 pub const FETCHES_MAX: usize = 6;
-/// Members that can wait for one read; who finds no place is served after its next heartbeat.
+/// Maximum number of waiters on one disk read. Any others are served after their next heartbeat.
 const WAITING_MAX: usize = 16;
 
-/// How much of what is applied stays in memory.
+/// Limits on the applied entries kept in memory.
 #[derive(Copy, Clone, Debug)]
 pub struct Keep {
-    /// Entries at most.
+    /// Maximum number of entries.
     pub entries: usize,
-    /// Their bytes at most.
+    /// Maximum total size of the entries, in bytes.
     pub bytes: usize,
 }
 
@@ -54,11 +57,11 @@ pub struct MemoryLog {
     terms: Terms,
     fetched: VecDeque<Chunk>,
     asked: RefCell<Asked>,
-    /// Snapshots that may be sent, by member.
+    /// Snapshots available for sending, by member.
     offers: BTreeMap<u64, Snapshot>,
 }
 
-/// What the library asked for and was not there.
+/// Requests from the library that could not be served immediately.
 #[derive(Debug, Default)]
 struct Asked {
     wants: Vec<Want>,
@@ -66,20 +69,20 @@ struct Asked {
     snapshots: Vec<u64>,
 }
 
-/// Entries on the disk that are needed in memory.
+/// A request to read entries from disk.
 #[derive(Debug)]
 struct Want {
     low: u64,
     contexts: Vec<GetEntriesContext>,
-    /// The read is under way.
+    /// Whether the read is in flight.
     reading: bool,
 }
 
-/// Entries as they were read; none once they were sent to all who need them. Then it only says where the read began.
+/// The result of one disk read. Its entries are freed once they have been sent, and only the range is kept.
 #[derive(Debug)]
 struct Chunk {
     first: u64,
-    /// Not this one.
+    /// Exclusive.
     end: u64,
     entries: Vec<Entry>,
 }
@@ -90,12 +93,12 @@ impl Chunk {
     }
 }
 
-/// The terms of a log as runs: one pair per term, however long the log is.
+/// The terms of a log, run-length encoded as one (first index, term) pair per term.
 #[derive(Clone, Debug, Default)]
 pub struct Terms(VecDeque<(u64, u64)>);
 
 impl FromIterator<(u64, u64)> for Terms {
-    /// Pairs of index and term, ascending.
+    /// Collects (index, term) pairs in ascending order.
     fn from_iter<I: IntoIterator<Item = (u64, u64)>>(pairs: I) -> Self {
         let mut terms = Self::default();
         pairs.into_iter().for_each(|(index, term)| terms.put(index, term));
@@ -104,13 +107,14 @@ impl FromIterator<(u64, u64)> for Terms {
 }
 
 impl Terms {
-    /// The term of `index`, if it is at or behind the first one known. Asking behind the end gives the last term.
+    /// Returns the term at `index`, or `None` before the first known index. Returns the last term for an index past the
+    /// end.
     pub fn get(&self, index: u64) -> Option<u64> {
         let at = self.0.partition_point(|(first, _)| *first <= index);
         Some(self.0[at.checked_sub(1)?].1)
     }
 
-    /// The entry at `index` is of `term`; what was known of later ones is void.
+    /// Records the term at `index` and discards the terms of later entries.
     pub fn put(&mut self, index: u64, term: u64) {
         while self.0.pop_back_if(|(first, _)| *first >= index).is_some() {}
         if self.0.back().is_none_or(|(_, last)| *last != term) {
@@ -118,7 +122,7 @@ impl Terms {
         }
     }
 
-    /// Forgets what is below `index`.
+    /// Discards the terms before `index`.
     pub fn forget_below(&mut self, index: u64) {
         while self.0.get(1).is_some_and(|(first, _)| *first <= index) {
             self.0.pop_front();
@@ -157,10 +161,14 @@ impl MemoryLog {
         self.keep = keep;
     }
 
-    /// The disk holds the entries from `first` on; `terms` are those of the entries from the one before that on, up to
-    /// where the log in memory begins.
+    /// Extends the log back to index `first` on disk. `terms` covers the entries from `first - 1` up to the in-memory
+    /// log.
     pub(crate) fn reach_back(&mut self, first: u64, terms: Terms) {
-        assert!(first > 0 && first <= self.before.0 + 1, "a log that begins at {first} and at {}", self.before.0 + 1);
+        assert!(
+            first > 0 && first <= self.before.0 + 1,
+            "log starts at {first} on disk, {} in memory",
+            self.before.0 + 1
+        );
         let mut all = terms;
         assert!(all.get(first - 1).is_some(), "the term before entry {first} is unknown");
         for (index, term) in &self.terms.0 {
@@ -170,7 +178,7 @@ impl MemoryLog {
         self.disk_first = first;
     }
 
-    /// Index of the entry before the first one kept in memory.
+    /// Returns the index of the entry before the first one in memory.
     pub(crate) fn before(&self) -> u64 {
         self.before.0
     }
@@ -183,22 +191,22 @@ impl MemoryLog {
         self.conf_state = conf_state;
     }
 
-    /// Everything is replaced by a snapshot: the log goes on behind it.
+    /// Replaces the whole log with a snapshot. The next entry follows `index`.
     pub(crate) fn restore(&mut self, index: u64, term: u64, conf_state: ConfState) {
         let hard_state = std::mem::take(&mut self.hard_state);
         let keep = self.keep;
         *self = Self { keep, ..Self::new(hard_state, conf_state, (index, term), Vec::new()) };
     }
 
-    /// Adds entries; one whose index is already there, and all after it, are replaced (a truncated suffix).
+    /// Appends entries, first truncating any existing entries at or after the first new index.
     pub(crate) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
-        assert!(first.index > self.before.0, "entry {} is below the kept log ({})", first.index, self.before.0);
+        assert!(first.index > self.before.0, "entry {} precedes the in-memory log ({})", first.index, self.before.0);
         while self.last() >= first.index {
-            let dropped = self.entries.pop_back().expect("last() counts the entries");
+            let dropped = self.entries.pop_back().expect("the log has an entry at last()");
             self.bytes -= dropped.data.len();
         }
-        assert_eq!(self.last() + 1, first.index, "a gap in the log");
+        assert_eq!(self.last() + 1, first.index, "appended entries leave a gap in the log");
         for entry in entries {
             self.bytes += entry.data.len();
             self.terms.put(entry.index, entry.term);
@@ -206,7 +214,7 @@ impl MemoryLog {
         }
     }
 
-    /// Drops the oldest entries at or below `through` until the bounds hold.
+    /// Drops the oldest entries, up to `through`, until the limits are met.
     pub(crate) fn trim(&mut self, through: u64) {
         while self.entries.len() > self.keep.entries || self.bytes > self.keep.bytes {
             match self.entries.front() {
@@ -220,7 +228,7 @@ impl MemoryLog {
         }
     }
 
-    /// The disk lets go of the entries through this one.
+    /// Records that the disk is releasing the entries through this index.
     pub(crate) fn released(&mut self, through: u64) {
         self.disk_first = self.disk_first.max(through + 1);
         self.terms.forget_below(self.first() - 1);
@@ -230,7 +238,7 @@ impl MemoryLog {
         self.entries.get(usize::try_from(index.checked_sub(self.before.0 + 1)?).ok()?)
     }
 
-    /// What is to be read from the disk. Those that `may` refuses are forgotten: they are asked for again.
+    /// Returns the start indexes of new disk reads. Requests that `may` rejects are dropped; the library repeats them.
     pub(crate) fn take_wants(&mut self, mut may: impl FnMut(&Self, u64) -> bool) -> Vec<u64> {
         let mut asked = std::mem::take(&mut self.asked).into_inner();
         let mut new = Vec::new();
@@ -246,21 +254,21 @@ impl MemoryLog {
         new
     }
 
-    /// The entries from `low` on were read; `None`: they cannot be. Returns who waits for them.
+    /// Stores the entries read from `low` on, or `None` if they are unavailable. Returns the waiting contexts.
     pub(crate) fn fetched(&mut self, low: u64, entries: Option<Vec<Entry>>) -> Vec<GetEntriesContext> {
         match entries.filter(|entries| !entries.is_empty()) {
-            // The log has begun anew since, or let go of them.
+            // The log was reset, or released these entries, during the read.
             _ if low < self.first() => {}
             Some(entries) => {
                 let follow = entries.iter().zip(low..).all(|(entry, index)| entry.index == index);
                 let known = entries.iter().all(|entry| self.terms.get(entry.index) == Some(entry.term));
-                assert!(follow && known, "the disk holds other entries from {low} on than the log");
+                assert!(follow && known, "entries read from disk at index {low} do not match the log");
                 while self.fetched.len() >= FETCHES_MAX {
                     self.fetched.pop_front();
                 }
                 self.fetched.push_back(Chunk { first: low, end: low + entries.len() as u64, entries });
             }
-            // Who lags further than memory reaches gets a snapshot.
+            // Members that need entries older than those in memory get a snapshot.
             None => self.released(self.before.0),
         }
         let wants = &mut self.asked.get_mut().wants;
@@ -268,13 +276,12 @@ impl MemoryLog {
         at.map(|at| wants.swap_remove(at).contexts).unwrap_or_default()
     }
 
-    /// Where the read began that ended right before `low`, if it is remembered.
+    /// Returns the start of the cached read that ends just before `low`, if any.
     pub(crate) fn read_before(&self, low: u64) -> Option<u64> {
         self.fetched.iter().find(|chunk| chunk.end == low).map(|chunk| chunk.first)
     }
 
-    /// `next` are the entries that members are sent next: reads in which none of them lies are let go of, and only
-    /// where they began and ended stays known.
+    /// Frees the entries of cached reads that contain none of the members' `next` indexes, keeping only their ranges.
     pub(crate) fn let_go_of_sent(&mut self, next: impl Iterator<Item = u64> + Clone) {
         for chunk in &mut self.fetched {
             if !next.clone().any(|index| chunk.holds(index)) {
@@ -283,7 +290,7 @@ impl MemoryLog {
         }
     }
 
-    /// Nobody needs what was read any more.
+    /// Clears the cached reads.
     pub(crate) fn forget_fetched(&mut self) {
         self.fetched.clear();
     }
@@ -292,12 +299,12 @@ impl MemoryLog {
         !self.fetched.is_empty()
     }
 
-    /// Members that the library wanted to send a snapshot to since the last call.
+    /// Returns the members for which the library has requested a snapshot since the last call.
     pub(crate) fn take_snapshot_wants(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.asked.get_mut().snapshots)
     }
 
-    /// The next snapshot the library wants for `member` is this one; `None` takes it back.
+    /// Sets the snapshot that the library gets for `member`. `None` withdraws it.
     pub(crate) fn offer(&mut self, member: u64, snapshot: Option<Snapshot>) {
         match snapshot {
             Some(snapshot) => self.offers.insert(member, snapshot),
@@ -319,7 +326,7 @@ impl MemoryLog {
     }
 }
 
-/// As many as `max_size` allows, at least one.
+/// Clones as many entries as fit in `max_size`, and at least one.
 fn limited<'a>(entries: impl Iterator<Item = &'a Entry>, max_size: u64) -> Vec<Entry> {
     let mut found = Vec::with_capacity(entries.size_hint().0.min(KEEP_ENTRIES_MAX));
     let mut size = 0;
@@ -348,7 +355,7 @@ impl Storage for MemoryLog {
         if low < self.first() {
             return Err(Error::Store(StorageError::Compacted));
         }
-        assert!(high <= self.last() + 1, "entries up to {high} asked for, the log ends at {}", self.last());
+        assert!(high <= self.last() + 1, "requested entries up to {high}, but the log ends at {}", self.last());
         let max_size = max_size.into().unwrap_or(u64::MAX);
         let count = (high - low) as usize;
         if low > self.before.0 {
@@ -359,8 +366,8 @@ impl Storage for MemoryLog {
             let from = (low - chunk.first) as usize;
             return Ok(limited(chunk.entries.iter().skip(from).take(count), max_size));
         }
-        // Only what is not applied is needed at once, and that is in memory.
-        assert!(context.can_async(), "entry {low} is wanted at once, memory begins behind {}", self.before.0);
+        // Only unapplied entries are needed synchronously, and those are always in memory.
+        assert!(context.can_async(), "entry {low} is needed synchronously, but memory starts after {}", self.before.0);
         self.ask(low, context);
         Err(Error::Store(StorageError::LogTemporarilyUnavailable))
     }
@@ -372,7 +379,7 @@ impl Storage for MemoryLog {
         if index > self.last() {
             return Err(Error::Store(StorageError::Unavailable));
         }
-        Ok(self.terms.get(index).expect("terms reach back to the entry before the first"))
+        Ok(self.terms.get(index).expect("terms are known from the entry before the first index"))
     }
 
     fn first_index(&self) -> Result<u64> {
@@ -395,7 +402,7 @@ impl Storage for MemoryLog {
     }
 }
 
-/// What an entry adds to a message besides its data.
+/// Approximate size of an entry in a message, excluding its data.
 const ENTRY_OVERHEAD_BYTES: u64 = 24;
 
 #[cfg(test)]
@@ -408,7 +415,7 @@ mod tests {
         MemoryLog::new(HardState::default(), ConfState::default(), (before, 1), entries)
     }
 
-    /// The library looks through all unapplied entries before it campaigns (its issue 530): that must not copy them.
+    /// The library scans all unapplied entries before it campaigns (raft-rs issue 530), which must not copy their data.
     #[test]
     fn entries_are_shared_and_not_copied() {
         let data = bytes::Bytes::from(vec![7; 1 << 20]);

@@ -1,38 +1,40 @@
-//! Messages that wait for the disk, and the rule of what may leave when.
+//! Holds outgoing messages until the state that they depend on is durable.
 //!
-//! A message that claims something of the log (an append response, a vote request, a vote) may leave only when every
-//! ready up to the one it came with is durable: sent earlier, a crash could make it a lie. A message that claims
-//! nothing but the sender's term (heartbeat response, pre-vote request, read-index traffic, a forwarded proposal) may
-//! leave as soon as the last change of term or vote is durable, so that liveness and reads never stand behind the sync
-//! of a large batch. What a leader says is of that kind. One of several voters has its term on disk long before it leads;
-//! a sole voter leads the moment it stands, and a learner that heard of a term which a crash then forgot would take
-//! another leader's entries of the same term for the first one's.
+//! Invariant: no message is sent before its term is durable, and an acknowledgement also waits for its entries.
+//!
+//! A message that asserts something about the log (an append response, a vote request or a vote) is sent only when its
+//! ready and all earlier ones are durable. Otherwise a crash could falsify it. A message that asserts only the sender's
+//! term (a heartbeat response, a pre-vote request, read-index traffic or a forwarded proposal) is sent as soon as the
+//! last change of term or vote is durable, so liveness and reads never wait for the fsync of a large batch.
+//!
+//! A leader's messages also wait only for its term. With several voters, the term is durable long before the member
+//! leads, but a sole voter leads as soon as it campaigns. If a crash then lost that term, a learner that had already
+//! seen it would confuse the entries of a later leader in the same term with those of the first.
 
 use std::collections::VecDeque;
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::raftpb::{Message, MessageType};
 
-/// Held-back messages by the ready they came with.
+/// Held messages, grouped by the number of their ready.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     held: VecDeque<(u64, Vec<Message>)>,
-    /// A leader's, which wait for its term alone.
+    /// A leader's messages, which wait only for its term to be durable.
     of_new_term: Vec<Message>,
-    /// Number of the last ready that changed term or vote.
+    /// Number of the last ready that changed the term or vote.
     vote_changed_in: u64,
     /// All readies up to this one are durable.
     persisted: u64,
 }
 
 impl Outbox {
-    /// Notes that ready `number` carries a new term or vote.
+    /// Records that ready `number` carries a new term or vote.
     pub(crate) fn vote_changes(&mut self, number: u64) {
         self.vote_changed_in = number;
     }
 
-    /// Takes the messages that came when `number` was the newest ready that anything of had to become durable; returns
-    /// those that may leave now.
+    /// Queues messages that depend on ready `number`, the latest one with a write. Returns those that may be sent now.
     pub(crate) fn push(&mut self, number: u64, messages: Vec<Message>) -> Vec<Message> {
         if number <= self.persisted {
             return messages;
@@ -46,7 +48,7 @@ impl Outbox {
         now
     }
 
-    /// Takes what a leader says; returns it if the disk knows the leader's term.
+    /// Returns a leader's messages if its term is durable, and holds them otherwise.
     pub(crate) fn push_of_leader(&mut self, mut messages: Vec<Message>) -> Vec<Message> {
         if self.vote_changed_in <= self.persisted {
             return messages;
@@ -55,12 +57,12 @@ impl Outbox {
         messages
     }
 
-    /// Ready `number` and all before it are durable; returns what may leave now.
+    /// Records that ready `number` and all earlier ones are durable. Returns the messages that may be sent now.
     pub(crate) fn persisted(&mut self, number: u64) -> Vec<Message> {
         self.persisted = self.persisted.max(number);
         let mut free = Vec::new();
         while self.held.front().is_some_and(|(held, _)| *held <= self.persisted) {
-            let (_, messages) = self.held.pop_front().expect("front was there");
+            let (_, messages) = self.held.pop_front().expect("the queue is not empty");
             free.extend(messages);
         }
         if self.vote_changed_in <= self.persisted {
@@ -73,7 +75,7 @@ impl Outbox {
     }
 }
 
-/// Bugs that let a claim out.
+/// Returns whether an injected bug sends this message before it is durable.
 fn leaks(message: &Message) -> bool {
     match message.r#type() {
         MessageType::MsgAppResp => is_planted(Bug::AppendAckBeforeDurable),

@@ -1,9 +1,9 @@
-//! Numbers that follow from a seed (splitmix64): election timeouts, the simulator's worlds, the load of benchmarks, random
-//! tests. Not for secrets.
+//! Provides a seeded random number generator (SplitMix64) for election timeouts, the simulator, benchmark workloads and
+//! randomized tests. It is not cryptographically secure.
 //!
-//! An equal seed gives equal numbers in every build: seeds that found something are written down and run again.
+//! A seed produces the same sequence in every build, because seeds that exposed a bug are recorded and replayed.
 
-/// A stream of numbers.
+/// A deterministic random number generator.
 ///
 /// ```
 /// use cetera_rng::Rng;
@@ -16,12 +16,12 @@
 pub struct Rng(u64);
 
 impl Rng {
-    /// The stream of this seed.
+    /// Creates a generator from a seed.
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next number.
+    /// Returns the next number.
     #[inline]
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -31,7 +31,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A number in `0..bound`.
+    /// Returns a number in `0..bound`.
     ///
     /// # Panics
     /// If `bound` is 0.
@@ -40,26 +40,26 @@ impl Rng {
         self.next_u64() % bound
     }
 
-    /// A number in `low..high`.
+    /// Returns a number in `low..high`.
     ///
     /// # Panics
-    /// If there is none.
+    /// If the range is empty.
     pub fn within(&mut self, low: u64, high: u64) -> u64 {
-        assert!(low < high, "no number in {low}..{high}");
+        assert!(low < high, "empty range {low}..{high}");
         low + self.below(high - low)
     }
 
-    /// True every other time, on average.
+    /// Returns true with a probability of one half.
     pub fn coin(&mut self) -> bool {
         self.next_u64() & 1 == 1
     }
 
-    /// True `percent` times in a hundred.
+    /// Returns true with a probability of `percent` in 100.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// Puts a list in random order.
+    /// Shuffles a list.
     pub fn shuffle<T>(&mut self, list: &mut [T]) {
         for at in (1..list.len()).rev() {
             list.swap(at, self.below(at as u64 + 1) as usize);
@@ -71,7 +71,7 @@ impl Rng {
 mod tests {
     use super::*;
 
-    /// Seeds that are written down must go on meaning the same run.
+    /// Recorded seeds must keep reproducing the same run.
     #[test]
     fn seeds_keep_their_numbers() {
         for (seed, numbers) in [
@@ -85,7 +85,7 @@ mod tests {
         }
     }
 
-    /// So must what is made of them.
+    /// The derived methods must be stable too.
     #[test]
     fn seeds_keep_their_choices() {
         fn eight<T>(mut choose: impl FnMut(&mut Rng) -> T) -> [T; 8] {

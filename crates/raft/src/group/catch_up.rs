@@ -1,4 +1,4 @@
-//! What the others have of the log, and what they need of it that only the disk has.
+//! Tracks the replication progress of followers, and serves lagging ones with entries read from disk.
 
 use std::collections::BTreeMap;
 
@@ -9,32 +9,33 @@ use crate::convert;
 use crate::entry::Entry;
 use crate::log::FETCH_BYTES_MAX;
 
-/// Election timeouts without an answer after which a member that lags is sent everything anew from where it is known to be.
+/// Election timeouts without an acknowledgement after which replication to a lagging member restarts at its matched
+/// index.
 const ANSWER_TIMEOUTS_MAX: usize = 2;
 
-/// Members that have not acknowledged what they were sent from the disk: up to where they had, and for how many ticks.
+/// Members that have not acknowledged entries sent from disk, with their matched index and the ticks waited.
 pub(super) type Unanswered = BTreeMap<u64, (u64, usize)>;
 
-/// A member that is sent nothing for a moment, and the state to go back to.
+/// A member whose replication is briefly suspended, and the progress state to restore.
 pub(super) type HeldBack = Option<(u64, ProgressState, bool)>;
 
-/// What the leader knows of a member's log.
+/// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Progress {
-    /// The member.
+    /// The member's ID.
     pub member: u64,
-    /// Entries up to this one are the leader's, and durable.
+    /// The member's log is durable and matches the leader's through this index.
     pub matched: u64,
-    /// It was heard to know that entries up to this one are committed.
+    /// The commit index that the member last reported.
     pub committed: u64,
-    /// Whether it has no vote.
+    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// Whether it waits for a snapshot.
+    /// Whether the member is waiting for a snapshot.
     pub in_snapshot: bool,
 }
 
 impl Group {
-    /// What this member, as leader, knows of all members' logs, its own among them, by id.
+    /// Returns the progress of all members, including this one, sorted by ID. Empty unless this member leads.
     pub fn progress(&self) -> Vec<Progress> {
         if self.role() != Role::Leader {
             return Vec::new();
@@ -54,24 +55,24 @@ impl Group {
         all
     }
 
-    /// The first entry that can still be sent, from memory or from the disk.
+    /// Returns the first index that can still be sent, from memory or from disk.
     pub fn first_index(&self) -> u64 {
         self.raw.raft.raft_log.first_index()
     }
 
-    /// Entries through this index are no longer kept for members that lag: the log on disk need not keep them either.
+    /// Returns the last index dropped from memory. The write-ahead log must keep all later entries for lagging members.
     pub fn dropped(&self) -> u64 {
         self.raw.store().before()
     }
 
-    /// First entries of ranges that members need and that only the disk has: read each, [`FETCH_BYTES_MAX`] at most, and
-    /// answer with [`Group::fetched`]. A member is read ahead for by one range at most, so that what is under way to it
-    /// is bounded.
+    /// Returns the start indexes of ranges that must be read from disk. Read up to [`FETCH_BYTES_MAX`] from each and
+    /// pass the result to [`Group::fetched`]. Read-ahead is limited to one range per member, which bounds the data in
+    /// flight.
     pub fn take_fetches(&mut self) -> Vec<u64> {
         if self.role() != Role::Leader {
             return Vec::new();
         }
-        // What a member has of our log is known only once it takes what it is sent.
+        // The matched index is reliable only once the member accepts appends.
         let known = |progress: &raft::Progress| match progress.state {
             ProgressState::Replicate => progress.matched,
             _ => u64::MAX - 1,
@@ -85,8 +86,10 @@ impl Group {
         })
     }
 
-    /// One tick for members that are served from the disk. Nothing more is read for them until they acknowledge what they
-    /// were sent, so that nothing more is sent either: if it was lost, or their answer was, nobody would ever say so.
+    /// Restarts replication to members that are served from disk and have stopped acknowledging. Called on every tick.
+    ///
+    /// Nothing more is read or sent for such a member until it acknowledges, so a lost append or response would
+    /// otherwise stall it forever.
     pub(super) fn begin_anew_for_lagging(&mut self) {
         let before = std::mem::take(&mut self.unanswered);
         if self.role() != Role::Leader {
@@ -108,8 +111,10 @@ impl Group {
         }
     }
 
-    /// Every answer to a heartbeat has the library send more, or the same once more if that is not acknowledged yet. Reads
-    /// bring thousands in a second: only the first one in a tick may do it.
+    /// Suspends replication to the sender of a heartbeat response, except for its first response in each tick.
+    ///
+    /// The library sends more entries, or resends unacknowledged ones, for every heartbeat response, and linearizable
+    /// reads cause thousands of those per second.
     pub(super) fn hold_back(&mut self, message: &eraftpb::Message) -> HeldBack {
         let answers = message.msg_type == eraftpb::MessageType::MsgHeartbeatResponse && message.term == self.term();
         if !answers || self.role() != Role::Leader || self.answered.insert(message.from) {
@@ -121,7 +126,7 @@ impl Group {
         Some(before)
     }
 
-    /// After the message was taken.
+    /// Undoes [`Group::hold_back`] after the message has been processed.
     pub(super) fn let_go(&mut self, held: HeldBack) {
         if let Some((member, state, paused)) = held
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(member)
@@ -130,9 +135,10 @@ impl Group {
         }
     }
 
-    /// The entries from `low` on, as read from the disk; `None` if they cannot be had: who needs them gets a snapshot.
+    /// Supplies the entries read from disk starting at `low`. With `None`, members that need them get a snapshot
+    /// instead.
     pub fn fetched(&mut self, low: u64, entries: Option<Vec<Entry>>) {
-        debug_assert!(FETCH_BYTES_MAX as u64 >= MESSAGE_BYTES_MAX, "a read is worth a message");
+        debug_assert!(FETCH_BYTES_MAX as u64 >= MESSAGE_BYTES_MAX, "a disk read must fill at least one message");
         let entries = entries.map(|entries| entries.into_iter().map(convert::entry_in).collect());
         if self.raw.store().before() < low {
             return;
@@ -142,12 +148,12 @@ impl Group {
         }
     }
 
-    /// The disk lets go of the entries through this one.
+    /// Reports that the write-ahead log is releasing the entries through this index.
     pub fn released(&mut self, through: u64) {
         self.raw.mut_store().released(through);
     }
 
-    /// Messages to `member` were lost: what was sent ahead of its answers is sent again.
+    /// Reports that messages to `member` were lost, so that unacknowledged entries are sent again.
     pub fn report_unreachable(&mut self, member: u64) {
         self.raw.report_unreachable(member);
     }

@@ -1,34 +1,35 @@
-//! When a leader tells the others what is committed.
+//! Tracks whether followers know the leader's commit index.
 //!
-//! The library tells it at once, in a message of its own to each follower that each answers: half of all messages of a
-//! single writer. Here the next entries carry it; without any, the owner says when it has waited long enough.
+//! By default the library broadcasts every new commit index in a separate message, which each follower acknowledges.
+//! With a single writer, that is half of all messages. Instead, the next append carries the commit index, and the
+//! caller triggers a broadcast if no append follows in time.
 
 use super::{Group, Role};
 
-/// What followers are not told yet of the commit index.
+/// Whether the commit index needs to be sent to followers.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum CommitNews {
-    /// Nothing.
+    /// The current commit index has been sent.
     Told,
-    /// It went on. No request is known that waits for it elsewhere.
+    /// The commit index advanced, but no request on another member is known to be waiting for it.
     MayWait,
-    /// Another member proposed some of it, and has somebody who waits.
+    /// The commit index advanced, and another member has a client waiting for an entry that it proposed.
     Awaited,
 }
 
-/// What was told, and what is waited for.
+/// The commit index last sent, and the last entry that a follower is waiting for.
 #[derive(Debug, Default)]
 pub(super) struct Told {
-    /// Term this is of.
+    /// The term in which `commit` was sent.
     term: u64,
-    /// Commit index when something was sent to all last.
+    /// The commit index at the last broadcast.
     commit: u64,
-    /// Last entry that another member proposed.
+    /// The index of the last entry proposed by another member.
     awaited: u64,
 }
 
 impl Group {
-    /// What followers are not told yet.
+    /// Returns whether the commit index needs to be sent to followers.
     pub fn commit_news(&self) -> CommitNews {
         let told = if self.told.term == self.term() { self.told.commit } else { 0 };
         if self.role() != Role::Leader || self.is_alone() || self.committed() <= told {
@@ -40,7 +41,7 @@ impl Group {
         }
     }
 
-    /// Tells all others what is committed.
+    /// Broadcasts the commit index.
     pub fn tell_commit(&mut self) {
         if self.role() == Role::Leader {
             self.raw.raft.bcast_append();
@@ -48,13 +49,13 @@ impl Group {
         }
     }
 
-    /// Entries were sent to all, and the commit index with them.
+    /// Records that an append carried the commit index to all followers.
     pub(super) fn note_told(&mut self) {
         self.told.term = self.term();
         self.told.commit = self.committed();
     }
 
-    /// All entries up to the last are waited for by whoever proposed them.
+    /// Records that another member is waiting for the last entry of the log.
     pub(super) fn await_last(&mut self) {
         self.told.awaited = self.last_index();
     }

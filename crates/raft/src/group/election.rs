@@ -1,36 +1,37 @@
-//! Who leads, and who may: campaigns, their timeouts, transfers, and a leader whose disk stands still.
+//! Handles campaigns, election timeouts, leadership transfer, and stepping down when the leader's disk stalls.
 
 use raft::StateRole;
 
 use super::{BARRED_ELECTIONS, Group, Role, STALL_ELECTIONS};
 
 impl Group {
-    /// Starts an election now, unless this member leads, is no voter, or has log entries that are not durable yet.
+    /// Starts an election, unless this member is the leader, is not a voter, is barred, or has unsynced log entries.
     pub fn campaign(&mut self) {
         if self.may_campaign() && self.raw.raft.promotable() {
-            // An error means the library ignored it; there is nothing to undo.
+            // An error means that the library ignored the request, so there is nothing to undo.
             let _ = self.raw.campaign();
             self.draw_election_timeout();
         }
     }
 
-    /// Hands leadership to `member` (R-4, M-7). No proposal is taken until it leads, or an election timeout has passed.
+    /// Transfers leadership to `member` (R-4, M-7). Proposals are rejected until it leads or an election timeout
+    /// passes.
     pub fn transfer_leader(&mut self, member: u64) {
         self.raw.transfer_leader(member);
     }
 
-    /// The member to which leadership is being transferred.
+    /// Returns the target of the leadership transfer in progress.
     pub fn transferring_to(&self) -> Option<u64> {
         self.raw.raft.lead_transferee
     }
 
-    /// Whether a proposal has somewhere to go: a leader is known, and leadership is not on the move.
+    /// Returns whether a leader is known and no leadership transfer is in progress.
     pub fn takes_proposals(&self) -> bool {
         self.leader() != raft::INVALID_ID && self.transferring_to().is_none()
     }
 
-    /// Counts `ticks` as passed without a leader: at a start, when the others are there and none of them leads. It
-    /// begins no election by itself; the next ticks do.
+    /// Advances the election timer by `ticks`. Used at startup when the other members are up but have no leader.
+    /// This never starts an election itself; a later tick does.
     pub fn advance_election(&mut self, ticks: usize) {
         if self.role() == Role::Follower && self.leader() == raft::INVALID_ID {
             let timeout = self.raw.raft.randomized_election_timeout();
@@ -38,9 +39,11 @@ impl Group {
         }
     }
 
-    /// A follower whose connection to the leader was reset stops trusting it at once: the next tick asks for
-    /// pre-votes, and this member grants them. Whether it is so: without pre-votes an election would depose a leader that
-    /// is well, and the timeout decides.
+    /// Expires a follower's election timer after its connection to the leader was reset, so that it grants pre-votes
+    /// and starts its own on the next tick.
+    ///
+    /// Returns whether the timer was expired. Without pre-vote it is not, because an election could depose a healthy
+    /// leader.
     pub fn leader_connection_lost(&mut self) -> bool {
         let follows = self.role() == Role::Follower && self.config.pre_vote;
         if follows {
@@ -50,19 +53,19 @@ impl Group {
         follows
     }
 
-    /// Whether the leader was not heard of for an election timeout, or counts as such: then pre-votes are granted.
+    /// Returns whether this follower's election timeout has elapsed, in which case it grants pre-votes.
     pub fn leader_is_silent(&self) -> bool {
         self.role() == Role::Follower && self.raw.raft.election_elapsed >= self.config.election_ticks
     }
 
-    /// This member is not to stand for election, as long as another one may win it, or may again. Its votes
-    /// for others and its acknowledgements are not in question.
+    /// Sets whether this member is barred from campaigning while another member could win. A barred member still votes
+    /// and acknowledges entries.
     pub fn bar(&mut self, barred: bool) {
         self.barred = barred;
     }
 
-    /// A leader whose disk stands still holds up everything that is only answered by it, and its heartbeats keep the
-    /// others from electing one that is better off. After [`STALL_ELECTIONS`] it lets go.
+    /// Steps down if a log write has stalled for [`STALL_ELECTIONS`] election timeouts. A stalled leader blocks every
+    /// request that only it can serve, while its heartbeats keep the others from electing a healthy one.
     pub(super) fn watch_disk(&mut self) {
         let (number, ticks) = self.awaited;
         self.awaited = if self.persisted >= number { (self.issued, 0) } else { (number, ticks + 1) };
@@ -76,8 +79,10 @@ impl Group {
         }
     }
 
-    /// A sole voter wins its election inside one call, and the library then insists that its log is durable. Others
-    /// reach leadership only by votes that followed durable requests; for them the same wait costs nothing.
+    /// Returns whether this member is not barred and all of its log is durable.
+    ///
+    /// A sole voter wins its election within one call, and the library then asserts that its log is durable. Other
+    /// members send vote requests only after an fsync anyway, so waiting costs them nothing.
     pub(super) fn may_campaign(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let barred = self.barred && self.leaderless <= BARRED_ELECTIONS * self.config.election_ticks;
@@ -98,7 +103,7 @@ impl Group {
             let ticks = self.config.election_ticks as u64;
             self.drawn = self.rng.within(ticks, 2 * ticks) as usize;
         }
-        // The library draws its own at every reset, from a generator that no seed repeats.
+        // The library picks a new timeout at every reset, using an unseeded generator.
         if self.raw.raft.randomized_election_timeout() != self.drawn {
             self.raw.raft.set_randomized_election_timeout(self.drawn);
         }

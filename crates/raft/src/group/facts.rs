@@ -1,4 +1,4 @@
-//! What a member is and knows.
+//! Provides read-only accessors for the group's state.
 
 use bytes::Bytes;
 use cetera_proto::raftpb;
@@ -10,37 +10,37 @@ use crate::convert;
 use crate::entry::Entry;
 
 impl Group {
-    /// Term, vote and commit index as they are now, durable or not.
+    /// Returns the current term, vote and commit index, which may not be durable yet.
     pub fn hard_state(&self) -> raftpb::HardState {
         convert::hard_state_out(&self.raw.raft.hard_state())
     }
 
-    /// Current term.
+    /// Returns the current term.
     pub fn term(&self) -> u64 {
         self.raw.raft.term
     }
 
-    /// Leader's id, 0 if none is known.
+    /// Returns the leader's ID, or 0 if no leader is known.
     pub fn leader(&self) -> u64 {
         self.raw.raft.leader_id
     }
 
-    /// Commit index known here.
+    /// Returns this member's commit index.
     pub fn committed(&self) -> u64 {
         self.raw.raft.raft_log.committed
     }
 
-    /// Index of the last entry of the log.
+    /// Returns the index of the last log entry.
     pub fn last_index(&self) -> u64 {
         self.raw.raft.raft_log.last_index()
     }
 
-    /// The entry at `index`, if it is still kept in memory. For checks.
+    /// Returns the entry at `index`, if it is still in memory.
     pub fn entry(&self, index: u64) -> Option<Entry> {
         self.raw.store().get(index).map(convert::entry_out)
     }
 
-    /// What was proposed in the entries behind `index`, those that are in memory: what is not applied always is.
+    /// Returns the payloads of the normal in-memory entries after `index`. Unapplied entries are always in memory.
     pub fn requests_after(&self, index: u64) -> impl Iterator<Item = &Bytes> {
         self.entries_after(index).filter(|entry| entry.entry_type == EntryType::EntryNormal).map(|entry| &entry.data)
     }
@@ -51,7 +51,7 @@ impl Group {
         (first..=self.last_index()).filter_map(|index| log.get(index))
     }
 
-    /// Part played now.
+    /// Returns the current role.
     pub fn role(&self) -> Role {
         match self.raw.raft.state {
             StateRole::Follower => Role::Follower,
@@ -61,17 +61,17 @@ impl Group {
         }
     }
 
-    /// Whether an entry of the current term is committed: only then does the library answer reads.
+    /// Returns whether an entry of the current term is committed. The library serves reads only after that.
     pub fn committed_in_term(&self) -> bool {
         self.raw.raft.commit_to_current_term()
     }
 
-    /// Whether an entry of the current term is applied: everything of earlier terms is, too.
+    /// Returns whether an entry of the current term is applied, and therefore all entries of earlier terms.
     pub fn applied_in_term(&self) -> bool {
         self.raw.raft.apply_to_current_term()
     }
 
-    /// Whether the disk has all that this member wrote: what it knows and what it voted is said.
+    /// Returns whether all of this member's log writes, including its term and vote, are durable.
     pub fn is_settled(&self) -> bool {
         self.issued == self.persisted
     }

@@ -1,8 +1,9 @@
-//! A leader that is removed transfers leadership, and tells what only it knows.
+//! Hands over leadership and the commit index when the leader is removed from the group.
 //!
-//! The library lets such a leader go on. Here it steps down with the change, tells those that remain what is committed
-//! and the best of them to stand. If that is lost, they need its vote; where its log is longer than theirs, it says in its
-//! refusal what is committed (see `convert`), also after a restart.
+//! The library would let a removed leader continue. Here it steps down when it applies the change, sends the commit
+//! index to the remaining voters, and tells the most up-to-date one to campaign. If those messages are lost, the voters
+//! still need its vote. If its log is longer than theirs, its vote rejection carries the commit index (see `convert`),
+//! even after a restart.
 
 use cetera_proto::raftpb::{self, MessageType};
 use raft::{StateRole, eraftpb};
@@ -11,8 +12,8 @@ use super::Group;
 use crate::convert;
 
 impl Group {
-    /// A leader that has no vote any more leads nobody: the library would go on with it, and not find it among the
-    /// members. The voter that is furthest ahead is told to stand at once.
+    /// Steps down after this leader's removal, and tells the most up-to-date voter to campaign immediately. The library
+    /// would keep leading and then fail to find this member in the configuration.
     pub(super) fn leave_removed(&mut self) {
         let term = self.term();
         let rest: Vec<_> = self.progress().into_iter().filter(|progress| !progress.is_learner).collect();
@@ -27,8 +28,10 @@ impl Group {
         self.raw.raft.become_follower(term, raft::INVALID_ID);
     }
 
-    /// What is committed stays so in every term, but the library does not look at what one says that is behind in terms:
-    /// one that was removed hears of no new term, and is not moved on by a pre-vote.
+    /// Takes the commit index from a vote rejection with a stale term, which the library would ignore.
+    ///
+    /// Committed entries stay committed in every term. A removed member's term goes stale because it receives no new
+    /// appends, and pre-votes do not advance it.
     pub(super) fn learn_from_refusal(&mut self, message: &eraftpb::Message) {
         let raft = &mut self.raw.raft;
         let is_old = convert::refuses_vote(message) && message.term < raft.term && message.commit_term != 0;
@@ -38,7 +41,8 @@ impl Group {
         {
             return;
         }
-        // A membership change may be among it: who stands, stands anew with the members as they are then.
+        // The newly committed entries may change the membership, so a candidate must campaign again after applying
+        // them.
         if raft.state != StateRole::Follower {
             raft.become_follower(raft.term, raft::INVALID_ID);
         }

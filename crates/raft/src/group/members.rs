@@ -1,4 +1,4 @@
-//! Who the members are, and changes of that.
+//! Proposes and applies membership changes.
 
 use bytes::Bytes;
 use cetera_plant::{Bug, is_planted};
@@ -10,12 +10,12 @@ use super::{Group, ProposeError, Role};
 use crate::convert;
 use crate::entry::{Entry, EntryKind};
 
-/// What became of a proposed membership change.
+/// The result of proposing a membership change.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum ConfProposal {
-    /// In the log, or on its way to the leader.
+    /// The change was appended to the log or forwarded to the leader.
     Accepted,
-    /// It did not enter the log: another one is under way.
+    /// The change was rejected because another one is in progress.
     Refused,
 }
 
@@ -34,26 +34,28 @@ impl Group {
         Ok(ConfProposal::Accepted)
     }
 
-    /// Whether a membership change that is proposed now is passed on, or enters the log: a leader may have one that is not
-    /// applied, and what its predecessors left may hold one. The library would log an empty entry in its place.
+    /// Returns whether a membership change can be forwarded or appended now.
+    ///
+    /// A leader cannot accept one while an earlier change, or an entry from a previous term that could be one, is
+    /// unapplied. The library would append an empty entry in its place.
     pub fn takes_changes(&mut self) -> bool {
-        // One that was dropped, because too much was not committed, counts as under way.
+        // The library counts a change as pending even if it dropped it because too much data was uncommitted.
         let last = self.last_index();
         self.raw.raft.pending_conf_index = self.raw.raft.pending_conf_index.min(last);
         self.role() != Role::Leader || !self.raw.raft.has_pending_conf()
     }
 
-    /// Whether this very membership change is in the log, and not applied yet.
+    /// Returns whether this exact membership change is in the log and not yet applied.
     pub fn is_under_way(&self, change: &Bytes) -> bool {
         let log = &self.raw.raft.raft_log;
         let mut entries = self.entries_after(log.applied()).chain(log.unstable_entries());
         entries.any(|entry| entry.entry_type == eraftpb::EntryType::EntryConfChange && entry.context == *change)
     }
 
-    /// Applies a committed membership change and returns the members after it.
+    /// Applies a committed membership change and returns the new configuration.
     ///
     /// # Errors
-    /// The library's text if the change is impossible; the log then differs from every other member's: stop.
+    /// Returns the library's message if the change is invalid. The log has then diverged, and the member must stop.
     pub fn apply_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<raftpb::ConfState, String> {
         let change = &miscounted(change);
         let state = match convert::conf_change_in(change) {
@@ -68,23 +70,23 @@ impl Group {
         Ok(out)
     }
 
-    /// Tells the members of the group as they are now.
+    /// Returns the current configuration.
     pub fn conf_state(&self) -> raftpb::ConfState {
         convert::conf_state_out(&self.raw.raft.prs().conf().to_conf_state())
     }
 
-    /// Whether this member is the only voter.
+    /// Returns whether this member is the only voter.
     pub fn is_sole_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton() && self.raw.raft.promotable()
     }
 
-    /// Whether there is nobody but this member, voter or learner.
+    /// Returns whether the group has no other voter or learner.
     pub fn is_alone(&self) -> bool {
         self.is_sole_voter() && self.raw.raft.prs().iter().count() == 1
     }
 }
 
-/// The change as a bug has it, if there is one.
+/// Returns the change, altered if a membership bug is injected.
 fn miscounted(change: &raftpb::ConfChange) -> raftpb::ConfChange {
     use raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode};
     let mut change = change.clone();

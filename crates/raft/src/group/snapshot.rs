@@ -1,4 +1,4 @@
-//! Snapshots: who needs one, and one that is sent.
+//! Tracks which members need a snapshot and reports the outcome of sending one.
 
 use cetera_proto::raftpb;
 use raft::eraftpb;
@@ -7,12 +7,14 @@ use super::{Group, Role};
 use crate::convert;
 
 impl Group {
-    /// Members that need a snapshot and have none under way. Each is asked for again until one is offered.
+    /// Returns the members that need a snapshot and have none in flight. Each is reported again until it is offered
+    /// one.
     pub fn take_snapshot_wants(&mut self) -> Vec<u64> {
         self.raw.mut_store().take_snapshot_wants()
     }
 
-    /// Has the snapshot sent to `member` now, as a message with this metadata; false if the member needs none any more.
+    /// Queues a snapshot message with this metadata for `member`. Returns false if the member no longer needs a
+    /// snapshot.
     pub fn offer_snapshot(&mut self, member: u64, metadata: &raftpb::SnapshotMetadata) -> bool {
         let mut snapshot = eraftpb::Snapshot::default();
         snapshot.mut_metadata().index = metadata.index;
@@ -27,7 +29,7 @@ impl Group {
         self.raw.raft.prs().get(member).is_some_and(|progress| progress.state == raft::ProgressState::Snapshot)
     }
 
-    /// The snapshot sent to `member` arrived, or did not.
+    /// Reports whether the snapshot sent to `member` arrived.
     pub fn report_snapshot(&mut self, member: u64, ok: bool) {
         let status = if ok { raft::SnapshotStatus::Finish } else { raft::SnapshotStatus::Failure };
         self.raw.report_snapshot(member, status);
