@@ -1,63 +1,67 @@
-//! When a checkpoint, or a rewrite of the revision log, is due, and which is under way.
+//! Schedules checkpoints and revision log rewrites, and tracks the ones in progress.
 //!
-//! A checkpoint costs in proportion to the index, a replay in proportion to the write-ahead log. Letting that log grow with
-//! the index before the next one is made keeps both at a like share. A checkpoint is two jobs, one after the other: while
-//! the second one writes the state, what changes of the index is copied, so the first one syncs nearly all of the revision
-//! log.
+//! The cost of a checkpoint is proportional to the key index, and the cost of a replay to the write-ahead log. The
+//! amount of log between checkpoints therefore grows with the index, which keeps the two costs balanced.
 //!
-//! Nothing here starts a job: the node does, and says how it ended.
+//! A checkpoint runs as two consecutive jobs. While the second writes the state, index changes are copied on write. The
+//! first job shortens that period by syncing nearly all of the revision log in advance.
+//!
+//! The node starts the jobs and reports their results here.
+//!
+//! Invariants: the write-ahead log drops entries only below a durable checkpoint, and a revision log segment is
+//! unlinked only when no durable checkpoint references it.
 
 use cetera_mvcc::{Store, View};
 
 use crate::limits;
 
-/// Index bytes a key costs in a checkpoint, for the pace of checkpoints only.
+/// Estimated checkpoint bytes per key. Used only for scheduling.
 const INDEX_BYTES_PER_KEY: u64 = 32;
 
-/// See the module.
+/// The scheduling state of checkpoints and rewrites.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
-    /// Bytes of the write-ahead log between two, if not to follow the size of the index.
+    /// A fixed number of write-ahead log bytes between checkpoints. If `None`, it follows the index size.
     log_bytes_set: Option<u64>,
-    /// Bytes of the write-ahead log that were applied since the last one was begun.
+    /// Write-ahead log bytes applied since the last checkpoint started.
     log_bytes: u64,
     making: Making,
-    /// Length of the last one; with a long history it is much more than the keys make it.
+    /// Size of the last checkpoint. With a long history, it far exceeds the estimate from the key count.
     last_bytes: u64,
-    /// Index of the last durable one that was made, or taken over, since the start.
+    /// Index of the last durable checkpoint written or installed since startup.
     index: u64,
-    /// Number of the directory of the revision log that the state stands over.
+    /// Directory number of the state's revision log.
     log: u32,
     rewrite: Rewrite,
-    /// No rewrite is planned, nor a checkpoint made for the sake of one, before: something failed.
+    /// After a failure, no rewrite or checkpoint is scheduled before this time.
     pause_until_ms: u64,
 }
 
-/// The checkpoint under way.
+/// The phase of the checkpoint in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Making {
     Nothing,
-    /// A job syncs the revision log.
+    /// A job is syncing the revision log.
     Syncing,
-    /// The revision log is synced: the state is to be written now.
+    /// The revision log is synced, and the state must be written next.
     Synced,
-    /// A job writes the state.
+    /// A job is writing the state.
     Writing,
-    /// A job is over a state that was replaced since: what it brings is void.
+    /// The state was replaced while a job was running, so its result will be discarded.
     Void,
 }
 
-/// The rewrite under way.
+/// The phase of the rewrite in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Rewrite {
     Nothing,
     Copying,
-    /// It is over a state that was replaced since: what it brings is void.
+    /// The state was replaced while the job was running, so its result will be discarded.
     Void,
 }
 
 impl Checkpoints {
-    /// `replayed_bytes` of the write-ahead log were applied at the start: no checkpoint has them.
+    /// `replayed_bytes` is the amount of write-ahead log replayed at startup, which no checkpoint covers.
     pub(crate) fn new(log_bytes_set: Option<u64>, replayed_bytes: u64, log: u32) -> Self {
         Self {
             log_bytes_set,
@@ -71,33 +75,35 @@ impl Checkpoints {
         }
     }
 
-    /// Index of the last durable checkpoint, 0 before there is one.
+    /// Returns the index of the last durable checkpoint, or 0 if there has been none since startup.
     pub(crate) fn index(&self) -> u64 {
         self.index
     }
 
-    /// Number of the directory of the revision log.
+    /// Returns the directory number of the revision log.
     pub(crate) fn log(&self) -> u32 {
         self.log
     }
 
-    /// An entry was applied that takes so many bytes of the write-ahead log.
+    /// Records an applied entry that occupies `bytes` of the write-ahead log.
     pub(crate) fn applied(&mut self, bytes: u64) {
         self.log_bytes += bytes;
     }
 
-    /// Bytes of the write-ahead log that were applied since the last checkpoint was begun.
+    /// Returns the write-ahead log bytes applied since the last checkpoint started.
     pub(crate) fn log_bytes(&self) -> u64 {
         self.log_bytes
     }
 
-    /// Whether one is being made.
+    /// Returns whether a checkpoint is in progress.
     pub(crate) fn is_making(&self) -> bool {
         self.making != Making::Nothing
     }
 
-    /// Whether one is to be made now: when the write-ahead log is as long as it may get; and at rest, when as much of the
-    /// revision log's files waits for one to be let go, or what waits keeps others from being rewritten: without writes
+    /// Returns whether a checkpoint should start now.
+    ///
+    /// One is due when the write-ahead log reaches its threshold. While no rewrite is running, one is also due if it
+    /// would free as many bytes of retired segments, or if retired segments block further rewrites. Without writes,
     /// nothing else would ever free them.
     pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
         if self.is_making() {
@@ -111,7 +117,7 @@ impl Checkpoints {
                 || (rests && (store.log().reclaimable_bytes() >= worth || store.log().waits_for_checkpoint())))
     }
 
-    /// The next one is due at the next look.
+    /// Makes the next checkpoint due immediately.
     pub(crate) fn hurry(&mut self, view: &View) {
         self.log_bytes = self.due_bytes(view);
     }
@@ -124,31 +130,32 @@ impl Checkpoints {
         index_bytes.max(self.last_bytes).clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX)
     }
 
-    /// The revision log is being synced for one.
+    /// Records that the revision log sync for a checkpoint has started.
     pub(crate) fn begun(&mut self) {
         self.making = Making::Syncing;
         self.log_bytes = 0;
     }
 
-    /// That is done. False if it was for nothing, and no checkpoint follows.
+    /// Records that the sync has finished. Returns false if the state was replaced, in which case no checkpoint
+    /// follows.
     pub(crate) fn log_synced(&mut self) -> bool {
         let counts = self.making != Making::Void;
         self.making = if counts { Making::Synced } else { Making::Nothing };
         counts
     }
 
-    /// Whether the state is to be written now.
+    /// Returns whether the state should be written now.
     pub(crate) fn is_to_be_written(&self) -> bool {
         self.making == Making::Synced
     }
 
-    /// The state is being written.
+    /// Records that the state is being written.
     pub(crate) fn writing(&mut self) {
         self.making = Making::Writing;
         self.log_bytes = 0;
     }
 
-    /// The checkpoint at `index` is durable. False if it is of a state that was replaced since.
+    /// Records that the checkpoint at `index` is durable. Returns false if the state was replaced in the meantime.
     pub(crate) fn made(&mut self, index: u64, bytes: u64) -> bool {
         let counts = self.making != Making::Void;
         self.making = Making::Nothing;
@@ -158,41 +165,41 @@ impl Checkpoints {
         counts
     }
 
-    /// It failed, and is due again when the pause is over, written or not.
+    /// Records a failed checkpoint. It is retried after a pause, even if there are no new writes.
     pub(crate) fn failed(&mut self, view: &View, now_ms: u64) {
         self.making = Making::Nothing;
         self.hurry(view);
         self.pause(now_ms);
     }
 
-    /// Whether a rewrite may be planned.
+    /// Returns whether a rewrite may be planned.
     pub(crate) fn may_rewrite(&self, now_ms: u64) -> bool {
         self.rewrite == Rewrite::Nothing && now_ms >= self.pause_until_ms
     }
 
-    /// Segments are being copied together.
+    /// Records that a rewrite has started.
     pub(crate) fn rewriting(&mut self) {
         self.rewrite = Rewrite::Copying;
     }
 
-    /// The copies are durable. False if they are of a state that was replaced since.
+    /// Records that the rewritten segments are durable. Returns false if the state was replaced in the meantime.
     pub(crate) fn rewritten(&mut self) -> bool {
         std::mem::replace(&mut self.rewrite, Rewrite::Nothing) != Rewrite::Void
     }
 
-    /// The rewrite failed.
+    /// Records a failed rewrite.
     pub(crate) fn rewrite_failed(&mut self, now_ms: u64) {
         self.rewrite = Rewrite::Nothing;
         self.pause(now_ms);
     }
 
-    /// Something failed (a full disk, say): nothing is tried again at once.
+    /// Delays the next attempt after a failure such as a full disk.
     pub(crate) fn pause(&mut self, now_ms: u64) {
         self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
-    /// The state is another one now, whose checkpoint is at `index` over revision log `log`. Whether a checkpoint that was
-    /// being made ends with that: no job is left that would tell.
+    /// Records that the state was replaced by the checkpoint at `index` over revision log `log`. Returns true if this
+    /// ends a checkpoint that was between its two jobs, because no job result will report that.
     pub(crate) fn state_replaced(&mut self, index: u64, log: u32) -> bool {
         let ends = self.making == Making::Synced;
         self.making = if ends || !self.is_making() { Making::Nothing } else { Making::Void };

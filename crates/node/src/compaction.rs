@@ -1,4 +1,4 @@
-//! Compaction in the background: who waits for its end, and the hashes that it leaves behind (D-4).
+//! Runs compaction in background slices, and tracks the requests that wait for it and its hash jobs (D-4).
 
 use cetera_mvcc::{LogError, Store};
 
@@ -6,21 +6,21 @@ use crate::event::{Refusal, Reply, Ticket};
 use crate::limits;
 use crate::replies::{Replies, refuse_all};
 
-/// See the module.
+/// The state of background compaction.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
     waiting: Vec<Ticket>,
-    /// Hashes being computed. They come in the order in which they were begun.
+    /// Hash jobs in flight. They finish in the order in which they started.
     hashing: usize,
-    /// How many of them, the first ones, are of a state that was replaced since.
+    /// How many of the oldest hash jobs belong to a state that has since been replaced.
     void_hashes: usize,
-    /// Slices that the published state does not know of.
+    /// Slices completed since compaction last triggered a publish.
     hidden_slices: u32,
 }
 
 impl Compaction {
-    /// Does a slice. Whether it is to be published: whoever drops the old view frees what compaction took out of the index,
-    /// and that is not to be all of it at once.
+    /// Runs one slice and returns whether to publish the state. Dropping the old view frees the compacted index
+    /// entries, so publishing periodically spreads out that cost.
     pub(crate) fn slice(&mut self, store: &mut Store) -> Result<bool, LogError> {
         self.hidden_slices += 1;
         let goes_on = store.compaction_step(limits::COMPACTION_SLICE_RECORDS)?;
@@ -31,12 +31,12 @@ impl Compaction {
         Ok(shows)
     }
 
-    /// Somebody waits for the end of compaction.
+    /// Registers a request that waits for compaction to finish.
     pub(crate) fn wait(&mut self, ticket: Ticket) {
         self.waiting.push(ticket);
     }
 
-    /// Tells those who wait, if it has ended, or cannot go on (`is_stuck`).
+    /// Responds to the waiting requests if compaction has finished or cannot continue (`is_stuck`).
     pub(crate) fn settle(&mut self, is_compacting: bool, is_stuck: bool, replies: &mut Replies) {
         if self.hashing > 0 {
             return;
@@ -52,12 +52,12 @@ impl Compaction {
         refuse_all(self.waiting.drain(..), refusal, replies);
     }
 
-    /// A hash is being computed.
+    /// Records that a hash job has started.
     pub(crate) fn hashing(&mut self) {
         self.hashing += 1;
     }
 
-    /// It is computed, or could not be. Whether it is of the state as it is now.
+    /// Records that a hash job finished or failed. Returns whether it belongs to the current state.
     pub(crate) fn hashed(&mut self) -> bool {
         self.hashing -= 1;
         let is_void = self.void_hashes > 0;
@@ -65,7 +65,7 @@ impl Compaction {
         !is_void
     }
 
-    /// The state is another one now.
+    /// Invalidates the hash jobs in flight, because the state was replaced.
     pub(crate) fn state_replaced(&mut self) {
         self.void_hashes = self.hashing;
     }

@@ -1,8 +1,8 @@
-//! What goes into a member and what comes out: one closed list of events, one struct of effects.
+//! Defines the node's inputs ([`Event`]) and outputs ([`Effects`]).
 //!
-//! [`crate::Node::step`] takes events and returns [`Effects`]; it never waits. The shell performs the effects in the
-//! order the fields are listed, with two exceptions stated there, and feeds the answers back as events. Log writes and
-//! messages it may have halfway through the step ([`crate::Node::begin`]).
+//! [`crate::Node::step`] takes events and returns effects without blocking. The shell performs the effects in the order
+//! described in [`crate::shell`] and reports the results as new events. It may take log writes and messages halfway
+//! through a step ([`crate::Node::begin`]).
 
 use std::sync::Arc;
 
@@ -19,148 +19,147 @@ use crate::published::Published;
 use crate::snapshot::{PreparedSnapshot, SnapshotSend};
 use crate::tally::Tally;
 
-/// Where an answer goes: a front thread and a slot of its own choosing. Opaque to the node.
+/// Identifies a waiting request by its frontend thread and slot. Opaque to the node.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket {
-    /// Index of the front thread.
+    /// Index of the frontend thread.
     pub front: u16,
-    /// The front's own number for the waiting call.
+    /// The frontend's ID for the waiting request.
     pub slot: u64,
 }
 
-/// A write on its way into the log.
+/// A write to be proposed.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// Who waits for the outcome.
+    /// The request that waits for the result.
     pub ticket: Ticket,
-    /// `InternalRaftRequest.header.ID`, unique over members and restarts (ID-5).
+    /// `InternalRaftRequest.header.ID`, unique across members and restarts (ID-5).
     pub id: u64,
     /// The encoded `InternalRaftRequest`.
     pub request: Bytes,
 }
 
-/// A membership change on its way into the log (C-1 to C-6).
+/// A membership change to be proposed (C-1 to C-6).
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// Who waits for the outcome.
+    /// The request that waits for the result.
     pub ticket: Ticket,
-    /// The entry. Its `id` names the waiter; it comes from where proposals get theirs.
+    /// The change. Its `id` identifies the waiter and comes from the same sequence as proposal IDs.
     pub change: raftpb::ConfChange,
-    /// It makes a voter of a learner: only the leader takes it, and only once the learner has nearly all of the log
-    /// (C-6). On another member it is refused as [`Refusal::NotLeader`]; the caller sends it on.
+    /// Whether the change promotes a learner. Only the leader accepts it, and only once the learner has nearly caught
+    /// up (C-6). Other members reject it with [`Refusal::NotLeader`], and the caller forwards it.
     pub promotes: bool,
 }
 
-/// A lease keep-alive (L-5) on its way to the lessor.
+/// A lease keep-alive (L-5).
 #[derive(Copy, Clone, Debug)]
 pub struct Renewal {
-    /// Who waits.
+    /// The request that waits for the result.
     pub ticket: Ticket,
-    /// The lease.
+    /// The lease ID.
     pub lease: i64,
 }
 
-/// A question only the lessor can answer.
+/// A query that only the leader's lessor can serve.
 #[derive(Copy, Clone, Debug)]
 pub enum LeaseQuestion {
-    /// Time left of one lease; with `keys`, the attached keys too (L-9).
+    /// The remaining TTL of a lease (L-9).
     TimeToLive {
-        /// The lease.
+        /// The lease ID.
         lease: i64,
-        /// Whether attached keys are wanted.
+        /// Whether to return the attached keys.
         keys: bool,
     },
-    /// All leases by expiry (L-10).
+    /// All leases, ordered by expiry (L-10).
     Leases,
 }
 
-/// What a user wants of leases whose keys it must have a right to.
+/// A permission check for a lease operation, based on the attached keys.
 #[derive(Clone, Debug)]
 pub struct LeaseCheck {
-    /// Who waits.
+    /// The request that waits for the result.
     pub ticket: Ticket,
     /// The user's name.
     pub user: Arc<str>,
-    /// The revision of users and roles at which the user was identified; `None`: just now.
+    /// The auth revision at which the user was authenticated, or `None` for the current one.
     pub auth_revision: Option<u64>,
-    /// What it wants.
+    /// The requested operation.
     pub access: LeaseAccess,
 }
 
-/// See [`LeaseCheck`].
+/// The operation in a [`LeaseCheck`].
 #[derive(Copy, Clone, Debug)]
 pub enum LeaseAccess {
-    /// To renew this lease: it must be allowed to write all of its keys.
+    /// Renew this lease, which requires write permission on all of its keys.
     Renew(i64),
-    /// To see which leases there are: it must be allowed to read the keys of all.
+    /// List leases, which requires read permission on the keys of all leases.
     List,
 }
 
-/// Everything that can happen to a member.
+/// An input to the node.
 #[derive(Debug)]
 pub enum Event {
-    /// Writes to order. Bounded by [`crate::limits::WAITING_BYTES_MAX`]; refused beyond it.
+    /// Writes to propose. Rejected once [`crate::limits::WAITING_BYTES_MAX`] bytes are pending.
     Propose(Vec<Proposal>),
-    /// A membership change. Answered by [`Reply::Changed`] on the member that was asked.
+    /// A membership change. This member responds with [`Reply::Changed`].
     Change(Change),
-    /// Hand leadership to the member `to`, 0 for the voter that is furthest ahead among those lately heard of. Answered
-    /// by [`Reply::Transferred`] once that one leads (M-7, R-4).
+    /// Transfers leadership. The response is [`Reply::Transferred`] once the target leads (M-7, R-4).
     Transfer {
-        /// Who waits, if anyone does.
+        /// The request that waits for the result, if any.
         ticket: Option<Ticket>,
-        /// The next leader.
+        /// The next leader, or 0 for the most up-to-date active voter.
         to: u64,
     },
-    /// Linearizable reads that want a confirmed read index (KV-8).
+    /// Linearizable reads that need a confirmed read index (KV-8).
     Read(Vec<Ticket>),
     /// Keep-alives.
     Renew(Vec<Renewal>),
-    /// A question for the lessor.
+    /// A query for the lessor.
     Lease(Ticket, LeaseQuestion),
-    /// Whether users may have what they want of leases. Answered by [`Reply::Checked`] at once, out of this member's state.
+    /// Lease permission checks. The node responds immediately with [`Reply::Checked`], using its local state.
     CheckLeases(Vec<LeaseCheck>),
-    /// Tell this ticket when compaction has nothing left to give back and its hash is known.
+    /// Waits until compaction has finished and its hash is known.
     Settle(Ticket),
-    /// All of the state as it is now, for this ticket: a snapshot is made of it.
+    /// Exports the current state, for a snapshot that a client requested.
     Export(Ticket),
-    /// Messages from other members, already parsed by our own types.
+    /// Decoded messages from other members.
     Peer(Vec<PeerMessage>),
-    /// A connection to this member was reset or refused: its process is gone. If it led, an election begins at once.
+    /// A connection to the given member was reset or refused, so its process is gone. If it was the leader, an election
+    /// starts immediately.
     PeerGone(u64),
-    /// Messages to this member were lost: what was sent to it ahead of its answers is sent again.
+    /// Messages to the given member were lost, so unacknowledged entries must be sent again.
     PeerUnreachable(u64),
-    /// A connection to or from this member was refused because it belongs to another history.
+    /// A connection to or from the given member was rejected because it belongs to another history.
     PeerForeign(u64),
-    /// A snapshot that was received is ready to be this member's state, if the group takes it.
+    /// A received snapshot is verified and ready to install.
     Snapshot(Box<PreparedSnapshot>),
-    /// The sending of a snapshot ended. `ok`: the receiver said that it has every byte; it may still be long until it is
-    /// installed. Otherwise the node tries again by itself.
+    /// A snapshot transfer ended. The node retries a failed transfer itself.
     SnapshotSent {
-        /// Who was to get it.
+        /// The receiving member.
         to: u64,
         /// [`SnapshotSend::id`].
         id: u64,
-        /// Whether all of it is there.
+        /// Whether the receiver confirmed every byte. Installing the snapshot may still take a long time.
         ok: bool,
     },
-    /// Time has passed. Milliseconds of a clock that never goes back; missed ticks are not replayed.
+    /// Advances the clock. Missed ticks are not replayed.
     Tick {
-        /// The clock now.
+        /// The current time in milliseconds, from a monotonic clock.
         now_ms: u64,
     },
-    /// This many ticks count as passed without a leader.
+    /// Advances the election timer by this many ticks.
     AdvanceElection(usize),
-    /// The write-ahead batch with this number, and all before it, are durable.
+    /// The write-ahead log batch with this number and all earlier ones are durable.
     Persisted(u64),
-    /// The write-ahead log failed for good: this member acknowledges and votes no more.
+    /// The write-ahead log failed permanently. The member stops acknowledging entries and voting.
     LogFailed,
-    /// A background job ended.
+    /// A background job finished.
     Job(JobDone),
-    /// The shell is going down: refuse new work, fail waiters.
+    /// The shell is shutting down. The node rejects new requests and fails the waiting ones.
     Stop,
 }
 
-/// Why the node did not carry a request to an applied outcome.
+/// The reason that the node did not complete a request. `E:` names the corresponding etcd error.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Refusal {
     /// E: NoLeader.
@@ -169,132 +168,132 @@ pub enum Refusal {
     LeaderChanged,
     /// E: Timeout. The outcome is unknown.
     Timeout,
-    /// E: TimeoutDueToLeaderFail: given to a leader that has a successor now, and not applied. The outcome is unknown.
+    /// E: TimeoutDueToLeaderFail. The proposal went to a former leader and has not been applied. The outcome is
+    /// unknown.
     LeaderFailed,
     /// E: Stopped.
     Stopped,
     /// E: TooManyRequests (G-12).
     TooManyRequests,
-    /// E: NoSpace: the disk is full; nothing was logged.
+    /// E: NoSpace. The disk is full, and nothing was logged.
     NoSpace,
     /// `not a primary lessor` (L-8).
     NotPrimaryLessor,
-    /// E: DeadlineExceeded: no leader was found in time; nothing was logged.
+    /// E: DeadlineExceeded. No leader was found in time, and nothing was logged.
     DeadlineExceeded,
-    /// E: NotLeader: only the leader can say (C-6, M-7).
+    /// E: NotLeader. Only the leader can handle the request (C-6, M-7).
     NotLeader,
     /// E: LearnerNotReady (C-6).
     LearnerNotReady,
-    /// Another membership change is under way, or a voter that is to stay waits for its state from the one that is to go;
-    /// nothing was logged.
+    /// Another membership change is in progress, or the remaining voters need the member being removed to repair their
+    /// state. Nothing was logged.
     ChangeUnderWay,
     /// E: BadLeaderTransferee (M-7).
     BadLeaderTransferee,
-    /// E: Unhealthy: this member's state differs from the others'; it serves nobody until it has theirs.
+    /// E: Unhealthy. This member's state is corrupt or has diverged, and it rejects requests until it is repaired.
     Corrupt,
 }
 
-/// An answer to a ticket.
+/// The response to a ticket.
 #[derive(Debug)]
 pub enum Reply {
     /// The proposal was applied; the inner result is the same on every member.
     Applied(Result<Applied, ApplyError>),
     /// The membership change was applied here; the inner result is the same on every member.
     Changed {
-        /// What it did.
+        /// The result of the change.
         result: Result<MemberChange, ApplyError>,
-        /// All members afterwards.
+        /// The members after the change.
         members: Arc<Vec<Member>>,
     },
-    /// Leadership went to this member.
+    /// Leadership was transferred to the given member.
     Transferred(u64),
     /// A linearizable read may be served from any view published from now on.
     Read,
-    /// Compaction has nothing left to do.
+    /// Compaction has finished.
     Settled,
-    /// The state, at the last applied index.
+    /// The state at the last applied index.
     Exported(Box<StateExport>),
-    /// Keep-alive: remaining seconds granted, 0 if the lease is gone (L-5).
+    /// The response to a keep-alive (L-5).
     Renewed {
-        /// Seconds.
+        /// The new TTL in seconds, or 0 if the lease does not exist.
         ttl: i64,
     },
     /// TimeToLive (L-9): `ttl` is -1 and `granted` 0 for an unknown lease.
     TimeToLive {
-        /// Whole seconds left.
+        /// Remaining TTL in whole seconds.
         ttl: i64,
-        /// Seconds granted.
+        /// Granted TTL in seconds.
         granted: i64,
-        /// Attached keys, if asked.
+        /// The attached keys, if requested.
         keys: Vec<Bytes>,
     },
-    /// Whether a user has the right to what it wants of leases.
+    /// The result of a [`LeaseCheck`].
     Checked(Result<(), AuthError>),
-    /// Lease ids by expiry.
+    /// Lease IDs, ordered by expiry.
     Leases(Vec<i64>),
-    /// Not done; see [`Refusal`] for what is known of the outcome.
+    /// The request was rejected or timed out. The [`Refusal`] says whether its outcome is known.
     Refused(Refusal),
 }
 
-/// Changes of one apply batch, for the watch hubs. Whole revisions, in order. A batch that does not begin where the one
-/// before it ended says that the state was replaced by a snapshot: hubs read what they were not told from the published
-/// state.
+/// The changes of one apply batch, for the watch hubs: whole revisions, in order. A gap after the previous batch means
+/// that a snapshot replaced the state, and the hubs must read the missing changes from the published state.
 #[derive(Debug)]
 pub struct EventBatch {
-    /// The changes, by revision.
+    /// The changes, in revision order.
     pub events: Vec<EventRec>,
     /// Store revision after the batch.
     pub revision: i64,
-    /// Applied index of the published state that came with it. When a state is replaced, revisions may go back; this stays
-    /// or grows.
+    /// Applied index of the state published with this batch. Unlike the revision, it never decreases when the state is
+    /// replaced.
     pub applied_index: u64,
 }
 
-/// A batch for the write-ahead log; answered by [`Event::Persisted`] with its number.
+/// A batch for the write-ahead log. The shell confirms it with [`Event::Persisted`].
 #[derive(Debug)]
 pub struct WalWrite {
-    /// Consecutive number.
+    /// Sequence number.
     pub number: u64,
-    /// What to append.
+    /// The data to append.
     pub batch: WalBatch,
-    /// False when only the commit index moved: no sync is needed then (WAL-5).
+    /// False if only the commit index advanced, which needs no fsync (WAL-5).
     pub must_sync: bool,
 }
 
-/// What the shell must do after a step.
+/// The work that the shell must perform after a step.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// The second half of the step takes long: whoever has something else to do leaves it to another thread.
+    /// The second half of the step will be slow, so a thread with other duties should leave it to the node thread.
     pub takes_long: bool,
-    /// Appended in order; several may be synced together. Never waited for inside the step.
+    /// Log writes to append in order. Several may share one fsync. The step never waits for them.
     pub wal: Vec<WalWrite>,
-    /// To other members; may leave at once: what had to wait for durability was held back by the node.
+    /// Messages that may be sent immediately. The node holds back any that must wait for an fsync.
     pub messages: Vec<PeerMessage>,
-    /// Snapshots to be sent, each on a line of its own; ends in [`Event::SnapshotSent`].
+    /// Snapshots to send, each on its own connection. Each transfer ends with [`Event::SnapshotSent`].
     pub snapshots: Vec<SnapshotSend>,
-    /// What happened to simple tokens, in order. The member's table of them knows it before the state below is stored.
+    /// Changes to simple tokens, in order. They must reach the token table before the new state is published.
     pub token_effects: Vec<TokenEffect>,
-    /// The new applied state. Stored where readers find it BEFORE any event or reply below leaves.
+    /// The new applied state. It must be visible to readers BEFORE any of the events or replies below are delivered.
     pub publish: Option<Arc<Published>>,
-    /// For every watch hub.
+    /// Changes for every watch hub.
     pub events: Option<Arc<EventBatch>>,
-    /// For the waiting calls.
+    /// Responses to waiting requests.
     pub replies: Vec<(Ticket, Reply)>,
-    /// Background work; each ends in an [`Event::Job`].
+    /// Background jobs. Each ends with an [`Event::Job`].
     pub jobs: Vec<Job>,
-    /// Entries through this index are covered by a durable checkpoint and not kept for other members: the log may let
-    /// go of them.
+    /// The write-ahead log may release the entries through this index: a durable checkpoint covers them, and they are
+    /// not retained for other members.
     pub release_wal: Option<u64>,
-    /// Background slices are left to do: step again soon, with or without events.
+    /// Background slices remain, so the shell should step again soon, even without events.
     pub more: bool,
-    /// On the node's clock: something is to be done then. Step at that time at the latest, with a tick, even if the next
-    /// regular tick is later.
+    /// The time on the node's clock by which the shell must step again with a tick, even if the next regular tick is
+    /// later.
     pub wake_ms: Option<u64>,
-    /// For the member's numbers.
+    /// Metric updates.
     pub tally: Tally,
 }
 
-/// The node cannot go on: storage failed or a rule of consensus was broken. Nothing more is acknowledged.
+/// A storage failure or consensus violation that stops the node. Nothing is acknowledged afterward.
 #[derive(Debug)]
 pub struct Fatal(pub String);
 

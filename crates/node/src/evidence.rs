@@ -1,11 +1,11 @@
-//! Quarantines the state of a fenced member, so that a repair never destroys the last copy of anything.
+//! Quarantines the state of a fenced member. Invariant: a repair never deletes the state that it replaces.
 //!
-//! When a member is fenced, a mark records which revision log holds the wrong state, so that a restart does not trust it
-//! again. The state is then saved in a new directory below [`DIRECTORY`]: hard links to its checkpoints and to the segments
-//! of its revision log, a copy of the write-ahead log, and the applied index. Until that is durable, the member writes no
-//! checkpoint and installs no other state. [`crate::salvage`] reads such a directory.
+//! When a member is fenced, a marker file records which revision log holds the bad state, so that a restart does not
+//! trust it again. The state is then saved in a new directory below [`DIRECTORY`]: hard links to its checkpoints and
+//! revision log segments, a copy of the write-ahead log, and the applied index. Until that is durable, the member
+//! writes no checkpoint and installs no other state. [`crate::salvage`] reads such a directory.
 //!
-//! Nothing deletes a complete quarantine directory, or the files that earlier versions put directly into [`DIRECTORY`].
+//! Nothing deletes a complete quarantine directory, or the files that older releases put directly into [`DIRECTORY`].
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use cetera_storage::{checkpoint, datadir};
 pub const DIRECTORY: &str = "wrong-state";
 /// Completes a quarantine directory. Holds the applied index in decimal, or nothing if that is unknown.
 pub(crate) const APPLIED_FILE: &str = "applied-index";
-/// Delay before a failed attempt is repeated.
+/// Delay before a failed attempt is retried.
 const RETRY_MS: u64 = 1_000;
 
 /// Tracks whether the state of a fenced member still has to be saved.
@@ -34,7 +34,7 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// The quarantine of a member that starts with `state`.
+    /// Creates the tracker for a member that starts with `state`.
     pub(crate) fn new(is_fenced: bool, state: &State) -> Self {
         let mut quarantine = Self { is_resumed: is_fenced, ..Self::default() };
         if is_fenced {
@@ -43,17 +43,17 @@ impl Quarantine {
         quarantine
     }
 
-    /// The member was fenced with `state`.
+    /// Records that the member was fenced with `state`.
     pub(crate) fn request(&mut self, state: &State) {
         self.pending.get_or_insert((state.applied_index(), state.applied_term()));
     }
 
-    /// Whether the files of the state must stay as they are, because they are not saved yet.
+    /// Returns whether the state's files must be left unchanged because they are not saved yet.
     pub(crate) fn is_pending(&self) -> bool {
         self.pending.is_some()
     }
 
-    /// The job that saves the state over revision log `log`, if one is due.
+    /// Returns the job that saves the state with revision log `log`, if one is due.
     pub(crate) fn job(&mut self, log: u32, wal: &WalReader, now_ms: u64) -> Option<SaveState> {
         let applied = self.pending.filter(|_| now_ms >= self.not_before_ms)?;
         self.not_before_ms = u64::MAX;
@@ -92,10 +92,10 @@ impl SaveState {
     }
 }
 
-/// Durably notes that the state over revision log `log` is wrong. `member` is the directory of the logs.
+/// Durably marks the state with revision log `log` as bad. `member` is the directory that contains the logs.
 ///
 /// # Errors
-/// The file system's.
+/// Returns any file system error.
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     match vfs.create(&member.join(mark_name(log))) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -103,19 +103,19 @@ pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     }
 }
 
-/// The revision logs over which a wrong state stands, or stood when this member stopped.
+/// Returns the numbers of the revision logs that are marked as bad.
 ///
 /// # Errors
-/// The file system's.
+/// Returns any file system error.
 pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
     let number = |name: &String| u32::from_str_radix(name.strip_prefix(DIRECTORY)?.strip_prefix('.')?, 16).ok();
     Ok(vfs.list(member)?.iter().filter_map(number).collect())
 }
 
-/// Removes the mark of `log`: it is trusted again, or gone.
+/// Removes the marker of `log`, which is trusted again or has been replaced.
 ///
 /// # Errors
-/// The file system's.
+/// Returns any file system error.
 pub fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     vfs.remove(&member.join(mark_name(log)))?;
     vfs.sync_dir(member)
@@ -125,11 +125,11 @@ fn mark_name(log: u32) -> String {
     format!("{DIRECTORY}.{log:08x}")
 }
 
-/// Completes a repair: removes the states older than the checkpoint at `index` over revision log `log`, after making sure
-/// that the marked ones are in quarantine.
+/// Completes a repair: quarantines any marked states, then removes the states older than the checkpoint at `index` with
+/// revision log `log`.
 ///
 /// # Errors
-/// The file system's. Nothing is removed that is not saved.
+/// Returns any file system error. A marked state is never removed before it is saved.
 pub fn set_aside(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: u32) -> io::Result<()> {
     finish_repair(vfs, checkpoints, index, log).map(drop)
 }
@@ -139,7 +139,7 @@ pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: 
     let member = member_of(checkpoints)?;
     let mut last = None;
     for wrong in marked(vfs, member)?.into_iter().filter(|number| *number < log) {
-        // Already saved, unless an earlier version began this repair.
+        // Already saved, unless an older release began this repair.
         last = Some(save(vfs, checkpoints, wrong, None)?);
         unmark(vfs, member, wrong)?;
     }
@@ -148,8 +148,8 @@ pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: 
     Ok(last)
 }
 
-/// Saves the state over revision log `log`, unless its mark names a quarantine directory already. `applied` is its applied
-/// index with the log that leads there, or `None` if the state has been replaced.
+/// Saves the state with revision log `log`, unless its marker already names a quarantine directory. `applied` holds its
+/// applied index and the write-ahead log up to that index, or is `None` if the state has been replaced.
 fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalReader)>) -> io::Result<PathBuf> {
     let member = member_of(checkpoints)?;
     let (root, mark) = (member.join(DIRECTORY), member.join(mark_name(log)));
@@ -176,7 +176,7 @@ fn save(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
     let clear = || vfs.list(&dir)?.iter().try_for_each(|name| vfs.remove(&dir.join(name)));
     clear()?;
     if let Err(error) = fill(vfs, checkpoints, log, applied, &dir) {
-        // A full disk needs the space back. The next attempt clears the directory otherwise.
+        // Free the space in case the disk is full. If this fails, the next attempt clears the directory.
         let _ = clear();
         return Err(error);
     }
@@ -202,7 +202,7 @@ fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
     if let Some((_, wal)) = applied {
         wal.copy_to(vfs, dir)?;
     } else {
-        // An earlier version may have stopped halfway through moving the files.
+        // An older release may have stopped halfway through moving the files.
         let flat = member.join(DIRECTORY);
         keep_checkpoints(&flat)?;
         for name in vfs.list(&flat)?.iter().filter(|name| name.starts_with(&format!("{log_name}-"))) {

@@ -1,27 +1,27 @@
-//! When this member stands for election after the leader's process is gone.
+//! Schedules an early election after the leader's process has exited.
 //!
-//! There is no need to wait for a timeout that is there for partitions. The survivors stand in turns, by their ids, each a
-//! few milliseconds after the one before it, some of them random.
+//! The election timeout exists to detect partitions, so there is no need to wait for it here. The surviving voters
+//! campaign in order of member ID, a few milliseconds apart and with random jitter.
 
 use cetera_rng::Rng;
 
 use crate::limits;
 
-/// See the module.
+/// The schedule of an early election.
 #[derive(Debug)]
 pub(crate) struct Failover {
     election: Option<Election>,
     rng: Rng,
 }
 
-/// An election that was begun early.
+/// An early election in progress.
 #[derive(Copy, Clone, Debug)]
 struct Election {
-    /// When to stand (again).
+    /// When to campaign next.
     at_ms: u64,
-    /// How long an election is given from now on: longer with each that came to nothing, because disks may be slow.
+    /// Time allowed for the next round. It doubles after each failed round, because disks may be slow.
     round_ms: u64,
-    /// What is wrong then is more than a lost leader: the election timeout takes over.
+    /// When to give up and fall back to the election timeout, because more than the leader must have failed.
     until_ms: u64,
 }
 
@@ -39,22 +39,22 @@ impl Failover {
         self.election = None;
     }
 
-    /// Whether a lost leader has no successor yet, and it is not for the election timeout to find one.
+    /// Returns whether an early election is in progress and has not timed out.
     pub(crate) fn is_under_way(&self, now_ms: u64) -> bool {
         self.election.is_some_and(|election| now_ms < election.until_ms)
     }
 
-    /// Whether it was begun, and not ended.
+    /// Returns whether an early election was started and has not been ended.
     pub(crate) fn is_begun(&self) -> bool {
         self.election.is_some()
     }
 
-    /// When this member stands, if nobody leads before.
+    /// Returns when this member will campaign, unless a leader emerges first.
     pub(crate) fn stands_at_ms(&self) -> Option<u64> {
         self.election.map(|election| election.at_ms)
     }
 
-    /// This member stood: how long that election is given.
+    /// Returns the time allowed for the campaign that this member just started, and doubles it for the next one.
     pub(crate) fn next_round_ms(&mut self) -> u64 {
         let Some(election) = &mut self.election else { return limits::FAILOVER_ROUND_MS };
         let round_ms = election.round_ms;
@@ -62,16 +62,18 @@ impl Failover {
         round_ms
     }
 
-    /// Another member stands: it is given as long as this one would be.
+    /// Returns the time allowed for another member's campaign, which is the same as for this member's.
     pub(crate) fn round_ms(&self) -> Option<u64> {
         self.election.map(|election| election.round_ms)
     }
 
-    /// Stands `after_ms` from now at the earliest. So many voters (`before_me`) have their turn first.
+    /// Schedules a campaign at least `after_ms` from now, after the `before_me` voters with lower IDs have had their
+    /// turn.
     pub(crate) fn stand_later(&mut self, after_ms: u64, before_me: u64, now_ms: u64) {
         let Some(election) = &mut self.election else { return };
         let random = self.rng.within(1, limits::FAILOVER_STEP_MS);
-        // Wider from round to round: where members are far apart, those who stand within a message's way split the votes.
+        // Widen the spacing with each round. Members that campaign within one network delay of each other split the
+        // vote.
         let spread = before_me * (limits::FAILOVER_STEP_MS + after_ms) + random;
         election.at_ms = election.at_ms.max(now_ms + after_ms + spread);
     }

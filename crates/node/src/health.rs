@@ -1,12 +1,17 @@
-//! Whether this member's state is to be trusted.
+//! Decides whether this member's state can be trusted.
 //!
-//! Equal raft logs give equal states; a fault of memory, of a disk or of this program may break that. So members tell each
-//! other the hashes of their states ([`Reports`]). One whose state is not what a majority of voters has fences itself, as
-//! does one that finds what it stored damaged: it serves no reads, takes no proposals, does not lead, and is given a state
-//! by the leader. Its log and its votes are not in doubt, so it goes on acknowledging and voting for others.
+//! Equal Raft logs produce equal states, unless memory, a disk or a bug interferes. Members therefore exchange state
+//! hashes ([`Reports`]). A member fences itself if its state differs from a majority of voters or it finds corrupt
+//! data. A fenced member rejects reads and proposals, does not lead, and receives a new state from the leader. Its log
+//! is not in doubt, so it keeps acknowledging entries and voting for others.
 //!
-//! If no majority agrees, the leader raises the CORRUPT alarm and writes stop everywhere, as in etcd. A running member whose
-//! state cannot be confirmed equal is reported as unverified ([`Verified`]), so a gap in the comparison is never silent.
+//! If no majority agrees, the leader raises the CORRUPT alarm and writes stop everywhere, as in etcd.
+//!
+//! Invariants:
+//!
+//! - Hashes are compared only at the same applied index, and full state hashes only if both members have also finished
+//!   the same compaction.
+//! - A running peer's state is confirmed equal within a minute, or the peer is reported as unverified ([`Verified`]).
 
 mod reports;
 mod verified;
@@ -21,38 +26,38 @@ use self::reports::{Reports, Verdict};
 use self::verified::Verified;
 use crate::limits;
 
-/// What a member knows of its state.
+/// How far a member trusts its own state.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Trust {
-    /// Nothing against it.
+    /// No problem is known.
     #[default]
     Sound,
-    /// It differs from a majority's.
+    /// The state differs from the majority's, or contains corrupt data.
     Wrong,
-    /// It could not be read in full: entries were left out, and no more are applied to it.
+    /// An entry could not be applied because of corruption. Only membership changes are applied from then on.
     Broken,
 }
 
-/// What is to be done about the state.
+/// The action that a state comparison calls for.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Finding {
-    /// Nothing.
+    /// No action.
     Sound,
-    /// This member is to fence itself.
+    /// This member must fence itself.
     Wrong,
-    /// All writes are to stop: states differ, and nobody can say which of them are wrong.
+    /// All writes must stop, because states differ and no majority agrees.
     Undecided,
 }
 
-/// See the module.
+/// The health of this member's state, and the reports from its peers.
 #[derive(Debug)]
 pub(crate) struct Health {
     trust: Trust,
-    /// Compaction, or a rewrite, cannot go on: it needs a record that is damaged.
+    /// A compaction or rewrite is blocked by a corrupt record.
     met_damage: bool,
     reports: Reports,
     verified: Verified,
-    /// Since when states differ and no majority agrees.
+    /// When states were first found to differ without a majority.
     undecided_since_ms: Option<u64>,
 }
 
@@ -67,64 +72,65 @@ impl Health {
         }
     }
 
-    /// Whether this member serves nobody.
+    /// Returns whether this member is fenced.
     pub(crate) fn is_fenced(&self) -> bool {
         self.trust != Trust::Sound
     }
 
-    /// Whether the state cannot be read: nothing is applied to it any more, and no checkpoint made of it.
+    /// Returns whether the state is unreadable, in which case requests are not applied and no checkpoint is written.
     pub(crate) fn is_broken(&self) -> bool {
         self.trust == Trust::Broken
     }
 
-    /// Whether work in the background stands still for damage.
+    /// Returns whether corruption is blocking background work.
     pub(crate) fn has_met_damage(&self) -> bool {
         self.met_damage
     }
 
-    /// Work in the background needs a record that is damaged.
+    /// Records that background work hit a corrupt record.
     pub(crate) fn meet_damage(&mut self) {
         self.met_damage = true;
     }
 
-    /// The state is not to be trusted. The others are told at once: what this member said last would count on.
+    /// Fences this member. The next report is sent immediately, because peers would otherwise keep relying on the last
+    /// one.
     pub(crate) fn fence(&mut self, trust: Trust) {
         self.trust = trust;
         self.reports.hurry();
     }
 
-    /// The state is another one now, taken over from the leader.
+    /// Resets the health after a state from the leader was installed.
     pub(crate) fn state_replaced(&mut self, now_ms: u64) {
         *self = Self::new(Trust::Sound);
         self.reports.put_off(now_ms);
     }
 
-    /// An entry was applied.
+    /// Records the state after an entry was applied.
     pub(crate) fn applied(&mut self, state: &State) {
         self.reports.note(state);
     }
 
-    /// Whether the others are to be told about the state now.
+    /// Returns whether a report is due.
     pub(crate) fn is_report_due(&self, now_ms: u64) -> bool {
         self.reports.is_due(now_ms)
     }
 
-    /// What the others are told. `members` are all there are.
+    /// Builds the report for the other members.
     pub(crate) fn report(&mut self, state: &State, now_ms: u64) -> StateReport {
         let mut states = self.reports.take(state, now_ms);
         if self.is_broken() {
-            // What entries were left out of is no state: two such members would agree.
+            // Send no hashes after skipping entries, or two members that skipped the same ones would agree.
             states.clear();
         }
         StateReport { states, fenced: self.is_fenced() }
     }
 
-    /// Another member told about its state.
+    /// Stores a report from another member.
     pub(crate) fn hear(&mut self, member: u64, report: StateReport) {
         self.reports.hear(member, report);
     }
 
-    /// Whether one did since this was asked last.
+    /// Returns whether a report has arrived since the last call.
     pub(crate) fn has_heard(&mut self) -> bool {
         self.reports.has_heard()
     }
@@ -138,7 +144,7 @@ impl Health {
         now_ms: u64,
     ) -> Finding {
         let (voters, is_damaged) = (state.conf_state().voters, state.store().log().is_damaged());
-        // Another voter must be there that may lead and give this member its state.
+        // Fence only if another healthy voter is running that can lead and repair this member.
         if (self.met_damage || is_damaged) && self.reports.sound().any(|it| voters.contains(&it) && is_there(it)) {
             return Finding::Wrong;
         }
@@ -155,7 +161,7 @@ impl Health {
         Finding::Sound
     }
 
-    /// The revision that `member` reported to be compacted to at or before log index `through`, or -1.
+    /// Returns the compaction revision that `member` reported at or before log index `through`, or -1.
     pub(crate) fn compaction_of(&self, member: u64, through: u64) -> i64 {
         self.reports.compaction_of(member, through)
     }
@@ -166,18 +172,18 @@ impl Health {
         self.verified.update(comparable.map(|member| (member, self.reports.confirmation(member))), now_ms)
     }
 
-    /// Running members whose state could not be confirmed equal for [`limits::UNVERIFIED_MS`].
+    /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].
     pub(crate) fn unverified(&self) -> Arc<Vec<u64>> {
         self.verified.overdue()
     }
 
-    /// Whether a member said last that it serves nobody.
+    /// Returns whether `member` was fenced in its last report.
     pub(crate) fn is_known_fenced(&self, member: u64) -> bool {
         self.reports.fenced().contains(&member)
     }
 
-    /// Members that this one, as leader, is to give its state: all that serve nobody, and those that said so since this was
-    /// asked last. `None` while it may be this member whose state is wrong.
+    /// Returns all fenced members, and those that reported being fenced since the last call, for the leader to repair.
+    /// Returns `None` while this member's own state might be the wrong one.
     pub(crate) fn take_asking(&mut self) -> Option<(BTreeSet<u64>, Vec<u64>)> {
         if self.undecided_since_ms.is_some() {
             return None;
@@ -186,7 +192,7 @@ impl Health {
         Some((self.reports.fenced().clone(), asking))
     }
 
-    /// Only these are members now.
+    /// Discards the reports of former members.
     pub(crate) fn retain_members(&mut self, is_member: impl Fn(u64) -> bool) {
         self.reports.retain(is_member);
     }

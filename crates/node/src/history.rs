@@ -1,20 +1,25 @@
 //! Identifies the history of a cluster, so that members of different histories never work together.
 //!
-//! Member and cluster IDs are derived from flags, so they repeat when an operator bootstraps again, restores a snapshot or
-//! forces a new cluster. Raft would treat the unrelated logs as one. A [`History`] tells them apart. Every message between
-//! members carries the sender's history, and [`Peers`] decides whether the receiver may act on it.
+//! Member and cluster IDs are derived from flags, so they repeat when an operator bootstraps again, restores a snapshot
+//! or forces a new cluster. Raft would treat the unrelated logs as one. A [`History`] tells them apart. Every message
+//! between members carries the sender's history, and [`Peers`] decides whether the receiver may act on it.
 //!
 //! A history gets its ID in one of three ways:
 //!
 //! - A sole initial member picks a random ID at startup.
-//! - Among several initial members, the first leader commits a no-op request with a random value. Its fingerprint is the ID.
-//! - A member without an ID (a joiner or a late initial member) adopts the ID of the first compatible member that contacts
-//!   it.
+//! - Among several initial members, the first leader commits a no-op request with a random value. Its fingerprint is
+//!   the ID.
+//! - A member without an ID (a joiner or a late initial member) adopts the ID of the first compatible member that
+//!   contacts it.
 //!
 //! `--force-new-cluster` keeps the ID and starts a new branch, which is a different history.
 //!
-//! Invariants: the ID is durable before any message that carries it leaves, and a member proposes nothing before it has an
-//! ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data directory.
+//! Invariants:
+//!
+//! - Members of different histories never vote for, replicate to or repair each other.
+//! - The ID is durable before any message that carries it is sent, and a member proposes no client request before it
+//!   has an ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data
+//!   directory.
 
 mod file;
 mod peers;
@@ -46,33 +51,33 @@ impl History {
     /// The history of a member that runs an older release, which sends none.
     pub const LEGACY: History = History { origin: 0, id: 1, branch: 0 };
 
-    /// The history of the member that sent a message with this stamp.
+    /// Returns the history of the member that sent a message with this stamp.
     pub fn of(stamp: Option<&HistoryStamp>) -> History {
         stamp.map_or(Self::LEGACY, |stamp| History { origin: stamp.origin, id: stamp.id, branch: stamp.branch })
     }
 
-    /// This origin with a new ID made from `random`.
+    /// Returns this history with a new ID derived from `random`.
     pub(crate) fn decided(self, random: u64) -> History {
         History { id: random.max(Self::LEGACY.id + 1), ..self }
     }
 
-    /// The history that `--force-new-cluster` starts from this one.
+    /// Returns the history that `--force-new-cluster` branches from this one.
     pub(crate) fn branched(self, random: u64) -> History {
         let parent = if self.is_decided() { self } else { self.decided(random) };
         History { branch: parent.branch.wrapping_add(1 + random % (1 << 40)), ..parent }
     }
 
-    /// Whether it has an ID.
+    /// Returns whether the history has an ID.
     pub fn is_decided(self) -> bool {
         self.id != 0
     }
 
-    /// Whether an older release started the cluster. All such clusters have the same ID.
+    /// Returns whether an older release bootstrapped the cluster. All such clusters have the same ID.
     pub fn is_legacy(self) -> bool {
         self.id == Self::LEGACY.id
     }
 
-    /// Whether the log starts from a restored snapshot.
+    /// Returns whether the log starts from a restored snapshot.
     pub fn is_restored(self) -> bool {
         self.has_known_origin() && self.origin != EMPTY_ORIGIN
     }
@@ -81,12 +86,13 @@ impl History {
         self.origin != 0 && self.origin != REPLAYED_ORIGIN
     }
 
-    /// Whether a member of this history joined the cluster of `other` without its restored data, as older releases allowed.
+    /// Returns whether a member of this history joined the cluster of `other` without its restored data, as older
+    /// releases allowed.
     pub(crate) fn lacks_data_of(self, other: History) -> bool {
         self.origin == REPLAYED_ORIGIN && other.is_restored()
     }
 
-    /// Why the two cannot be the same history, if they cannot.
+    /// Returns the reason that the two cannot be the same history, if any.
     pub fn conflict_with(self, other: History) -> Option<Conflict> {
         // A cluster of unknown origin may be the one that the restore is meant to replace.
         let cannot_verify = |one: History, other: History| {
@@ -107,7 +113,7 @@ impl History {
         }
     }
 
-    /// Whether a removal recorded in `other` applies to a member of this history.
+    /// Returns whether a removal recorded in `other` applies to a member of this history.
     pub fn accepts_removal_by(self, other: History) -> bool {
         match self.conflict_with(other) {
             // A restored member may have the ID of a member that an earlier cluster removed.
@@ -176,7 +182,8 @@ pub struct HistoryStatus {
     pub history: History,
     /// Running members that belong to another history, by ID.
     pub conflicts: Vec<(u64, Conflict)>,
-    /// The member met another history and has had no leader since. It refuses requests, because its data may be obsolete.
+    /// The member encountered another history and has had no leader since. It rejects requests, because its data may be
+    /// obsolete.
     pub isolated: bool,
 }
 

@@ -1,7 +1,7 @@
-//! Work that takes long and does not order anything: done beside the node, on a thread of the shell.
+//! Defines the background jobs that the shell runs on other threads.
 //!
-//! A job owns all it needs (a snapshot of the state, a plan), so that the node goes on meanwhile; what it found comes
-//! back as [`JobDone`]. Jobs of one kind never overlap.
+//! A job owns all of its inputs (such as a snapshot of the state or a rewrite plan), so the node keeps running in the
+//! meantime. The result comes back as a [`JobDone`]. Jobs of the same kind never overlap.
 
 use std::fmt;
 use std::io;
@@ -26,82 +26,83 @@ use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 
-/// Bytes of the revision log that one look takes in: members that lag wait behind it.
+/// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.
 const LOOK_BYTES: u64 = 8 << 20;
 
-/// One piece of background work.
+/// A background job.
 pub enum Job {
-    /// Syncs the revision log, so that the checkpoint that follows has little to wait for.
+    /// Syncs the revision log, so that the following checkpoint has little left to sync.
     SyncLog(SyncJob),
     /// Writes the state at an applied index to a checkpoint file.
     Checkpoint {
         /// Applied index of the state.
         index: u64,
-        /// Number of the directory of its revision log.
+        /// Directory number of its revision log.
         log: u32,
         /// The state.
         state: Box<StateCheckpoint>,
-        /// What becomes a snapshot to be sent with it, if one is wanted.
+        /// The rest of the snapshot, if this checkpoint is to be sent to another member.
         snapshot: Option<NewSnapshot>,
     },
-    /// Copies the live records of some segments of the revision log together.
+    /// Merges the live records of several revision log segments.
     Rewrite(Box<StoreRewrite>),
-    /// Computes the hash that a compaction leaves behind (D-4).
+    /// Computes the hash of a compaction (D-4).
     CompactionHash(Box<CompactionHash>),
     /// Reads entries back from the write-ahead log.
     FetchEntries(FetchEntries),
-    /// Applies to a state that this member was given what its log holds behind it.
+    /// Applies entries from the write-ahead log to a replacement state.
     CatchUp(CatchUp),
-    /// Reads the next piece of the revision log, from this revision on. What it finds damaged the log itself remembers.
+    /// Scrubs the next part of the revision log, starting at this revision. The log itself records any corruption
+    /// found.
     LookForDamage(LogReader, Revision),
-    /// Notes, for the next start, that the state over this revision log is wrong.
+    /// Marks the state with this revision log as bad, for the next startup.
     MarkWrong {
-        /// Number of its directory.
+        /// Directory number of the revision log.
         log: u32,
     },
     /// Saves the state of a fenced member in a quarantine directory.
     Quarantine(SaveState),
-    /// Removes what belongs to states older than the one at this checkpoint.
+    /// Removes the files of states older than this checkpoint.
     RemoveOlder {
-        /// Its applied index.
+        /// Applied index of the checkpoint.
         index: u64,
-        /// Number of the directory of its revision log.
+        /// Directory number of its revision log.
         log: u32,
-        /// The older state was wrong: this completes a repair.
+        /// Whether the older state was bad, in which case this completes a repair.
         evidence: bool,
     },
 }
 
-/// Which jobs may wait for which: those of a lane are done one after the other, in order.
+/// A job queue. Jobs in the same lane run sequentially, in order.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Lane {
-    /// Writes much, and takes seconds.
+    /// Write-heavy jobs that can take seconds.
     Work,
-    /// Reads little, and somebody waits for it.
+    /// Short, latency-sensitive reads.
     Reads,
 }
 
-/// Entries that a member needs and memory has not.
+/// A range of entries that a lagging member needs and that is no longer in memory.
 pub struct FetchEntries {
     pub(crate) wal: WalReader,
     pub(crate) low: u64,
-    /// Not this one.
+    /// Exclusive.
     pub(crate) high: u64,
 }
 
-/// A state that lacks entries which only the disk has.
+/// A replacement state that needs entries that are no longer in memory.
 pub struct CatchUp {
     pub(crate) given: Box<PreparedSnapshot>,
     pub(crate) wal: WalReader,
-    /// The last of them.
+    /// The last entry to apply.
     pub(crate) through: u64,
 }
 
-/// A snapshot but for its checkpoint.
+/// The parts of a snapshot other than its checkpoint file.
 pub struct NewSnapshot {
     pub(crate) id: u64,
     pub(crate) metadata: raftpb::SnapshotMetadata,
-    /// Open segments of the revision log, by id, in the order of the manifest.
+    /// Open revision log segments with their IDs, in manifest order.
     pub(crate) segments: Vec<(u32, Arc<dyn File>)>,
 }
 
@@ -122,83 +123,83 @@ impl fmt::Debug for Job {
     }
 }
 
-/// What a job that failed was for.
+/// The kind of job that failed.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Work {
-    /// A checkpoint: its sync, or its file.
+    /// Syncing the revision log for a checkpoint, or writing the checkpoint file.
     Checkpoint,
     /// A rewrite of the revision log.
     Rewrite,
-    /// The hash that a compaction leaves behind.
+    /// Computing the hash of a compaction.
     CompactionHash,
-    /// Bringing the state that a member was given up to date.
+    /// Bringing a replacement state up to date.
     CatchUp,
-    /// Reading through the revision log.
+    /// Scrubbing the revision log.
     LookForDamage,
-    /// Marking a wrong state, or moving its files aside.
+    /// Marking a bad state, or moving its files aside.
     KeepEvidence,
     /// Saving the state of a fenced member.
     Quarantine,
 }
 
 impl Work {
-    /// For people.
+    /// Returns a description for log messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Checkpoint => "checkpoint",
             Self::Rewrite => "rewrite",
             Self::CompactionHash => "compaction hash",
             Self::CatchUp => "applying the log to a new state",
-            Self::LookForDamage => "looking for damage",
-            Self::KeepEvidence => "keeping a wrong state apart",
+            Self::LookForDamage => "checking the revision log for corruption",
+            Self::KeepEvidence => "marking or quarantining a bad state",
             Self::Quarantine => "saving this member's state before it is repaired",
         }
     }
 }
 
-/// What became of a job.
+/// The result of a job.
 pub enum JobDone {
-    /// The revision log is synced up to where it was.
+    /// The revision log is synced up to its end at the time the job was created.
     LogSynced,
     /// The checkpoint at this index is durable.
     Checkpoint {
         /// Its applied index.
         index: u64,
-        /// Its length.
+        /// Its size in bytes.
         bytes: u64,
-        /// The revision log's files as it names them: older ones may go.
+        /// The revision log segments that it references. Other retired segments may be removed.
         manifest: LogManifest,
-        /// The snapshot that was wanted with it.
+        /// The snapshot, if one was requested.
         snapshot: Option<Arc<SnapshotFiles>>,
     },
-    /// The copies are durable; the index must be pointed at them.
+    /// The rewritten segments are durable, and the index must be updated to point to them.
     Rewrite(Box<RewriteDone>),
-    /// The hash at the compacted revision, to be remembered.
+    /// The hash at the compacted revision.
     CompactionHash(HashKv),
-    /// Entries from `low` on; `None` if they are not there any more.
+    /// Entries read from the write-ahead log.
     Fetched {
-        /// The first.
+        /// The first index.
         low: u64,
-        /// They.
+        /// The entries, or `None` if they are no longer available.
         entries: Option<Vec<Entry>>,
     },
-    /// The state has them.
+    /// The replacement state has applied the requested entries.
     CaughtUp(Box<PreparedSnapshot>),
-    /// What is older is gone, as far as it could be removed.
+    /// The older files were removed, as far as possible.
     Removed,
-    /// The next start knows that the state is wrong.
+    /// The bad state is durably marked.
     Marked,
     /// The state of the fenced member is durable in this directory.
     Quarantined(PathBuf),
     /// A repair is complete. The replaced state remains in this directory.
     Repaired(PathBuf),
-    /// The revision log was looked through, or there is more of it from here on.
+    /// A scrub job finished. Holds the position to resume from, or `None` at the end of the log.
     Looked(Option<(LogReader, Revision)>),
-    /// It failed; nothing changed. A failed checkpoint or rewrite is tried again later.
+    /// The job failed and changed nothing. A failed checkpoint or rewrite is retried later.
     Failed {
-        /// What was tried.
+        /// The kind of job.
         what: Work,
-        /// Why it failed.
+        /// The error message.
         error: String,
     },
 }
@@ -223,7 +224,7 @@ impl fmt::Debug for JobDone {
 }
 
 impl Job {
-    /// Where it is to be done.
+    /// Returns the lane in which the job runs.
     pub fn lane(&self) -> Lane {
         match self {
             Self::FetchEntries(_) | Self::LookForDamage(..) => Lane::Reads,
@@ -231,7 +232,7 @@ impl Job {
         }
     }
 
-    /// Does the work, on whatever thread it is called. `checkpoints` is the directory for checkpoint files.
+    /// Runs the job on the calling thread. `checkpoints` is the checkpoint directory.
     pub fn run(self, vfs: &Arc<dyn Vfs>, checkpoints: &Path) -> JobDone {
         match self {
             Self::SyncLog(sync) => match sync.run() {
@@ -264,7 +265,7 @@ impl Job {
                 Err(error) => JobDone::Failed { what: Work::Quarantine, error: error.to_string() },
             },
             Self::RemoveOlder { index, log, evidence } => {
-                // On a full disk there is one with the next checkpoint.
+                // If the disk is full, the next checkpoint gets a copy instead.
                 let _ = checkpoint::keep_copy(vfs, checkpoints, index, log);
                 if evidence {
                     return match evidence::finish_repair(vfs.as_ref(), checkpoints, index, log) {
@@ -273,7 +274,7 @@ impl Job {
                         Err(error) => JobDone::Failed { what: Work::KeepEvidence, error: error.to_string() },
                     };
                 }
-                // What cannot be removed now is removed by the next start.
+                // The next startup removes anything that cannot be removed now.
                 let _ = checkpoint::remove_older(vfs.as_ref(), checkpoints, index, log);
                 if let Some(member) = checkpoints.parent() {
                     let _ = datadir::remove_logs(vfs.as_ref(), member, |number| number < log);
@@ -292,7 +293,7 @@ impl Job {
     }
 }
 
-/// Chunks go into a checkpoint.
+/// Writes state chunks to a checkpoint file.
 pub(crate) struct Sink(pub(crate) CheckpointWriter);
 
 impl ChunkSink for Sink {
@@ -314,7 +315,7 @@ impl FetchEntries {
         found.into_iter().map(|entry| decode(entry).ok()).collect()
     }
 
-    /// A bug: the entries are those one further on.
+    /// Injected bug: returns the entries shifted by one index.
     fn read_shifted(&self) -> Option<Vec<Entry>> {
         let entries = self.read(self.low + 1)?;
         Some(entries.into_iter().map(|entry| Entry { index: entry.index - 1, ..entry }).collect())
@@ -329,7 +330,7 @@ impl CatchUp {
     }
 }
 
-/// Durable when it returns; older checkpoints are removed then, and a failure to do so is no failure of the new one.
+/// Writes a durable checkpoint, then removes older ones. Failing to remove them is not an error.
 fn write_checkpoint(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -343,10 +344,10 @@ fn write_checkpoint(
     state.write(&mut sink).map_err(|error| error.to_string())?;
     let path = sink.0.finish().map_err(|error| error.to_string())?;
     let bytes = vfs.open(&path).and_then(|file| file.len()).unwrap_or(0);
-    // Before the one before it goes, so that there are two of one of them at every moment.
+    // Copy the new checkpoint before removing the old one, so that one of them always has two copies.
     let _ = checkpoint::keep_copy(vfs, dir, index, log);
     let _ = checkpoint::remove_older(vfs.as_ref(), dir, index, log);
-    // A snapshot that cannot be opened is asked for again.
+    // If the files cannot be opened, the snapshot is requested again.
     let snapshot = snapshot.and_then(|new| files_of(vfs, &path, &manifest, new).ok());
     Ok((bytes, manifest, snapshot.map(Arc::new)))
 }
@@ -360,7 +361,7 @@ fn files_of(
     let file = vfs.open(checkpoint)?;
     let mut files = vec![(SnapshotFile { segment: None, bytes: file.len()? }, file)];
     for (info, (id, file)) in manifest.segments.iter().zip(new.segments) {
-        assert_eq!(info.id, id, "the files are the manifest's");
+        assert_eq!(info.id, id, "the open segments must match the manifest");
         files.push((SnapshotFile { segment: Some(id), bytes: info.bytes }, file));
     }
     Ok(SnapshotFiles { id: new.id, metadata: new.metadata, files })

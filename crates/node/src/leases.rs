@@ -1,11 +1,17 @@
-//! Leases at this member: how long they live, who asks about them, and what the raft log is to say of them.
+//! Manages lease deadlines, lease requests, and the lease entries that the leader must propose.
 //!
-//! The replicated table (state) knows which leases there are; only the leader's [`Lessor`] holds time over them. A renewal
-//! is answered from memory after a confirmed round, with two exceptions that wait for the raft log: a lease whose revocation
-//! is proposed, and one of which less than its full time is recorded. The record must be gone before the renewal is
-//! acknowledged, or a successor would count from it.
+//! The replicated lease table says which leases exist, but only the leader's [`Lessor`] tracks their deadlines. A
+//! renewal is served from memory after a confirmation round. It waits for the Raft log in two cases: the lease's
+//! revocation has been proposed, or the log records a remaining TTL below the full TTL. That record must be cleared
+//! before the renewal is acknowledged, or the next leader would use it.
 //!
-//! Nothing here proposes or sends: the node takes what is due, and says what became of it.
+//! This module never proposes or sends anything. The node takes the work that is due and reports the outcome.
+//!
+//! Invariants:
+//!
+//! - No lease expires before its deadline, and no renewal succeeds once its revocation is proposed.
+//! - No renewal is acknowledged while the log records less than the full TTL.
+//! - After a process pause, nothing expires until the renewals that waited during the pause have been processed.
 
 mod asks;
 mod due;
@@ -28,25 +34,25 @@ use crate::limits;
 use crate::read::{Asker, LeaseWant};
 use crate::replies::{Replies, refuse_all};
 
-/// See the module.
+/// This member's lease state.
 pub(crate) struct Leases {
     lessor: Lessor,
     records: Records,
-    /// Revocations proposed and not applied, by request id, with the lease and what its end costs.
+    /// Proposed but unapplied revocations by request ID, with the lease and its weight.
     revocations: HashMap<u64, (i64, usize)>,
-    /// Keep-alives that wait for what the raft log does to their lease.
+    /// Keep-alives that wait for a log entry about their lease to be applied.
     delayed: BTreeMap<i64, Vec<Delayed>>,
-    /// Questions of this member's clients, on their way to the leader.
+    /// Requests from this member's clients that are being forwarded to the leader.
     asks: Asks,
-    /// Answers to other members' questions, by member, for the end of the step.
+    /// Responses to forwarded requests, by member. Sent at the end of the step.
     answers: BTreeMap<u64, Vec<LeaseReply>>,
-    /// How long a question may be under way.
+    /// The request timeout.
     timeout_ms: u64,
-    /// Keep-alives that moved a deadline and were not told of yet.
+    /// Renewals not yet reported to the metrics.
     renewed: u32,
 }
 
-/// A keep-alive that waits for the raft log.
+/// A keep-alive that waits for the Raft log.
 #[derive(Copy, Clone, Debug)]
 struct Delayed {
     asker: Asker,
@@ -67,21 +73,23 @@ impl Leases {
         }
     }
 
-    /// The term in which this member holds time over leases, if it does.
+    /// Returns the term in which this member is the primary lessor, if it is.
     pub(crate) fn primary_in(&self) -> Option<u64> {
         self.lessor.primary_in()
     }
 
-    /// This member leads and has applied an entry of its term.
+    /// Makes this member the primary lessor. It must be the leader and have applied an entry of its term.
     pub(crate) fn promote(&mut self, term: u64, table: &LeaseTable, now_ms: u64, extend_ms: u64) {
         self.forget_proposed();
         let leases = table.iter().map(|(id, lease)| (id, lease.ttl, lease.remaining_ttl));
         self.lessor.promote(term, leases, now_ms, extend_ms);
     }
 
-    /// Leadership, and with it the time of leases, is another's, and whoever waits for it, also for a confirmed round
-    /// (`in_rounds`), is asked for there. Without a successor this member may be cut off: then a client's keep-alive that
-    /// nobody confirmed ends in an error, so that it may try another member (L-8).
+    /// Stops being the primary lessor, and queues local clients' pending requests for the next leader. `in_rounds`
+    /// holds the requests that were waiting for a confirmation round.
+    ///
+    /// Without a successor, this member may be partitioned. Unconfirmed keep-alives then fail, so that their clients
+    /// can try another member (L-8).
     pub(crate) fn demote(
         &mut self,
         has_successor: bool,
@@ -108,24 +116,24 @@ impl Leases {
         }
     }
 
-    /// What an earlier term proposed about leases is decided: all of it is applied, or none of it ever will be.
+    /// Forgets the lease proposals of earlier terms. Each has been applied or never will be.
     fn forget_proposed(&mut self) {
         self.revocations.clear();
         self.records = Records::default();
     }
 
-    /// Nothing ends before this moment.
+    /// Suspends expiry until `until_ms`.
     pub(crate) fn hold(&mut self, until_ms: u64) {
         self.lessor.hold(until_ms);
     }
 
-    /// What an applied entry did.
+    /// Processes the lease effect of an applied entry.
     pub(crate) fn applied(&mut self, effect: &LeaseEffect, leads: bool, now_ms: u64, replies: &mut Replies) {
         match effect {
             &LeaseEffect::Granted { id, ttl } => self.lessor.granted(id, ttl, now_ms),
             LeaseEffect::Revoked { id } => {
                 self.lessor.revoked(*id);
-                // A clearance behind it finds nothing and says nothing.
+                // A later entry that clears this lease's record finds no lease and reports no effect.
                 self.records.forget(*id);
                 for Delayed { asker, .. } in self.delayed.remove(id).unwrap_or_default() {
                     self.reply(asker, Reply::Renewed { ttl: 0 }, replies);
@@ -143,7 +151,7 @@ impl Leases {
         }
     }
 
-    /// Leadership was confirmed after this keep-alive arrived.
+    /// Renews a lease. Leadership must have been confirmed after the keep-alive arrived.
     pub(crate) fn renew(&mut self, asker: Asker, lease: i64, leads: bool, now_ms: u64, replies: &mut Replies) {
         if !self.lessor.is_primary() || !leads {
             return self.refuse(asker, Refusal::NotPrimaryLessor, replies);
@@ -160,7 +168,7 @@ impl Leases {
                     self.records.clear(lease);
                 }
                 let delayed = self.delayed.entry(lease).or_default();
-                // Another member's question that came again waits once.
+                // A request that another member retried replaces its earlier copy.
                 delayed.retain(|it| it.asker != asker);
                 if delayed.len() >= limits::DELAYED_PER_LEASE_MAX {
                     return self.refuse(asker, Refusal::TooManyRequests, replies);
@@ -170,12 +178,12 @@ impl Leases {
         }
     }
 
-    /// Keep-alives that moved a deadline since this was asked last.
+    /// Returns the number of renewals since the last call.
     pub(crate) fn take_renewed(&mut self) -> u32 {
         std::mem::take(&mut self.renewed)
     }
 
-    /// Answers a question after a confirmed round.
+    /// Responds to a query after a confirmation round.
     pub(crate) fn answer(
         &mut self,
         asker: Asker,
@@ -198,7 +206,7 @@ impl Leases {
         self.reply(asker, reply, replies);
     }
 
-    /// Refuses those for whom the raft log took too long.
+    /// Fails the keep-alives that timed out waiting for the Raft log.
     pub(crate) fn expire_delayed(&mut self, now_ms: u64, replies: &mut Replies) {
         let mut over = Vec::new();
         self.delayed.retain(|_, delayed| {
@@ -210,14 +218,14 @@ impl Leases {
         }
     }
 
-    /// Refuses everyone who waits for the raft log.
+    /// Rejects all keep-alives that are waiting for the Raft log.
     pub(crate) fn refuse_delayed(&mut self, refusal: Refusal, replies: &mut Replies) {
         for Delayed { asker, .. } in std::mem::take(&mut self.delayed).into_values().flatten() {
             self.refuse(asker, refusal, replies);
         }
     }
 
-    /// Answers whoever asked: a client here, or another member with the message at the end of the step.
+    /// Responds to a local client, or queues the response to another member for the end of the step.
     fn reply(&mut self, asker: Asker, reply: Reply, replies: &mut Replies) {
         match asker {
             Asker::Client(ticket) => replies.push((ticket, reply)),
@@ -233,13 +241,13 @@ impl Leases {
         self.reply(asker, Reply::Refused(refusal), replies);
     }
 
-    /// Takes the answers to other members' questions.
+    /// Takes the queued responses to other members.
     pub(crate) fn take_answers(&mut self) -> impl Iterator<Item = (u64, LeaseAnswer)> + use<> {
         std::mem::take(&mut self.answers).into_iter().map(|(member, replies)| (member, LeaseAnswer { replies }))
     }
 }
 
-/// Questions that another member is to answer, because it leads.
+/// Forwarding of lease requests to the leader.
 impl Leases {
     pub(crate) fn ask(&mut self, ticket: Ticket, want: LeaseWant, now_ms: u64, replies: &mut Replies) {
         if self.asks.len() >= limits::WAITING_READS_MAX {
@@ -249,7 +257,7 @@ impl Leases {
         }
     }
 
-    /// Takes everyone's question, with its deadline.
+    /// Takes all forwarded requests, with their deadlines.
     pub(crate) fn take_asks(&mut self) -> impl Iterator<Item = (Ticket, LeaseWant, u64)> + use<> {
         self.asks.take()
     }
@@ -258,23 +266,23 @@ impl Leases {
         refuse_all(self.asks.take().map(|(ticket, ..)| ticket), refusal, replies);
     }
 
-    /// Refuses questions whose time is up.
+    /// Fails the forwarded requests that have timed out.
     pub(crate) fn expire_asks(&mut self, now_ms: u64, refusal: Refusal, replies: &mut Replies) {
         refuse_all(self.asks.expire(now_ms), refusal, replies);
     }
 
-    /// Another leader than the one asked last is asked for everything at once. Whether it is another one.
+    /// Makes all forwarded requests due immediately if the leader or term has changed. Returns whether it has.
     pub(crate) fn turn_to(&mut self, term: u64, leader: u64) -> bool {
         self.asks.len() > 0 && self.asks.turn_to(term, leader)
     }
 
-    /// The next message of questions for the leader, if any are due.
+    /// Returns the next batch of requests for the leader, if any are due.
     pub(crate) fn next_ask(&mut self, now_ms: u64) -> Option<LeaseAsk> {
         let questions = self.asks.questions(now_ms);
         (!questions.is_empty()).then_some(LeaseAsk { questions })
     }
 
-    /// The leader answers.
+    /// Processes the leader's responses.
     pub(crate) fn answered(&mut self, answer: LeaseAnswer, now_ms: u64, replies: &mut Replies) {
         for LeaseReply { number, reply } in answer.replies {
             replies.extend(self.asks.answered(number, reply, now_ms));

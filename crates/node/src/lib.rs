@@ -1,12 +1,13 @@
-//! One member as a value: [`event::Event`]s in, [`event::Effects`] out.
+//! Implements a cluster member as a deterministic state machine that takes [`event::Event`]s and returns
+//! [`event::Effects`].
 //!
-//! [`node`] is the loop: it owns the consensus group and the replicated state. The parts that it asks each have a file:
-//! leases, proposals, log writes, checkpoints, compaction, snapshots, the health of the state, and what an election or a
-//! transfer of leadership needs. They own their fields, and none of them knows the loop. Watch hubs are values of this crate
-//! too, one per reader thread.
+//! [`node`] is the main loop, and owns the Raft group and the replicated state. Its components each have a module:
+//! leases, proposals, log writes, checkpoints, compaction, snapshots, state health, failover and leadership transfer.
+//! Each owns its data and does not depend on the loop. The crate also provides the watch hub, of which each frontend
+//! thread has one.
 //!
-//! Nothing here knows a runtime, a socket, a file or a clock (the revision log writes through the storage crate's file
-//! system trait), so a whole cluster runs inside a test from one seed.
+//! Invariant: this crate uses no async runtime, socket, RPC library or clock, and accesses files only through the
+//! storage crate's file system trait. A whole cluster can therefore run inside a test from one seed.
 
 mod checkpoints;
 mod compaction;

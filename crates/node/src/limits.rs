@@ -1,124 +1,124 @@
-//! The node's bounds, each with its name.
+//! Defines the node's limits and timing constants. Names that contain `_MS` are in milliseconds.
 
-/// How long a request may be under way (G-13), in milliseconds: what it queues and computes, and two elections.
+/// Returns the request timeout in milliseconds (G-13): time for queueing and processing, plus two elections.
 pub const fn request_timeout_ms(election_ms: u64) -> u64 {
     5_000 + 2 * election_ms
 }
 
-/// Committed and not yet applied entries above which new proposals are refused with TooManyRequests (G-12).
+/// Committed but unapplied entries above which new proposals are rejected with TooManyRequests (G-12).
 pub const UNAPPLIED_ENTRIES_MAX: u64 = 5_000;
-/// Bytes of proposals that wait for their outcome at most; beyond it TooManyRequests.
+/// Maximum bytes of pending proposals. Further proposals are rejected with TooManyRequests.
 pub const WAITING_BYTES_MAX: usize = 256 << 20;
-/// The same on a member that does not lead: what its connection to the leader holds at a time.
+/// The same limit on a follower, sized to what its connection to the leader can queue.
 pub const FORWARDED_BYTES_MAX: usize = 48 << 20;
-/// What a lease counts for in the size of the store, in bytes: it takes memory like a small key.
+/// Bytes that a lease adds to the store size. It uses about as much memory as a small key.
 pub const LEASE_BYTES: u64 = 64;
-/// Share of the leader's log that a learner must have to be promoted, in percent (C-6).
+/// Percentage of the leader's log that a learner must have to be promoted (C-6).
 pub const LEARNER_READY_PERCENT: u64 = 90;
-/// Linearizable reads that wait for confirmation at most; beyond it TooManyRequests.
+/// Maximum number of pending linearizable reads. Further reads are rejected with TooManyRequests.
 pub const WAITING_READS_MAX: usize = 1 << 20;
-/// Pages that the size of the store is told in, as clients and tests expect of etcd's file, in bytes.
+/// The store size is reported as a multiple of this page size, as clients and tests expect from etcd's database file.
 pub const DB_PAGE_BYTES: u64 = 4_096;
-/// What an empty store counts as, as etcd's empty file does.
+/// The reported size of an empty store, which matches etcd's empty database file.
 pub const DB_EMPTY_BYTES: u64 = 5 * DB_PAGE_BYTES;
-/// Share of its quota that must be free before a member's alarm NOSPACE ends: a tenth. With less it would soon be up again.
+/// A NOSPACE alarm clears only when 1/`ROOM_SHARE` of the quota is free. With less, it would soon be raised again.
 pub const ROOM_SHARE: u64 = 10;
-/// How long there must have been room, in milliseconds: whoever compacts and disarms by hand, as with etcd, finds the alarm.
+/// How long that space must stay free, so that an operator who compacts and disarms manually, as with etcd, still finds
+/// the alarm.
 pub const ROOM_LASTS_MS: u64 = 2_000;
-/// Records a compaction slice looks at between two batches of work.
+/// Records that a compaction slice processes between two batches.
 pub const COMPACTION_SLICE_RECORDS: usize = 128;
-/// Compaction slices after which the state is published, if no write has it published.
+/// Compaction slices after which the state is published even without a write.
 pub const HIDDEN_SLICES: u32 = 256;
-/// Stored bytes above which a compaction's hash (D-4) is not computed: it reads all of them, and would cost every
-/// compaction of a large store more than the compaction.
+/// Store size above which the compaction hash (D-4) is skipped. It reads the whole store, and for a large store would
+/// cost more than the compaction itself.
 pub const COMPACTION_HASH_BYTES_MAX: u64 = 256 << 20;
-/// Index entries a rewrite relocates between two batches of work.
+/// Index entries that a rewrite slice relocates between two batches.
 pub const REWRITE_SLICE_RECORDS: usize = 128;
-/// Bytes of segments that one rewrite reads at most.
+/// Maximum segment bytes that one rewrite reads.
 pub const REWRITE_BYTES_MAX: u64 = 256 << 20;
-/// Log bytes applied since the last checkpoint that make the next one due, at least.
+/// Minimum log bytes applied between scheduled checkpoints.
 pub const CHECKPOINT_LOG_BYTES_MIN: u64 = 32 << 20;
-/// The same, at most: it bounds the write-ahead log and the replay at a start.
+/// Maximum log bytes applied between checkpoints. This bounds the write-ahead log and the replay at startup.
 pub const CHECKPOINT_LOG_BYTES_MAX: u64 = 512 << 20;
-/// Leases revoked in one append at most, their keys counted too, and one lease: after a change of leader most of them end
-/// together, and nothing else is done while they are applied.
+/// Maximum number of leases plus attached keys revoked in one append, which the last lease may exceed. After a leader
+/// change many leases expire together, and applying their revocations blocks all other work.
 pub const EXPIRIES_PER_APPEND_MAX: usize = 4_096;
-/// The same of revocations that are proposed and not applied yet: they may be committed together.
+/// The same limit for all proposed but unapplied revocations, because they may commit together.
 pub const EXPIRIES_UNDER_WAY_MAX: usize = 4 * EXPIRIES_PER_APPEND_MAX;
-/// Leases of which a rest is recorded, or forgotten, in one entry at most (L-13).
+/// Maximum number of remaining TTLs recorded or cleared in one entry (L-13).
 pub const RECORDS_PER_ENTRY_MAX: usize = 1_000;
-/// Leases of which a rest is recorded in one step at most.
+/// Maximum number of remaining TTLs recorded in one step.
 pub const RECORDS_PER_STEP_MAX: usize = 4_000;
-/// Seconds left of a lease below which nothing is recorded any more: a successor then gives it a full time again, and
-/// recording so little would cost more than it saves.
+/// A remaining TTL below this is not recorded, because recording it would cost more than it saves. The next leader uses
+/// the previous record or the full TTL.
 pub const RECORDED_REST_MIN_SECONDS: i64 = 5;
-/// A lease that is not renewed is recorded when half of its time is left, and again after each further part of this
-/// size.
+/// An idle lease is recorded at half of its TTL, and again after each further 1/`RECORDED_PARTS` of it.
 pub const RECORDED_PARTS: i64 = 8;
-/// Time after a rewrite or a checkpoint that failed (a full disk, say) before the next is begun, in milliseconds.
+/// Delay before a failed rewrite or checkpoint is retried, for example on a full disk.
 pub const REWRITE_RETRY_MS: u64 = 10_000;
-/// How long a proposal may be under way before its lease may be proposed for revocation again, in milliseconds.
+/// Delay before an unapplied lease revocation may be proposed again.
 pub const REVOKE_RETRY_MS: u64 = 7_000;
-/// Keep-alives of one lease that wait for the log at most.
+/// Maximum number of keep-alives per lease that wait for the log.
 pub const DELAYED_PER_LEASE_MAX: usize = 1_024;
-/// Lease questions in one message to the leader at most.
+/// Maximum number of lease requests in one message to the leader.
 pub const LEASE_QUESTIONS_PER_MESSAGE_MAX: usize = 4_096;
-/// A lease question that the leader did not answer is asked again after this many milliseconds.
+/// Delay before a forwarded lease request without a response is retried.
 pub const LEASE_ASK_RETRY_MS: u64 = 500;
-/// The same, if whoever was asked said that it does not lead (L-6).
+/// Delay before a forwarded lease request is retried if the receiver was not the leader (L-6).
 pub const LEASE_REASK_MS: u64 = 50;
-/// Milliseconds by which survivors of a leader that is gone stand apart, in the order of their ids: more than a pre-vote
-/// takes on a near network, so that the first is not disturbed by the second.
+/// Spacing between the campaigns of the surviving voters, in ID order, after the leader exits. It exceeds a pre-vote
+/// round trip on a local network, so the second candidate does not disrupt the first.
 pub const FAILOVER_STEP_MS: u64 = 5;
-/// Milliseconds the first election may take before this member stands again, or after another one. Each further one is
-/// given twice as long, up to the election timeout, which then takes over.
+/// Time allowed for the first failover election before this member campaigns (again). It doubles with each round until
+/// the election timeout takes over.
 pub const FAILOVER_ROUND_MS: u64 = 40;
-/// Distances between the indexes of the log at which members compare their states: whatever the pace of writes, members
-/// some seconds apart have one of them in common.
+/// Log index intervals at which members sample state hashes. At any write rate, members that are a few seconds apart
+/// have a sample in common.
 pub const REPORT_DISTANCES: [u64; 4] = [8, 64, 1 << 10, 1 << 14];
-/// Hashes kept per distance, for members that lag.
+/// Hashes kept per interval, for comparison with lagging members.
 pub const REPORT_HASHES_KEPT: usize = 64;
-/// Hashes sent per distance.
+/// Hashes sent per interval.
 pub const REPORT_HASHES_SENT: usize = 8;
-/// Milliseconds between reports.
+/// Interval between state reports.
 pub const REPORT_EVERY_MS: u64 = 2_000;
-/// Milliseconds without being heard of after which a member counts as one that serves nobody.
+/// Time without a message after which a member is considered down.
 pub const REPORT_STALE_MS: u64 = 3 * REPORT_EVERY_MS;
-/// Milliseconds that states may differ without a majority before the alarm is raised although some voter is silent.
+/// How long states may differ without a majority before the alarm is raised even though some voters have not reported.
 pub const UNDECIDED_MS_MAX: u64 = 60_000;
-/// Milliseconds after which a running member counts as unverified if no comparison has confirmed its state.
+/// Time after which a running member counts as unverified if no comparison has confirmed its state.
 pub const UNVERIFIED_MS: u64 = 60_000;
-/// Election timeouts without a leader after which a member that has met another history stops serving.
+/// Election timeouts without a leader after which a member that has encountered another history stops serving.
 pub const ISOLATION_ELECTIONS: u64 = 3;
-/// A read confirmation that did not come is asked for again after this many milliseconds (KV-8).
+/// Delay before an unconfirmed read index request is retried (KV-8).
 pub const READ_RETRY_MS: u64 = 500;
-/// Share of the bytes that the write-ahead log may take in all which may hold what a checkpoint covers, for members that
-/// lag and are not heard of: a sixteenth.
+/// For inactive lagging members, checkpointed entries may occupy 1/`SILENT_LOG_SHARE` of the write-ahead log's size
+/// limit.
 pub const SILENT_LOG_SHARE: u64 = 16;
-/// The same for members that are there and catch up, and for the receiver of a snapshot, which is of use only if the log
-/// still follows it, however long the sending takes: half. With [`CHECKPOINT_LOG_BYTES_MAX`] that leaves room for what is
-/// new.
+/// The same divisor for members that are catching up and for snapshot receivers. A snapshot is useful only if the log
+/// still continues from it, however long the transfer takes. With [`CHECKPOINT_LOG_BYTES_MAX`], this leaves space for
+/// new entries.
 pub const FOLLOWING_LOG_SHARE: u64 = 2;
-/// How long the sending of one snapshot may take, in milliseconds: its files take room on the disk meanwhile. A shell
-/// gives up a line that stands still long before.
+/// Maximum duration of a snapshot transfer, whose files occupy disk space until it ends. The shell abandons a stalled
+/// connection much sooner.
 pub const SNAPSHOT_SEND_MS_MAX: u64 = 60 * 60 * 1_000;
-/// Time after which a member that has all of a snapshot, and has not gone on from it, is asked again, in milliseconds. One
-/// that is still at it says that it has everything.
+/// Delay before a snapshot is offered again to a member that received it but has not resumed from it. A member that is
+/// still installing it responds that it has all the data.
 pub const SNAPSHOT_INSTALL_MS_MAX: u64 = 10_000;
-/// Time after a snapshot that failed before the next one to the same member, in milliseconds.
+/// Delay before a failed snapshot transfer to a member is retried.
 pub const SNAPSHOT_RETRY_MS: u64 = 1_000;
-/// Snapshots that come to nothing at one member, one after the other, before the revision log is looked through for damage.
+/// Consecutive failed snapshots to one member after which the leader scrubs its revision log for corruption.
 pub const SNAPSHOT_FAILURES: u32 = 3;
-/// Time before it may be looked through again, in milliseconds.
+/// Minimum interval between such scrubs.
 pub const LOOK_AGAIN_MS: u64 = 10 * 60 * 1_000;
-/// How long a snapshot is kept for others after it was last needed, in milliseconds.
+/// How long a snapshot is kept for reuse after it was last needed.
 pub const SNAPSHOT_REUSE_MS: u64 = 30_000;
-/// Bytes of entries that wait for this member's disk, above which it takes no more of them from the leader.
+/// Bytes of unsynced entries above which a follower drops appends from the leader.
 pub const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
-/// Bytes of other members' proposals that are held while leadership moves: what comes in during one election.
+/// Maximum bytes of forwarded proposals held during a leader change, sized for one election.
 pub const HELD_FORWARDED_BYTES_MAX: usize = 16 << 20;
-/// Keys deleted in one step from which on it counts as long: about a millisecond.
+/// Deleted keys at which a step counts as slow. Deleting this many takes about a millisecond.
 pub const LONG_DELETIONS: u64 = 1_000;
-/// How long what is committed waits for entries that can carry it to the followers, in milliseconds: clients of theirs
-/// that only watch learn of it later by at most that.
+/// How long a new commit index waits for an append to carry it to the followers. This bounds the extra latency for
+/// watchers on followers.
 pub const COMMIT_RIDES_MS: u64 = 2;

@@ -1,4 +1,4 @@
-//! Writes of the write-ahead log that are not durable yet, and who waits for that.
+//! Tracks the write-ahead log writes that are not durable yet, and the responses that wait for them.
 
 use std::collections::VecDeque;
 
@@ -10,14 +10,14 @@ use prost::Message as _;
 
 use crate::event::{Reply, WalWrite};
 
-/// See the module.
+/// The log writes in flight.
 #[derive(Debug)]
 pub(crate) struct LogWrites {
     hard_state: raftpb::HardState,
-    /// Their numbers and bytes, in order, and all of these bytes.
+    /// The number and size of each write, in order. `bytes` is their total size.
     under_way: VecDeque<(u64, usize)>,
     bytes: usize,
-    /// Answers to membership changes that are applied, with the write that makes them durable and the id of the request.
+    /// Responses to applied membership changes, as (write that makes the change durable, request ID, response).
     changes: VecDeque<(u64, u64, Reply)>,
 }
 
@@ -26,7 +26,7 @@ impl LogWrites {
         Self { hard_state, under_way: VecDeque::new(), bytes: 0, changes: VecDeque::new() }
     }
 
-    /// What the group wants written, if it wants anything.
+    /// Returns the log write that `ready` requires, if any.
     pub(crate) fn write(&mut self, ready: &mut Ready) -> Option<WalWrite> {
         if let Some(hard_state) = ready.hard_state.take() {
             self.hard_state = hard_state;
@@ -45,33 +45,34 @@ impl LogWrites {
         Some(WalWrite { number: ready.number, batch, must_sync: ready.must_sync })
     }
 
-    /// The write of this number, and all before it, are durable.
+    /// Records that write `number` and all earlier ones are durable.
     pub(crate) fn persisted(&mut self, number: u64) {
         while let Some((_, bytes)) = self.under_way.pop_front_if(|(write, _)| *write <= number) {
             self.bytes -= bytes;
         }
     }
 
-    /// Bytes of entries that are not durable yet.
+    /// Returns the bytes of entries that are not durable yet.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Keeps the answer to a membership change, request `id`, until this member would know of the change after a power loss.
-    /// Whoever is told that a member is removed may wipe it at once, and a group that does not know it might need its vote.
+    /// Holds the response to membership change `id` until the change would survive a power loss on this member. An
+    /// operator may wipe a removed member as soon as the response arrives, and a group that forgot the removal might
+    /// need its vote.
     pub(crate) fn answer_when_durable(&mut self, id: u64, reply: Reply) {
         let write = self.under_way.back().map_or(0, |(write, _)| *write);
         self.changes.push_back((write, id, reply));
     }
 
-    /// Takes the next such answer, with the id of its request.
+    /// Takes the next held response whose write is durable, with its request ID.
     pub(crate) fn next_durable(&mut self) -> Option<(u64, Reply)> {
         let written = self.under_way.front().map_or(u64::MAX, |(write, _)| *write);
         self.changes.pop_front_if(|(write, ..)| *write < written).map(|(_, id, reply)| (id, reply))
     }
 }
 
-/// The entries as etcd's messages, in one buffer.
+/// Encodes the entries in etcd's wire format, using one shared buffer.
 fn encode_entries(entries: &[Entry]) -> Vec<WalEntry> {
     let wire: Vec<raftpb::Entry> = entries.iter().map(Entry::to_wire).collect();
     let lengths: Vec<usize> = wire.iter().map(prost::Message::encoded_len).collect();

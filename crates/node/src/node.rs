@@ -1,16 +1,20 @@
-//! The member's one loop: what a step does with a batch of events.
+//! Implements the member's main loop, in which each step processes a batch of events.
 //!
-//! A step drains everything that waits, proposes it as one batch, and walks the consequences in one direction: ready ->
-//! log writes and messages -> committed entries -> apply -> published state -> replies and watch events. It never waits for
-//! the disk: the write-ahead log answers with [`Event::Persisted`], and the next step carries on from there.
+//! A step takes all pending events and proposes their writes as one batch. Work then flows in one direction: Raft ready
+//! -> log writes and messages -> committed entries -> apply -> published state -> replies and watch events. A step
+//! never waits for the write-ahead log, which reports completion with [`Event::Persisted`] in a later step.
 //!
-//! The parts of a member ([`Leases`], [`Proposals`], [`Checkpoints`] and the others) own what they need to decide, and know
-//! nothing of the group. The modules below ask them, and act on the group and the state for them. What proposes something
-//! returns that it did: only this file carries out what the group wants then.
+//! The components ([`Leases`], [`Proposals`], [`Checkpoints`] and others) own the data for their decisions and do not
+//! modify the Raft group. The submodules consult them and act on the group and the state. A method that proposes
+//! something returns whether it did, and only this file processes the resulting readies.
 //!
-//! Invariants: applied <= committed <= last index. An entry is applied once, in order. A reply leaves only together
-//! with, and is carried out after, the published state that contains its effect. Background slices run after the batch's
-//! replies are made, and are bounded.
+//! Invariants:
+//!
+//! - applied <= committed <= last index. Each entry is applied once, in order.
+//! - The write-ahead log is the only file synced before a write is acknowledged, and the reply is sent only after the
+//!   fsync that covers the write has succeeded.
+//! - A reply is returned together with the published state that contains its effect, and is delivered after it.
+//! - Background slices are bounded, and run after the batch's replies have been produced.
 
 mod apply;
 mod background;
@@ -62,7 +66,7 @@ pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
 pub use crate::health::Trust;
 
-/// A member.
+/// A cluster member.
 pub struct Node {
     config: NodeConfig,
     group: Group,
@@ -72,31 +76,31 @@ pub struct Node {
     /// The term in which this member last proposed an ID for its history.
     id_term: u64,
 
-    /// The clock, when the group was told of it last, and what was applied then.
+    /// The current time, and the time and applied index at the group's last tick.
     now_ms: u64,
     ticked_ms: Option<u64>,
     applied_at_tick: u64,
 
-    /// As seen last, to notice a change, and since when a leader is known, or none is.
+    /// The last observed leadership, used to detect changes, and the time at which the leader last changed.
     leadership: Leadership,
     leader_since_ms: u64,
-    /// It led, and stood still for so long that others may have elected another leader: until it knows, writes wait. One
-    /// that leads no more would lose them.
+    /// This leader was paused for so long that another may have been elected. Writes are held until leadership is
+    /// confirmed, because a deposed leader would lose them.
     unsure: bool,
-    /// When other members were heard of last.
+    /// When each member was last heard from.
     heard_ms: BTreeMap<u64, u64>,
     transfers: Transfers,
-    /// The leader transfers leadership to this member.
+    /// A pending `MsgTimeoutNow`, with which the leader transfers leadership to this member.
     told_to_stand: Option<raftpb::Message>,
     failover: Failover,
-    /// When followers are told what is committed, if nothing carries it to them before.
+    /// When to broadcast the commit index, unless an append carries it first.
     tell_ms: Option<u64>,
 
     proposals: Proposals,
     reads: Reads,
     leases: Leases,
     writes: LogWrites,
-    /// Ordered, and not applied yet.
+    /// Committed entries that are not applied yet.
     committed: Option<Vec<Entry>>,
 
     health: Health,
@@ -109,17 +113,17 @@ pub struct Node {
     incoming: IncomingSnapshots,
 
     published: Arc<Published>,
-    /// Something changed that is to be published.
+    /// Whether there are changes to publish.
     dirty: bool,
-    /// What was published of the other members last.
+    /// The other members' progress as of the last tick.
     progress: Arc<Vec<MemberProgress>>,
-    /// Changes that watchers are to be told of.
+    /// Changes to deliver to watchers.
     events: Vec<EventRec>,
-    /// Another member's state became this one's in this step.
+    /// Whether another member's state was installed in this step.
     state_replaced: bool,
 }
 
-/// Who leads, and what part this member plays.
+/// The current leader and term, and this member's role.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 struct Leadership {
     role: Role,
@@ -136,13 +140,13 @@ impl Leadership {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Mode {
     Running,
-    /// The log failed: nothing is acknowledged, no vote is given; reads that need neither go on.
+    /// The log failed. The member does not acknowledge entries or vote, but serves reads that need neither.
     Failed,
     Stopped,
 }
 
 impl Node {
-    /// A member that continues from its recovered state: `state` has applied what `group` was told is applied.
+    /// Creates a node from its recovered state. `state` and `group` must have the same applied index.
     ///
     /// # Errors
     /// The revision log failed.
@@ -210,45 +214,45 @@ impl Node {
         })
     }
 
-    /// The state published last.
+    /// Returns the last published state.
     pub fn published(&self) -> Arc<Published> {
         self.published.clone()
     }
 
-    /// The replicated state, for checks.
+    /// Returns the replicated state, for tests and the simulator.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// Term, vote and commit index. For checks.
+    /// Returns the term, vote and commit index, for tests and the simulator.
     pub fn hard_state(&self) -> raftpb::HardState {
         self.group.hard_state()
     }
 
-    /// The log entry at `index`, if it is still kept in memory. For checks.
+    /// Returns the log entry at `index` if it is still in memory, for tests and the simulator.
     pub fn log_entry(&self, index: u64) -> Option<Entry> {
         self.group.entry(index)
     }
 
-    /// Whether there is nobody but this member, voter or learner: then the shell may sync the log on this thread.
+    /// Returns whether there is no other voter or learner, in which case the shell may sync the log on the node thread.
     pub fn is_alone(&self) -> bool {
         self.group.is_alone()
     }
 
-    /// Tells whether the disk is nearly full: then garbage is collected that would be left lying otherwise.
+    /// Sets whether the disk is nearly full. If so, the store collects garbage that it would otherwise leave.
     pub fn set_short_of_room(&mut self, short: bool) {
         self.state.store_mut().set_short_of_room(short);
     }
 
-    /// Starts an election at once; for a sole voter, which need not wait for anyone.
+    /// Starts an election immediately. Used by a sole voter, which has no reason to wait.
     pub fn campaign(&mut self) {
         self.group.campaign();
     }
 
-    /// Takes all of `events` and returns what is to be done; does background slices, if there are any.
+    /// Runs a whole step: drains `events`, runs a background slice if there is one, and returns the effects.
     ///
     /// # Errors
-    /// [`Fatal`]: the member must stop; nothing more of it may be carried out.
+    /// [`Fatal`]: the member must stop, and none of its effects may be performed.
     pub fn step(&mut self, events: &mut Vec<Event>) -> Result<Effects, Fatal> {
         let mut effects = Effects::default();
         self.begin(events, &mut effects)?;
@@ -256,14 +260,15 @@ impl Node {
         Ok(effects)
     }
 
-    /// The first half of a step: takes all of `events`, and orders log writes and messages. These may be taken out of
-    /// `effects` and carried out before [`Node::finish`], which must follow: others wait for them, and nobody for what is
-    /// applied meanwhile.
+    /// Runs the first half of a step: drains `events` and produces log writes and messages.
+    ///
+    /// [`Node::finish`] must follow. The caller may take the writes and messages out of `effects` and perform them
+    /// first, so that the disk and the other members do not wait while entries are applied.
     ///
     /// # Errors
     /// As [`Node::step`].
     pub fn begin(&mut self, events: &mut Vec<Event>, effects: &mut Effects) -> Result<(), Fatal> {
-        assert!(self.committed.is_none(), "a step was begun before the last one was finished");
+        assert!(self.committed.is_none(), "begin was called before the previous step finished");
         for event in events.drain(..) {
             self.take(event, effects);
         }
@@ -272,15 +277,15 @@ impl Node {
         {
             self.group.step(message);
             self.advance(effects)?;
-            // Unless it was taken it is of no use: its files go with it.
+            // If the group did not accept the snapshot, drop it along with its files.
             self.incoming.drop_offered();
         }
         self.take_replacement(effects)?;
-        // Who is to lead next does not send its proposals to who led before.
+        // A member that is about to take over leadership does not forward proposals to the outgoing leader.
         if self.told_to_stand.is_none() {
             self.propose(effects);
         }
-        // A single ready holds only so much of what is committed.
+        // A single ready holds a limited number of committed entries.
         while self.order(effects)? {}
         if self.tell_before_long(effects) {
             self.order(effects)?;
@@ -288,48 +293,69 @@ impl Node {
         self.peers.save().map_err(fatal)
     }
 
-    /// The second half: applies what is committed, and does all else. `slices`: also a piece of the background work; its
-    /// answers should not stand behind one, but one must be done now and then while [`Effects::more`] says so.
+    /// Runs the second half of a step: applies committed entries, serves reads and leases, and publishes the state.
+    ///
+    /// With `slices`, it also runs a slice of background work. A slice delays the step's replies, but the caller must
+    /// allow one periodically while [`Effects::more`] is set.
     ///
     /// # Errors
     /// As [`Node::step`].
     pub fn finish(&mut self, effects: &mut Effects, slices: bool) -> Result<(), Fatal> {
+        // Each stage that gives the Raft group input is followed by `advance`, which turns that input into log writes
+        // and messages, applies newly committed entries and handles leadership changes. Later stages therefore see its
+        // results, and its output leaves in this step. Most stages return false when idle, which skips the call.
+        //
+        // Apply first: the group does not campaign while a committed membership change is unapplied.
         self.advance(effects)?;
         self.stand_as_told();
         self.stand(effects);
+        // A new cluster's first request is its history ID. Client proposals are held until that is applied.
         if self.propose_history_id() {
             self.advance(effects)?;
         }
-        // What was held, if a leader was found just now.
+        // Propose the held requests, in case a leader has just been found. This `advance` is unconditional because it
+        // also processes a campaign started above.
         self.propose(effects);
         self.advance(effects)?;
+        // Any campaign has been processed, so transfers are settled against the current leader.
         let (leader, transferring) = (self.leader(), self.group.transferring_to());
         self.transfers.settle(leader, self.config.member_id, transferring, self.now_ms, &mut effects.replies);
+        // Confirm before responding: a sole voter gets its read index from this `advance`, within the same step.
         if self.confirm_reads() {
             self.advance(effects)?;
         }
         let was_unsure = self.unsure;
         self.answer_reads(effects);
+        // The round confirmed leadership after a pause, so the writes held since then can be proposed.
         if was_unsure && !self.unsure {
             self.propose(effects);
             self.advance(effects)?;
         }
+        // Expire leases only after `answer_reads` has processed the confirmed renewals.
         if self.expire_leases() {
             self.advance(effects)?;
         }
+        // This skips leases with an unapplied revocation, including those that the last `advance` appended. It also
+        // clears the records that renewals in this step are waiting for.
         if self.record_leases() {
             self.advance(effects)?;
         }
+        // Send the lease responses from all the stages above, in one message per member.
         self.exchange_leases(effects);
         if self.end_alarms() {
             self.advance(effects)?;
         }
+        // The appends above carry the commit index, so a separate broadcast is needed only if there were none.
         if self.tell_commit(effects) {
             self.advance(effects)?;
         }
+        // Compare before serving snapshots: a member that fences itself here must not send its state, and the leader
+        // learns here which members `replace_states` must repair.
         if self.compare_states(effects) {
             self.advance(effects)?;
         }
+        // This `advance` turns an offered snapshot into a transfer. `replace_states` then creates a new snapshot only
+        // for the members that are still waiting.
         if self.help_to_catch_up(effects) {
             self.advance(effects)?;
         }
@@ -339,12 +365,13 @@ impl Node {
         }
         self.background(effects)?;
         effects.tally.renewed = self.leases.take_renewed();
+        // Last, make a new history ID durable before any message carries it, and publish everything applied above.
         self.settle_history()?;
         self.publish(effects)
     }
 
-    /// Applies what is committed, and carries out every ready until the group is quiet: the first part of [`Node::finish`],
-    /// by itself for who measures it.
+    /// Applies committed entries and processes readies until the group has none left. This is the first action of
+    /// [`Node::finish`], exposed so that the caller can time it.
     ///
     /// # Errors
     /// As [`Node::step`].
@@ -359,7 +386,7 @@ impl Node {
         Ok(())
     }
 
-    /// Sees to what follows if role, term or leader changed.
+    /// Handles a change of role, term or leader.
     fn notice_leadership(&mut self, effects: &mut Effects) {
         let now = Leadership::of(&self.group);
         if now == self.leadership {
@@ -381,8 +408,8 @@ impl Node {
         self.dirty = true;
     }
 
-    /// Orders what the group wants written and sent, and leaves what it has committed to be applied. Whether it wanted
-    /// anything.
+    /// Processes one ready: adds its log writes and messages to `effects` and queues its committed entries. Returns
+    /// whether there was a ready.
     fn order(&mut self, effects: &mut Effects) -> Result<bool, Fatal> {
         let ready = self.group.ready();
         let wants = ready.is_some();
@@ -393,7 +420,7 @@ impl Node {
             return Err(Fatal(why.to_owned()));
         }
         if self.mode != Mode::Running {
-            // A member whose log failed must not vote or acknowledge: nothing of it reaches the others.
+            // A member that is stopped or whose log failed must not vote or acknowledge, so it sends nothing.
             effects.messages.clear();
             effects.snapshots.clear();
             effects.wal.clear();
@@ -402,7 +429,7 @@ impl Node {
     }
 
     fn carry_out(&mut self, mut ready: Ready, effects: &mut Effects) -> Result<(), Fatal> {
-        // Durable before anything that says so.
+        // The snapshot must be durable before any log write or message that refers to it.
         if let Some(metadata) = &ready.snapshot {
             self.take_over(metadata, effects)?;
         }
@@ -424,7 +451,7 @@ impl Node {
         Ok(())
     }
 
-    /// The log failed and there are others: for them this member is gone, and it leads nobody.
+    /// Returns whether the log failed in a cluster with other voters. They see this member as down, and it cannot lead.
     fn is_cut_off(&self) -> bool {
         self.mode == Mode::Failed && !self.group.is_sole_voter()
     }
@@ -438,12 +465,12 @@ impl Node {
     }
 }
 
-/// Set in the request ids that fronts make, clear in the node's own, so that the two never meet.
+/// Set in request IDs from frontends and clear in the node's own, so that the two never collide.
 pub const FRONT_REQUEST_BIT: u64 = 1 << 47;
-/// What an entry costs in the log besides its data.
+/// Approximate size of an entry in the log, excluding its data.
 const ENTRY_LOG_OVERHEAD_BYTES: u64 = 32;
 
-/// What an entry takes of the log, nearly.
+/// Returns the approximate size of an entry in the log.
 pub(crate) fn log_bytes(entry: &Entry) -> u64 {
     entry.data.len() as u64 + ENTRY_LOG_OVERHEAD_BYTES
 }
@@ -452,7 +479,7 @@ fn was_removed(state: &State, member: u64) -> bool {
     state.membership().removed().contains(&member)
 }
 
-/// Whether there is somebody who could lead and give `member` a state.
+/// Returns whether another voter exists that could lead and repair `member`.
 pub(crate) fn has_other_voter(state: &State, member: u64) -> bool {
     state.conf_state().voters.iter().any(|voter| *voter != member)
 }

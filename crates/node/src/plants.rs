@@ -1,5 +1,4 @@
-//! What bugs do that are planted on purpose, where that takes more than a condition. Nothing here runs in a build without
-//! the feature `plants`.
+//! Implements the injected bugs that need more than a condition. None of this runs without the `plants` feature.
 
 use cetera_raft::Group;
 use cetera_state::lease::LeaseTable;
@@ -10,7 +9,7 @@ use crate::proposals::Proposals;
 use crate::read::LeaseWant;
 use crate::replies::Replies;
 
-/// Answers the keep-alives that wait for the leader, though nobody confirmed them, and forgets the other questions.
+/// Acknowledges forwarded keep-alives without the leader's confirmation, and drops the other forwarded requests.
 pub(crate) fn answer_renewals(leases: &mut Leases, table: &LeaseTable, replies: &mut Replies) {
     for (ticket, want, _) in leases.take_asks() {
         if let LeaseWant::Renew(lease) = want
@@ -21,7 +20,7 @@ pub(crate) fn answer_renewals(leases: &mut Leases, table: &LeaseTable, replies: 
     }
 }
 
-/// Proposes once more what this member proposed and still waits for.
+/// Proposes this member's pending proposals a second time.
 pub(crate) fn propose_again(member: u64, proposals: &Proposals, group: &mut Group) {
     let kept = cetera_plant::kept(member);
     let again = kept.into_iter().filter(|(id, _)| proposals.is_awaited(*id));

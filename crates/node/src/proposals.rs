@@ -1,11 +1,13 @@
-//! Writes and membership changes on their way into the raft log, and who waits for their outcome.
+//! Tracks writes and membership changes from their arrival until their result is known.
 //!
-//! What arrives in one batch enters the log as one append. While no leader is known, or leadership is being transferred,
-//! proposals are held, in order, and proposed when there is somewhere to go: held ones were never sent, so none of them
-//! travels twice. What was proposed once is never proposed again; its waiter learns the outcome when the entry is
-//! applied here, of a membership change when that is durable here, or never.
+//! The writes of one batch enter the log as one append. While there is no leader, or leadership is being transferred,
+//! proposals are held in order and proposed later. A waiter gets its result when the entry is applied on this member
+//! or, for a membership change, when that is also durable here. Otherwise it times out.
 //!
-//! Nothing here proposes: the node does.
+//! Invariant: a proposal leaves this member at most once. Held proposals have never been sent, and sent ones are never
+//! proposed again.
+//!
+//! This module only keeps the queues; the node does the proposing.
 
 mod held;
 mod waiters;
@@ -22,16 +24,16 @@ use self::waiters::Waiters;
 use crate::event::{Change, Proposal, Refusal, Reply, Ticket};
 use crate::replies::{Replies, refuse_all};
 
-/// See the module.
+/// The pending proposals of this member.
 pub(crate) struct Proposals {
-    /// Arrived in this step.
+    /// Proposals that arrived in this step.
     arrived: Vec<Proposal>,
     arrived_changes: Vec<Change>,
-    /// Waits for a leader.
+    /// Proposals that wait for a leader.
     held: Held,
-    /// Waits for its outcome.
+    /// Proposals that wait for their result.
     waiters: Waiters,
-    /// Ids of the node's own requests begin with this; how many there were.
+    /// The ID prefix and counter for the node's own requests.
     own_prefix: u64,
     own_requests: u64,
 }
@@ -56,13 +58,13 @@ impl Proposals {
         self.arrived_changes.push(change);
     }
 
-    /// Whether something arrived that is not admitted yet.
+    /// Returns whether any proposals have arrived and are not admitted yet.
     pub(crate) fn has_arrived(&self) -> bool {
         !self.arrived.is_empty() || !self.arrived_changes.is_empty()
     }
 
-    /// Holds what arrived until `deadline_ms`, unless that makes more than `most` bytes that wait, or there is another
-    /// reason against it.
+    /// Holds the new proposals until `deadline_ms` at the latest. Rejects them instead if `refusal` is set or more than
+    /// `most` bytes would be pending.
     pub(crate) fn admit(&mut self, refusal: Option<Refusal>, most: usize, deadline_ms: u64, replies: &mut Replies) {
         let proposals = std::mem::take(&mut self.arrived);
         let changes = std::mem::take(&mut self.arrived_changes);
@@ -78,65 +80,65 @@ impl Proposals {
         self.held.changes.extend(changes.into_iter().map(|change| (deadline_ms, change)));
     }
 
-    /// Holds a proposal of another member.
+    /// Holds a proposal forwarded by another member.
     pub(crate) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64) {
         self.held.forward_later(message, deadline_ms);
     }
 
-    /// Takes other members' proposals that were held.
+    /// Takes the held proposals of other members.
     pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = raftpb::Message> + use<> {
         self.held.take_forwarded().into_iter().map(|(_, message)| message)
     }
 
-    /// Takes the writes that were held, with their deadlines.
+    /// Takes the held writes, with their deadlines.
     pub(crate) fn take_held(&mut self) -> VecDeque<(u64, Proposal)> {
         self.held.take_proposals()
     }
 
-    /// Takes the membership changes that were held, with their deadlines.
+    /// Takes the held membership changes, with their deadlines.
     pub(crate) fn take_held_changes(&mut self) -> VecDeque<(u64, Change)> {
         std::mem::take(&mut self.held.changes)
     }
 
-    /// Request `id`, of so many bytes, was proposed in `term`: `ticket` waits for its outcome.
+    /// Registers `ticket` as the waiter for request `id`, which was proposed in `term`.
     pub(crate) fn proposed(&mut self, id: u64, ticket: Ticket, bytes: usize, deadline_ms: u64, term: u64) {
         self.waiters.insert(id, ticket, bytes, deadline_ms, term);
     }
 
-    /// Whether somebody here waits for the outcome of a request.
+    /// Returns whether a local request is waiting for the result of `id`.
     pub(crate) fn is_awaited(&self, id: u64) -> bool {
         self.waiters.contains(id)
     }
 
-    /// Takes whoever waits for the outcome of a request.
+    /// Takes the waiter for request `id`.
     pub(crate) fn take_waiter(&mut self, id: u64) -> Option<Ticket> {
         self.waiters.take(id)
     }
 
-    /// What was proposed before `term` waits until `deadline_ms` at most, and is then blamed on the leader of then.
+    /// Shortens the deadline of proposals from before `term` to `deadline_ms`, when they fail with `LeaderFailed`.
     pub(crate) fn hurry(&mut self, term: u64, deadline_ms: u64) {
         self.waiters.hurry(term, deadline_ms);
     }
 
-    /// Refuses those whose time is up.
+    /// Fails the proposals that have timed out.
     pub(crate) fn expire(&mut self, now_ms: u64, replies: &mut Replies) {
         let expired = self.waiters.expire(now_ms).into_iter();
         replies.extend(expired.map(|(ticket, refusal)| (ticket, Reply::Refused(refusal))));
         refuse_all(self.held.expire(now_ms), Refusal::DeadlineExceeded, replies);
     }
 
-    /// Refuses all that was proposed: whether it will be applied nobody here will know.
+    /// Fails all proposals that were sent. Their outcome is unknown.
     pub(crate) fn refuse_proposed(&mut self, refusal: Refusal, replies: &mut Replies) {
         refuse_all(self.waiters.drain(), refusal, replies);
     }
 
-    /// Refuses all that is held: it was never sent.
+    /// Rejects all held proposals. They were never sent.
     pub(crate) fn refuse_held(&mut self, refusal: Refusal, replies: &mut Replies) {
         refuse_all(self.held.drain(), refusal, replies);
     }
 
-    /// Encodes a request of the node's own, and gives it an id: the member's two bytes as everywhere (ID-5), then
-    /// [`crate::node::FRONT_REQUEST_BIT`] clear, which every front sets. Users and roles do not stand in its way.
+    /// Assigns an ID to one of the node's own requests and encodes it. The ID starts with the usual two bytes of the
+    /// member ID (ID-5) and has [`crate::node::FRONT_REQUEST_BIT`] clear. The request bypasses permission checks.
     pub(crate) fn own_request(&mut self, request: pb::InternalRaftRequest) -> (u64, Bytes) {
         self.own_requests += 1;
         let id = self.own_prefix | (self.own_requests & 0xffff_ffff);

@@ -1,4 +1,4 @@
-//! The applied state as readers see it: immutable, and replaced as a whole after every apply batch.
+//! Defines the published state: an immutable view of the applied state that is replaced after every apply batch.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,83 +12,82 @@ use cetera_state::member::Member;
 
 use crate::history::HistoryStatus;
 
-/// What the leader knows of a member's log.
+/// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct MemberProgress {
-    /// The member.
+    /// The member's ID.
     pub member: u64,
-    /// Entries up to this one are the leader's, and durable.
+    /// The member's log is durable and matches the leader's through this index.
     pub matched: u64,
-    /// Whether it was heard of within an election timeout.
+    /// Whether the member was heard from within an election timeout.
     pub is_active: bool,
-    /// Whether it has no vote.
+    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// Whether it waits for a snapshot.
+    /// Whether the member is waiting for a snapshot.
     pub in_snapshot: bool,
 }
 
-/// A member's state at one moment. Readers on any thread hold it as long as they need, the writer never waits.
+/// A member's state at one point in time. Readers on any thread may hold it indefinitely without blocking the writer.
 #[derive(Clone)]
 pub struct Published {
     /// Keys and history.
     pub view: View,
     /// Last applied log index.
     pub applied_index: u64,
-    /// Hash of the whole state at `applied_index`: what members compare.
+    /// Hash of the whole state at `applied_index`, which members compare.
     pub state_hash: StateHash,
-    /// Last committed log index known.
+    /// This member's commit index.
     pub committed_index: u64,
-    /// Term of this member.
+    /// This member's term.
     pub term: u64,
-    /// Leader's member id, 0 if none is known.
+    /// The leader's member ID, or 0 if no leader is known.
     pub leader: u64,
-    /// This member's id.
+    /// This member's ID.
     pub member_id: u64,
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: u64,
-    /// Since when `leader` is known, on the node's clock in milliseconds (G-13).
+    /// When `leader` last changed, in milliseconds on the node's clock (G-13).
     pub leader_since_ms: u64,
-    /// Since when no leader is known (G-6); `None` while one is.
+    /// When the last leader was lost (G-6). `None` while there is a leader.
     pub no_leader_since_ms: Option<u64>,
     /// Whether this member is a learner.
     pub is_learner: bool,
-    /// This member was removed from its cluster and has applied it: it has nothing left to do.
+    /// Whether this member has applied its own removal from the cluster.
     pub removed: bool,
-    /// There is nobody but this member, voter or learner.
+    /// Whether there is no other voter or learner.
     pub is_alone: bool,
-    /// This member's state differs from that of a majority: it serves no reads, takes no proposals and does not stand
-    /// for election until it has been given a snapshot.
+    /// Whether this member's state is corrupt or differs from the majority's. It rejects reads and proposals, and does
+    /// not campaign, until it receives a snapshot.
     pub fenced: bool,
     /// This member's history, and the members that do not share it.
     pub history: Arc<HistoryStatus>,
     /// Running members whose state could not be confirmed equal to this member's for [`crate::limits::UNVERIFIED_MS`].
     pub unverified: Arc<Vec<u64>>,
-    /// How far the other members are, by id; empty unless this member leads. Renewed with each state that is published, and
-    /// by the tick.
+    /// The other members' progress as of the last tick, sorted by ID. Empty unless this member leads.
     pub progress: Arc<Vec<MemberProgress>>,
-    /// The members, by id.
+    /// The members, sorted by ID.
     pub members: Arc<Vec<Member>>,
-    /// Ids of members that were removed: they never return.
+    /// IDs of removed members, which can never be reused.
     pub removed_members: Arc<BTreeSet<u64>>,
-    /// Users and roles: what a reader may see of `view`.
+    /// The users and roles that control access to `view`.
     pub auth: Arc<AuthStore>,
     /// Active alarms.
     pub alarms: Arc<Vec<AlarmMember>>,
     /// Decided cluster version such as `3.7.0`; empty until decided (V-1).
     pub cluster_version: Arc<str>,
-    /// Level of our own features that all members have.
+    /// The level of Cetera-specific features that all members support.
     pub feature_level: u64,
-    /// Where a downgrade under way goes (M-8).
+    /// The target version of a downgrade in progress (M-8).
     pub downgrade_target: Option<Arc<str>>,
-    /// The write-ahead log failed: nothing is acknowledged until this member is started anew. Reads go on.
+    /// Whether the write-ahead log has failed. Nothing is acknowledged until the member restarts, but reads continue.
     pub log_failed: bool,
-    /// What the store counts for against the quota: live keys, the history that is kept, and leases, in pages. There is no
-    /// garbage in it, so all of it is in use: there is nothing that a defragmentation would have to free.
+    /// The size that counts against the quota: live keys, retained history and leases, rounded up to whole pages. It
+    /// excludes garbage, so defragmentation would not reduce it.
     pub db_bytes: u64,
 }
 
 impl Published {
-    /// Whether this member must not serve its keys: its state is wrong, or another history may have replaced it.
+    /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
     pub fn withholds_state(&self) -> bool {
         self.fenced || self.history.isolated
     }

@@ -1,10 +1,12 @@
-//! Linearizable reads: what waits for a confirmation round, and what waits for apply.
+//! Queues linearizable reads until their read index is confirmed and applied.
 //!
-//! A round confirms that this member still led (or asked the leader, who did) after the round began; it serves only
-//! what was queued before it began. Everything that arrives while a round is under way waits for the next one. A round
-//! that gets no answer (no leader, leader change, nothing committed in the term yet) is asked for again, with a context
-//! never used before, until its reads time out. Each of its contexts confirms it: where an answer takes longer than the
-//! pause between them, the first one is still the one that comes.
+//! A confirmation round (Raft's ReadIndex) proves that the leader still led after the round started. Requests that
+//! arrive during a round wait for the next one. A round that gets no response (no leader, a leader change, or nothing
+//! committed in the term yet) is retried with a fresh context until its reads time out. A response to any of a round's
+//! contexts confirms it, so reads still complete when the latency exceeds the retry interval.
+//!
+//! Invariants: a round serves only the reads that were queued before it started, and a context never repeats across
+//! members or restarts.
 
 use std::collections::VecDeque;
 
@@ -14,36 +16,37 @@ use cetera_plant::{Bug, is_planted};
 use crate::event::{LeaseQuestion, Ticket};
 use crate::limits::READ_RETRY_MS;
 
-/// What a confirmed round lets go.
+/// A request that waits for a confirmation round.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Waiting {
     /// A read.
     Read(Ticket),
-    /// Something for the lessor: leadership confirmed after it arrived, and a grant acknowledged elsewhere known here.
+    /// A lease request. The round confirms leadership after its arrival, and ensures that any grant acknowledged by
+    /// another member is applied here.
     Lease(Asker, LeaseWant),
-    /// This member itself, which stood still and may lead no more.
+    /// This member's own leadership check after a pause.
     Leadership,
 }
 
-/// What is wanted of the lessor.
+/// A request for the lessor.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum LeaseWant {
     /// A keep-alive.
     Renew(i64),
-    /// A question.
+    /// A query.
     Ask(LeaseQuestion),
 }
 
-/// Who wants it.
+/// The source of a lease request.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Asker {
-    /// A call on this member.
+    /// A client of this member.
     Client(Ticket),
-    /// Another member, under a number of its own.
+    /// Another member.
     Member {
-        /// Its id.
+        /// The member's ID.
         member: u64,
-        /// Its number.
+        /// The member's number for the request.
         number: u64,
     },
 }
@@ -54,15 +57,15 @@ struct Round {
     waiting: Vec<(u64, Waiting)>,
 }
 
-/// The queue of reads of one member.
+/// A member's read queue.
 pub(crate) struct Reads {
-    /// Arrived and not yet in a round, with their deadlines.
+    /// Requests that are not in a round yet, with their deadlines.
     queued: Vec<(u64, Waiting)>,
-    /// The one round under way.
+    /// The round in flight. There is at most one.
     round: Option<Round>,
-    /// Confirmed at an index that is not applied yet.
+    /// Confirmed requests whose read index is not applied yet.
     confirmed: VecDeque<(u64, Vec<(u64, Waiting)>)>,
-    /// Member id and start nonce: contexts never repeat over members and restarts.
+    /// The member ID and startup nonce, which make contexts unique across members and restarts.
     origin: (u64, u64),
     counter: u64,
 }
@@ -76,14 +79,14 @@ impl Reads {
         self.queued.push((deadline_ms, waiting));
     }
 
-    /// How many wait, in whatever stage.
+    /// Returns the number of waiting requests in all stages.
     pub(crate) fn len(&self) -> usize {
         let in_round = self.round.as_ref().map_or(0, |round| round.waiting.len());
         self.queued.len() + in_round + self.confirmed.iter().map(|(_, waiting)| waiting.len()).sum::<usize>()
     }
 
-    /// The context of a round to begin now, if one is due: something is queued and no round is under way, or the round
-    /// under way is overdue.
+    /// Returns the context for a new read index request if one is due: either requests are queued and no round is in
+    /// flight, or the current round needs a retry.
     pub(crate) fn begin(&mut self, now_ms: u64) -> Option<Bytes> {
         if is_planted(Bug::ReadJoinsRound) {
             self.join_round(now_ms);
@@ -100,15 +103,16 @@ impl Reads {
         }
     }
 
-    /// The answer of a round; one that is not the round under way is stale and confirms nothing.
+    /// Confirms the round in flight at `index`. Ignores a context from an earlier round.
     pub(crate) fn confirmed(&mut self, context: &[u8], index: u64) {
         if self.round.as_ref().is_some_and(|round| round.contexts.iter().any(|known| known == context)) {
-            let round = self.round.take().expect("just seen");
+            let round = self.round.take().expect("the round was checked above");
             self.confirmed.push_back((index, round.waiting));
         }
     }
 
-    /// The round under way will not be answered (leadership changed): the next [`Reads::begin`] starts it anew.
+    /// Abandons the round in flight after a leadership change. The next [`Reads::begin`] starts a new one for its
+    /// requests.
     pub(crate) fn restart(&mut self) {
         if let Some(mut round) = self.round.take() {
             round.waiting.append(&mut self.queued);
@@ -116,7 +120,7 @@ impl Reads {
         }
     }
 
-    /// Everything that waits for the lessor, in whatever stage, with its deadline.
+    /// Takes the lease requests from all stages, with their deadlines.
     pub(crate) fn take_leases(&mut self) -> Vec<(u64, Asker, LeaseWant)> {
         let mut taken = Vec::new();
         let mut take = |list: &mut Vec<(u64, Waiting)>| {
@@ -138,22 +142,22 @@ impl Reads {
         taken
     }
 
-    /// Whether something is confirmed and waits for what it must see to be applied.
+    /// Returns whether any confirmed request is waiting for its read index to be applied.
     pub(crate) fn waits_for_apply(&self) -> bool {
         !self.confirmed.is_empty()
     }
 
-    /// Everything confirmed at or below `applied`.
+    /// Takes the requests confirmed at or below `applied`.
     pub(crate) fn ready(&mut self, applied: u64) -> Vec<Waiting> {
         let mut free = Vec::new();
         while self.confirmed.front().is_some_and(|(index, _)| *index <= applied) {
-            let (_, waiting) = self.confirmed.pop_front().expect("front was there");
+            let (_, waiting) = self.confirmed.pop_front().expect("the queue is not empty");
             free.extend(waiting.into_iter().map(|(_, waiting)| waiting));
         }
         free
     }
 
-    /// Everything whose time is up.
+    /// Takes the requests that have timed out.
     pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<Waiting> {
         let mut due = Vec::new();
         let mut take = |list: &mut Vec<(u64, Waiting)>| {
@@ -169,7 +173,7 @@ impl Reads {
         due
     }
 
-    /// A bug: what arrived while a round is under way is served by that round.
+    /// Injected bug: adds newly queued requests to the round in flight.
     fn join_round(&mut self, now_ms: u64) {
         if let Some(round) = self.round.as_mut().filter(|round| now_ms < round.begun_ms + READ_RETRY_MS) {
             round.waiting.append(&mut self.queued);
@@ -183,7 +187,7 @@ impl Reads {
         context.extend_from_slice(&self.origin.1.to_be_bytes());
         context.extend_from_slice(&self.counter.to_be_bytes());
         let context = Bytes::from(context);
-        let round = self.round.as_mut().expect("a round is under way");
+        let round = self.round.as_mut().expect("a round is in flight");
         round.contexts.push(context.clone());
         round.begun_ms = now_ms;
         Some(context)
@@ -196,7 +200,7 @@ mod tests {
 
     const ANSWER_MS: u64 = 3 * READ_RETRY_MS / 2;
 
-    /// Members on different continents, or a leader with too much to do.
+    /// This happens with members on different continents or an overloaded leader.
     #[test]
     fn an_answer_that_is_slower_than_the_questions_counts() {
         let mut reads = Reads::new(1, 2);

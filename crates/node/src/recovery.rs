@@ -1,22 +1,28 @@
-//! From a data directory to a member that may take part: the one way in, for a first start and for every other.
+//! Opens a data directory and recovers the member from it. First starts and restarts take the same path:
 //!
-//! 1. The data directory is locked and its format checked.
-//! 2. The newest good checkpoint A gives the state at its applied index, and the revision log is cut at the end that A
-//!    recorded; without one the state is empty, at index 0.
-//! 3. The write-ahead log is opened; its entries after A up to the saved commit index go through the same `apply` as
-//!    ever, as they are read. Members come from A plus this replay, never from entries older than A.
-//! 4. Only then the consensus group is created, with the entries beyond the commit index as its undecided tail. It reads
-//!    back from the disk what members that lag need of the rest.
+//! 1. Lock the data directory and check its format.
+//! 2. Load the newest valid checkpoint, and truncate the revision log to the end that it recorded. Without a
+//!    checkpoint, the state is empty at index 0.
+//! 3. Stream the write-ahead log entries after the checkpoint, up to the saved commit index, through the normal
+//!    `apply`. The membership comes from the checkpoint plus this replay, never from older entries.
+//! 4. Create the Raft group, with the entries beyond the commit index as its uncommitted tail. It reads older entries
+//!    from disk when lagging members need them.
 //!
-//! A checkpoint that came as a snapshot may find a log that does not go on from it: the member stopped before the log
-//! began anew. Then it does so now, before anything else, and nothing of what it held is used.
+//! If the member stopped between installing a snapshot and resetting its log, the log does not continue from the
+//! checkpoint. Recovery then resets the log before the replay and uses none of its old entries.
 //!
-//! A first start writes one AddNode entry per member, term 1, as committed (B-1), and then takes steps 2 to 4 like any
-//! other start. A crash before that write is synced leaves an empty log, and the next start is a first start again.
+//! A bootstrap writes one committed AddNode entry per member in term 1 (B-1), and then continues like a restart. A
+//! crash before that write is synced leaves an empty log, so the next start bootstraps again.
 //!
-//! A member that joins has no first entries: its log begins with an empty hard state, and everything, its own addition
-//! included, comes from the leader. It has no voters in its configuration, and so never asks for votes, until it
-//! applied the entry that made it one.
+//! A joining member has no bootstrap entries. Its log starts with an empty hard state, and it gets everything from the
+//! leader, including its own addition. It is not a voter in its own configuration, and so never campaigns, until it
+//! applies the entry that makes it one.
+//!
+//! Invariants:
+//!
+//! - Corruption in the synced part of the write-ahead log prevents startup, with an error that names the file and
+//!   offset. A torn tail after that part is truncated and reported.
+//! - A joiner never replays the log onto a state that lacks restored data (see `identity::first_offered`).
 
 mod alone;
 mod given;
@@ -52,52 +58,52 @@ use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{apply_again, decode, each_logged};
 use crate::snapshot::SnapshotReceiver;
 
-/// What a start needs to know.
+/// Startup parameters.
 #[derive(Clone, Debug)]
 pub struct Start {
-    /// The members of a new cluster by id, this one among them; none to join a cluster that exists. Not read when the
-    /// directory holds a log (F-9), like the two ids.
+    /// The initial members of a new cluster sorted by ID, including this one. Empty when joining an existing cluster.
+    /// Like the two IDs, this is ignored if the directory already has a log (F-9).
     pub founders: Vec<Member>,
-    /// This member's id.
+    /// This member's ID.
     pub member_id: u64,
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: u64,
-    /// What apply must respect.
+    /// Limits that apply enforces.
     pub limits: StateLimits,
-    /// Go on alone from what the directory holds: all other members are given up (B-6). Nothing to a first start.
+    /// Removes all other members and continues from the local data (B-6). Has no effect on a first start.
     pub force_new_cluster: bool,
     /// Milliseconds between ticks.
     pub tick_ms: u64,
     /// Milliseconds without a leader before an election.
     pub election_ms: u64,
-    /// Whether to ask before an election (R-1).
+    /// Whether to hold a pre-vote before each election (R-1).
     pub pre_vote: bool,
-    /// Whether a leader whose disk stands still lets another member lead.
+    /// Whether the leader steps down when its disk stalls.
     pub yields_on_stall: bool,
-    /// Differs at every start.
+    /// A value that differs at every startup.
     pub nonce: u64,
-    /// The clock now, in milliseconds.
+    /// The current time in milliseconds.
     pub now_ms: u64,
-    /// Log bytes between checkpoints, if not to follow the size of the index.
+    /// A fixed number of log bytes between checkpoints. If `None`, it follows the index size.
     pub checkpoint_log_bytes: Option<u64>,
     /// See [`limits::LONG_DELETIONS`].
     pub long_deletions: u64,
     /// See [`NodeConfig::room_below`].
     pub room_below: Option<u64>,
-    /// Bytes of the write-ahead log that a checkpoint covers and that may be kept for members that lag, if not the usual
-    /// shares of what the log may hold.
+    /// Checkpointed write-ahead log bytes that may be retained for lagging members. If `None`, a fraction of the log's
+    /// size limit is used.
     pub laggard_log_bytes: Option<u64>,
-    /// What is kept in memory for members that lag.
+    /// Limits on the entries kept in memory for lagging members.
     pub keep: Keep,
-    /// Sizes of the write-ahead log. A share of `max_bytes` bounds what is kept there for members that lag, unless
+    /// Write-ahead log sizes. A fraction of `max_bytes` limits retention for lagging members, unless
     /// `laggard_log_bytes` is set.
     pub wal: WalOptions,
-    /// Sizes of the revision log.
+    /// Revision log sizes.
     pub log: RevLogOptions,
 }
 
 impl Default for Start {
-    /// No founders, and the flags' defaults.
+    /// Returns the default flag values, with no initial members.
     fn default() -> Self {
         Self {
             founders: Vec::new(),
@@ -122,7 +128,7 @@ impl Default for Start {
     }
 }
 
-/// A member ready to be stepped.
+/// A recovered member that is ready to run.
 pub struct Opened {
     /// The member.
     pub node: Node,
@@ -130,51 +136,51 @@ pub struct Opened {
     pub wal: Wal,
     /// Directory of its checkpoints.
     pub checkpoints: PathBuf,
-    /// Where snapshots of other members arrive.
+    /// Receives snapshots from other members.
     pub snapshots: SnapshotReceiver,
-    /// Holds the lock of the directory.
+    /// Holds the lock on the data directory.
     pub data_dir: DataDir,
-    /// This member's and its cluster's id, from the log.
+    /// The member ID and cluster ID, as stored in the log.
     pub ids: (u64, u64),
-    /// What was found.
+    /// What recovery found.
     pub report: Report,
 }
 
-/// What a start found, for the log.
+/// What recovery found, for the server's startup log.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// Whether the directory was new.
     pub first_start: bool,
     /// Applied index of the checkpoint used.
     pub checkpoint: Option<u64>,
-    /// Whether the log did not go on from it, and began anew.
+    /// Whether the log was reset because it did not continue from the checkpoint.
     pub begins_anew: bool,
-    /// Entries replayed.
+    /// Number of entries replayed.
     pub replayed: u64,
-    /// Term and index of the last entry of the log, applied or not: what was acknowledged may be up to here.
+    /// Term and index of the last log entry, whether applied or not. Entries up to this one may have been acknowledged.
     pub last: (u64, u64),
-    /// A torn tail of the write-ahead log that was cut.
+    /// The torn tail that was truncated from the write-ahead log.
     pub torn: Option<TornTail>,
     /// Whether this member is the only voter.
     pub sole_voter: bool,
-    /// What was given up, if it was forced.
+    /// The changes made by `--force-new-cluster`.
     pub forced: Option<Forced>,
-    /// Damaged checkpoints in whose place another was used.
+    /// Corrupt checkpoints that were skipped in favor of another.
     pub damaged_checkpoints: Vec<String>,
-    /// What was found damaged, of a member that will be given another state.
+    /// The corruption found, if the member starts fenced and waits for a replacement state.
     pub damage: Option<String>,
-    /// This member was removed from its cluster, and knows it: all that is left for it is to help the others to know.
+    /// Whether this member has applied its own removal. Its only remaining job is to help the others learn of it.
     pub removed: bool,
 }
 
-/// Why a member could not start. Each is one line that says where and what.
+/// A startup failure. Each message is one line that names the location and the problem.
 #[derive(Debug)]
 pub enum StartError {
-    /// The directory is held by another process, not ours, or of a newer format.
+    /// The directory is locked by another process, is not a Cetera directory, or has a newer format.
     DataDir(DataDirError),
-    /// Stored bytes are damaged or cannot be read; nothing was changed.
+    /// Stored data is corrupt or unreadable. Nothing was changed.
     Storage(String),
-    /// The log and this build do not fit.
+    /// The stored data is incompatible with this build.
     State(String),
 }
 
@@ -189,7 +195,7 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// What could not be read.
+/// Treats a plain message as a storage error.
 impl From<String> for StartError {
     fn from(text: String) -> Self {
         Self::Storage(text)
@@ -204,17 +210,17 @@ fn state(error: impl fmt::Display) -> StartError {
     StartError::State(error.to_string())
 }
 
-/// Opens the member that lives in `dir`, or makes it: a founder, or one that joins.
+/// Opens the member in `dir`, or creates it as an initial or joining member.
 ///
 /// # Errors
-/// [`StartError`]; nothing that was acknowledged is given up silently.
+/// [`StartError`]. Acknowledged data is never discarded silently.
 pub fn open(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Opened, StartError> {
     let opened = open_or_make(vfs, dir, start, true)?;
-    Ok(opened.expect("what is not there was made"))
+    Ok(opened.expect("a missing member is created when make is true"))
 }
 
-/// Opens the member that lives in `dir`; `None` if none does, or if its making was cut short. Then nothing is made, and
-/// whoever starts it can ask around first.
+/// Opens the member in `dir`. Returns `None` if there is none or its creation was interrupted, so that the caller can
+/// query the other members before creating it.
 ///
 /// # Errors
 /// As [`open`].
@@ -230,7 +236,8 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let index = checkpoint.map(|(index, _)| index);
     let skipped = reader.iter().flat_map(CheckpointReader::skipped);
     let damaged_checkpoints = skipped.map(ToString::to_string).collect();
-    // Before the revision log is cut to what the checkpoint says: if the two logs do not meet, nothing is touched.
+    // Open the write-ahead log before truncating the revision log, so that nothing is changed if the two do not line
+    // up.
     let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir.wal_dir(), &start, index, make)? else {
         return Ok(None);
     };
@@ -249,7 +256,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     };
     let mut hard_state = hard_state;
     if hard_state.term < restored_term {
-        // The snapshot came in a term that was not noted yet: nothing was voted in it.
+        // The snapshot's term was not saved yet, so this member cannot have voted in it.
         hard_state = raftpb::HardState { term: restored_term, vote: 0, ..hard_state };
     }
     let reader = wal.reader();
@@ -275,7 +282,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
         alone::force(metadata.node_id, forced, &mut wal, &mut hard_state, &mut applied_state)?;
     }
     let applied = applied_state.applied_index();
-    // What a forced member discarded is still on the disk.
+    // Entries that `--force-new-cluster` discarded are still on disk.
     let undecided = if forced.is_some() { Vec::new() } else { read_after(&reader, applied)? };
     let last = undecided.last().map_or((applied_state.applied_term(), applied), |entry| (entry.term, entry.index));
     let conf_state = applied_state.conf_state();
@@ -328,7 +335,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let log = checkpoint.map_or(0, |(_, log)| log);
     let is_broken = damaged.found.is_some();
     if let Some(error) = damaged.found {
-        // The others left meanwhile.
+        // The replay removed the other voters, so none can repair this member.
         if group.is_sole_voter() {
             return Err(error);
         }
@@ -351,7 +358,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     Ok(Some(Opened { node, wal, checkpoints, snapshots, data_dir, ids, report }))
 }
 
-/// The log after the checkpoint. A new one, or one whose making was cut short, gets its first entries if `make` says so.
+/// Opens the write-ahead log after the checkpoint. If `make` is set, initializes a log that is missing or incomplete.
 fn open_wal(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -370,8 +377,8 @@ fn open_wal(
             }
             if recovered.metadata != metadata {
                 return Err(StartError::Storage(format!(
-                    "{}: the first start of this member was cut short, and it was started as another one then; nothing \
-                     was stored, remove the directory",
+                    "{}: the first start was cut short and used a different member or cluster ID; no data was \
+                     stored, so remove the directory",
                     dir.display()
                 )));
             }
@@ -394,7 +401,7 @@ fn open_wal(
     Ok(Some((wal, recovered, true)))
 }
 
-/// The state of the checkpoint, or the empty state.
+/// Loads the state from the checkpoint, or creates an empty state.
 fn restore(
     vfs: &Arc<dyn Vfs>,
     data_dir: &DataDir,
@@ -410,7 +417,7 @@ fn restore(
     let mut parts = StateRestore::new();
     while let Some((kind, data)) = reader.next_chunk().map_err(storage)? {
         if !parts.chunk(kind, data).map_err(state)? {
-            return Err(StartError::State(format!("checkpoint {}: a chunk of unknown kind {kind}", reader.index())));
+            return Err(StartError::State(format!("checkpoint {}: unknown chunk kind {kind}", reader.index())));
         }
     }
     let restored =
@@ -422,11 +429,11 @@ fn restore(
     Ok(restored)
 }
 
-/// What a start found damaged. A member with others comes back without it, serves nobody, and is given their state.
+/// Corruption found at startup. A member with other voters starts fenced and receives their state.
 struct Damage {
     found: Option<StartError>,
     member_id: u64,
-    /// Nobody else is to be asked: the member is to go on alone.
+    /// No repair is possible, because `--force-new-cluster` is removing the other members.
     is_final: bool,
 }
 
@@ -440,12 +447,11 @@ impl Damage {
     }
 }
 
-/// Newest bytes of the revision log whose checksums are looked at before serving; older ones are looked at when they are
-/// read.
+/// Bytes at the end of the revision log whose checksums are verified at startup. Older records are verified when read.
 const VERIFY_AT_START_BYTES: u64 = 256 << 20;
 
-/// The first entries of a new log: one per founding member, and a commit index that covers them (B-1). Of one that joins,
-/// a hard state that says nothing: it tells a log that is begun from one that is not.
+/// Initializes a new log with one entry per initial member and a commit index that covers them (B-1). A joiner gets
+/// only an empty hard state, which marks the log as initialized.
 fn begin(wal: &mut Wal, recovered: &mut Recovered, start: &Start) -> Result<(), StartError> {
     let mut entries = Vec::new();
     for (at, member) in start.founders.iter().enumerate() {
@@ -474,8 +480,8 @@ fn read_after(log: &WalReader, index: u64) -> Result<Vec<Entry>, StartError> {
     entries.into_iter().map(|entry| decode(entry).map_err(StartError::Storage)).collect()
 }
 
-/// The first entry from `lowest` on that can be read back from the disk and whose predecessor's term is known, and the terms
-/// of the log.
+/// Returns the first index at or after `lowest` that is on disk and whose predecessor's term is known, along with the
+/// terms of the log.
 fn reach(reader: &WalReader, lowest: u64) -> Option<(u64, Terms)> {
     let (first, last) = reader.range();
     let mut terms = reader.terms();
@@ -491,9 +497,8 @@ fn reach(reader: &WalReader, lowest: u64) -> Option<(u64, Terms)> {
     (known <= last).then(|| (known, terms.into_iter().collect()))
 }
 
-/// Whether the state over the present revision log was found wrong. One that was replaced since is moved aside, if the
-/// member stopped before that was done. A member that is alone has no other state, and nobody to compare it with: it is
-/// taken as it is.
+/// Returns whether the current state is marked as bad, and completes any repair that was interrupted. A sole voter has
+/// no other state to use or compare with, so its marker is removed.
 fn look_at_evidence(
     vfs: &dyn Vfs,
     data_dir: &DataDir,
@@ -512,8 +517,8 @@ fn look_at_evidence(
     Ok(wrong && !is_alone)
 }
 
-/// Removes what belongs to no checkpoint there is: logs of snapshots that were not taken over, and what they replaced.
-/// Returns a number for the next log that none has.
+/// Removes files that no checkpoint references: logs of snapshots that were never installed, and replaced states.
+/// Returns an unused number for the next revision log.
 fn remove_leftovers(vfs: &dyn Vfs, data_dir: &DataDir, checkpoint: Option<(u64, u32)>) -> Result<u32, StartError> {
     let dir = data_dir.checkpoint_dir();
     if let Some((_, log)) = checkpoint {
@@ -528,8 +533,8 @@ fn remove_leftovers(vfs: &dyn Vfs, data_dir: &DataDir, checkpoint: Option<(u64, 
     Ok(next)
 }
 
-/// Applies what is committed and not in the checkpoint, and returns its bytes. After damage, if another member can give this
-/// one its state, nothing is applied but membership: who the others are must be known.
+/// Applies the committed entries after the checkpoint and returns their size. If the state is corrupt and another voter
+/// can repair it, applies only membership changes, because the member must still know its peers.
 fn replay(state_machine: &mut State, log: &WalReader, commit: u64, damaged: &mut Damage) -> Result<u64, StartError> {
     let (next, through) = (state_machine.applied_index() + 1, commit.min(log.range().1));
     let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! Entries that are applied once more, to a state that does not have them yet: after a start, and to one that was given.
+//! Replays logged entries onto a state, at startup or to bring a replacement state up to date.
 
 use std::ops::ControlFlow;
 
@@ -8,10 +8,10 @@ use cetera_state::{Fatal, State};
 use cetera_storage::wal::{WalEntry, WalReader};
 use prost::Message as _;
 
-/// Hands on the entries of the log from `low` through `through`, one by one, as they are read.
+/// Streams the log entries from `low` through `through` to `each`.
 ///
 /// # Errors
-/// The first that `each` has, or what stood in the way of reading.
+/// Returns the first error from `each` or from reading the log.
 pub(crate) fn each_logged<E: From<String>>(
     log: &WalReader,
     low: u64,
@@ -29,16 +29,16 @@ pub(crate) fn each_logged<E: From<String>>(
     ended.map_err(|error| error.to_string())?.map_or(Ok(()), Err)
 }
 
-/// An entry as the group knows it.
+/// Decodes a write-ahead log entry into a Raft entry.
 ///
 /// # Errors
-/// It is none.
+/// The entry is malformed or has an unknown type.
 pub(crate) fn decode(entry: WalEntry) -> Result<Entry, String> {
     let wire = raftpb::Entry::decode(entry.data).map_err(|error| format!("entry {}: {error}", entry.index))?;
-    Entry::from_wire(wire).ok_or_else(|| format!("entry {} is of a kind unknown here", entry.index))
+    Entry::from_wire(wire).ok_or_else(|| format!("entry {} has an unknown type", entry.index))
 }
 
-/// Applies one committed entry. Nobody waits for it, and no watcher is there yet.
+/// Applies one committed entry without producing replies or watch events.
 ///
 /// # Errors
 /// As [`State::apply`].
@@ -54,7 +54,7 @@ pub(crate) fn apply_again(state: &mut State, entry: &Entry) -> Result<(), Fatal>
                 raftpb::ConfChange::decode(entry.data.clone()).map_err(|error| malformed(error.to_string()))?;
             drop(state.apply_conf_change(entry.index, entry.term, &change)?);
         }
-        EntryKind::ConfChangeV2 => return Err(malformed("a ConfChangeV2, which no member proposes".to_owned())),
+        EntryKind::ConfChangeV2 => return Err(malformed("unsupported entry type ConfChangeV2".to_owned())),
     }
     Ok(())
 }

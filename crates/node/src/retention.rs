@@ -1,20 +1,21 @@
-//! How much of the write-ahead log is kept for other members, though a checkpoint covers it.
+//! Decides how much of the checkpointed write-ahead log to retain for other members.
 //!
-//! A member that lags is served from the disk if what that takes is bounded; the log may let go of the rest.
+//! Entries are retained for a lagging member only while they fit within a size limit. A member that falls further
+//! behind gets a snapshot.
 
 use cetera_storage::wal::WalReader;
 
 use crate::published::MemberProgress;
 
-/// See the module.
+/// The retention limits and their current status.
 pub(crate) struct Retention {
     /// Reads the write-ahead log.
     pub(crate) wal: WalReader,
-    /// Bytes that may be kept for members that are not heard of.
+    /// Maximum bytes retained for inactive members.
     silent_bytes: u64,
-    /// The same for members that catch up, and for the receiver of a snapshot.
+    /// Maximum bytes retained for members that are catching up and for snapshot receivers.
     pub(crate) following_bytes: u64,
-    /// Whether something is kept at the moment.
+    /// Whether any checkpointed entries are currently retained.
     pub(crate) holds: bool,
 }
 
@@ -23,9 +24,11 @@ impl Retention {
         Self { wal, silent_bytes, following_bytes, holds: false }
     }
 
-    /// The last entry that the log may let go of. The last checkpoint covers those through `covered`; no entry through
-    /// `lowest` can be had any more. `sent` are the indexes of snapshots that their receivers go on from, `others` the
-    /// members that are sent entries.
+    /// Returns the last index that the log may release.
+    ///
+    /// The last checkpoint covers the entries through `covered`, and those through `lowest` are already unavailable.
+    /// `sent` holds the snapshot indexes from which receivers will resume, and `others` the members that receive
+    /// entries.
     pub(crate) fn floor(
         &self,
         (lowest, covered): (u64, u64),
@@ -35,7 +38,7 @@ impl Retention {
         let bytes = |is_active| if is_active { self.following_bytes } else { self.silent_bytes };
         let needed = sent.map(|index| (index, self.following_bytes));
         let needed = needed.chain(others.map(|it| (it.matched, bytes(it.is_active))));
-        // Of one that has not answered yet a new leader knows nothing.
+        // A new leader has a matched index of 0 for a member that has not responded yet.
         let needed = needed.map(|(from, bytes)| (from.max(lowest), bytes));
         let fits = needed.filter(|(from, bytes)| self.wal.bytes_from(*from + 1) <= *bytes);
         fits.map(|(from, _)| from).fold(covered, u64::min)

@@ -1,18 +1,18 @@
-//! Alarms NOSPACE that end by themselves: who raised one that is seen to it once there has been room for a while.
+//! Decides when a NOSPACE alarm clears automatically: after enough of the quota has been free for a while.
 //!
-//! Each member knows its own quota, so each ends its own alarm. Ending one is an entry like a client's, the same for etcd
-//! and for members of earlier versions; nothing here is replicated.
+//! Only a member knows its own quota, so each clears its own alarm. It proposes the same entry that a client would,
+//! which etcd and older releases also understand. The state in this module is not replicated.
 
 use cetera_state::State;
 
 use crate::limits;
 
-/// See the module.
+/// Tracks how long the store has been below the threshold.
 #[derive(Debug)]
 pub(crate) struct Room {
-    /// There is room while the store is smaller than this. `None`: alarms wait for a command.
+    /// The store size below which the alarm may clear. If `None`, it must be disarmed manually.
     below: Option<u64>,
-    /// Since when there has been.
+    /// When the store fell below the threshold.
     since_ms: Option<u64>,
 }
 
@@ -21,8 +21,8 @@ impl Room {
         Self { below, since_ms: None }
     }
 
-    /// Whether a store of this size has had room for as long as it takes. If so, the time begins anew: an entry that was
-    /// lost is made again.
+    /// Returns whether the store has been below the threshold for long enough. If so, restarts the timer, so that a
+    /// lost proposal is retried later.
     pub(crate) fn has_lasted(&mut self, db_bytes: u64, now_ms: u64) -> bool {
         if self.below.is_none_or(|below| db_bytes >= below) {
             self.since_ms = None;
@@ -36,19 +36,19 @@ impl Room {
         has_lasted
     }
 
-    /// There is no alarm that this member could end.
+    /// Resets the timer, because this member has no alarm to clear.
     pub(crate) fn forget(&mut self) {
         self.since_ms = None;
     }
 }
 
-/// The size below which a store of this quota has room again after an alarm.
+/// Returns the store size below which a NOSPACE alarm clears for this quota.
 pub fn room_below(quota_bytes: Option<u64>) -> u64 {
     quota_bytes.map_or(u64::MAX, |quota| quota - quota / limits::ROOM_SHARE)
 }
 
-/// What counts against the quota: the records of live keys and of history that is not compacted away, and the leases, in
-/// pages as etcd's file has them.
+/// Returns the size that counts against the quota: live keys, uncompacted history and leases, rounded up to whole pages
+/// like etcd's database file.
 pub(crate) fn db_bytes(state: &State) -> u64 {
     let bytes = state.store().log().live_bytes() + state.leases().len() as u64 * limits::LEASE_BYTES;
     limits::DB_EMPTY_BYTES + bytes.next_multiple_of(limits::DB_PAGE_BYTES)

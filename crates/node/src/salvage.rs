@@ -1,8 +1,8 @@
-//! Reads the state out of a quarantine directory or the data directory of a stopped member, without changing either.
+//! Reads the state from a quarantine directory or a stopped member's data directory, without changing either.
 //!
-//! The state is the newest checkpoint plus the entries of the write-ahead log (WAL), replayed in memory. Where
-//! those end early, because the WAL is missing or something is damaged, the later records of the revision log still provide
-//! the keys. Everything that could not be read is reported.
+//! The state is the newest checkpoint plus the entries of the write-ahead log (WAL), replayed in memory. If the replay
+//! ends early because the WAL is missing or data is corrupt, the later records of the revision log still provide the
+//! keys. Everything that could not be read is reported.
 
 mod source;
 
@@ -29,7 +29,7 @@ use crate::replay::{apply_again, each_logged};
 pub struct Options<'a> {
     /// The WAL of a data directory, if it is not at `member/wal`.
     pub wal_dir: Option<&'a Path>,
-    /// Leaves out the entries that a stopped member did not know to be committed. Some of them may have been acknowledged.
+    /// Omits the entries that a stopped member did not know to be committed. Some of them may have been acknowledged.
     pub committed_only: bool,
 }
 
@@ -39,11 +39,11 @@ pub struct Salvaged {
     pub state: StateExport,
     /// The last revision.
     pub revision: i64,
-    /// Set if the history is damaged. Only the keys that were alive at this revision are kept, as after a compaction.
+    /// Set if the history is corrupt. Only the keys that were alive at this revision are kept, as after a compaction.
     pub compacted: Option<i64>,
     /// What is missing from the state, one sentence each. Empty if it is complete.
     pub problems: Vec<String>,
-    /// The readable records of the live keys, if the history is damaged.
+    /// The readable records of the live keys, if the history is corrupt.
     live: Vec<KeyRevision>,
     /// The records after the revision of `state`.
     later: Vec<LaterRecord>,
@@ -136,7 +136,7 @@ impl Salvaged {
     }
 }
 
-/// The state of the newest checkpoint, or the empty state if there is none.
+/// Loads the state of the newest checkpoint, or an empty state if there is none.
 fn load(source: &Source) -> Result<State, String> {
     let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
     let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
@@ -245,7 +245,7 @@ fn each_kept(view: &View, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>
     taken
 }
 
-/// The current records of the live keys that are intact, in revision order.
+/// Returns the intact current records of the live keys, in revision order.
 fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
     let mut live = Vec::new();
     for (key, current) in view.live(b"\0", b"\0") {

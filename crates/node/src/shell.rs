@@ -1,27 +1,33 @@
-//! The shell around a node, without threads, files or a clock: who steps it, when, and in which order its effects leave.
+//! Decides which thread steps the node, when, and in what order its effects are performed. The shell itself uses no
+//! threads or clock.
 //!
-//! The server drives this code with its threads, the simulator with events of its world; both carry out single steps
-//! ([`Outside`]) and decide nothing. The parts are
+//! The server drives this code with real threads, and the simulator with simulated events. Both only implement the
+//! individual operations of [`Outside`] and make no decisions. The parts are:
 //!
-//! - [`Inbox`]: what waits for the node, and whether the thread that brought it steps the node or wakes the node thread;
-//! - [`Stepper`]: a turn, which takes all that waits as one batch, steps the node and carries out what follows;
-//! - [`LogWriter`] and [`LogRoom`]: the write-ahead log behind it.
+//! - [`Inbox`] queues events, and decides whether the delivering thread steps the node itself or wakes the node thread.
+//! - [`Stepper`] runs a turn: it takes all queued events as one batch, steps the node and performs the effects.
+//! - [`LogWriter`] and [`LogRoom`] write the write-ahead log and track its free space.
 //!
 //! # Order
 //!
-//! A turn has two halves, as a step of the node has ([`Node::begin`], [`Node::finish`]).
+//! A turn has two halves, matching [`Node::begin`] and [`Node::finish`].
 //!
-//! 1. Proposals that the log has no room for are refused. They must not get further: what is in the group's log cannot be
-//!    taken back.
-//! 2. First half: messages, then log writes. Others wait for these, so they leave before what is committed is applied.
-//!    What must not be said before the disk knows it, the node holds back itself.
-//! 3. Second half: what it has of messages and log writes; tokens; the new published state; watch events; replies; background
-//!    work. A client that has its answer, or an event, finds the state that contains it published.
-//! 4. A member that is alone keeps its log writes until everything else has left, and then the node thread syncs them
-//!    itself: nobody else waits, and two wake-ups are saved.
+//! 1. Proposals that do not fit in the log are rejected up front, because an entry in the Raft log cannot be withdrawn.
+//! 2. The first half sends messages, then queues log writes. Both are on the critical path, so they go out before
+//!    committed entries are applied. The node itself holds back any message that must wait for an fsync.
+//! 3. The second half handles any further messages and log writes, then token changes, the new published state, watch
+//!    events, replies and background jobs, in that order.
+//! 4. In a single-member cluster, log writes go last and the node thread syncs them itself. No other member is waiting,
+//!    and this saves two thread wake-ups.
 //!
-//! The node learns that a write is durable ([`Event::Persisted`]) only after the sync that covers it, and only then does it
-//! acknowledge or commit anything by it.
+//! # Invariants
+//!
+//! - The node receives [`Event::Persisted`] only after the fsync that covers the write has succeeded. Only then does it
+//!   acknowledge the entries or count them toward a commit.
+//! - The state that contains a write is published before that write's reply or watch event is delivered.
+//! - The only lock held across an fsync is the write-ahead log's, and frontend threads never take it.
+//! - In a multi-member cluster, a thread that steps the node never waits for the disk, except for the node thread at
+//!   the end of a segment and after a checkpoint.
 
 mod disk;
 mod due;
@@ -48,78 +54,82 @@ use crate::published::Published;
 use crate::snapshot::SnapshotSend;
 use crate::tally::Tally;
 
-/// Which thread steps the node.
+/// The thread that steps the node.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum By {
-    /// Its own: it also looks after the disk, does background slices, and may wait for a sync if the member is alone.
+    /// The node thread. It also monitors disk space, runs background slices, and may wait for an fsync in a
+    /// single-member cluster.
     Its,
-    /// One that brought an event.
+    /// A thread that delivered an event.
     Another,
 }
 
-/// What a turn has done by somebody else. Nothing here may wait, but for [`Outside::write_inline`].
+/// The operations that a turn delegates to the server or the simulator. None may block, except
+/// [`Outside::write_inline`].
 pub trait Outside {
-    /// Time since any fixed moment. It never goes back.
+    /// Returns the monotonic time since an arbitrary fixed point.
     fn now(&self) -> Duration;
 
-    /// The node's clock, in milliseconds. It never goes back.
+    /// Returns the node's monotonic clock, in milliseconds.
     fn now_ms(&self) -> u64;
 
-    /// Appends all that waits for the node to `events`.
+    /// Moves all queued events to the end of `events`.
     fn take(&mut self, events: &mut Vec<Event>);
 
-    /// Whether nothing waits for the node.
+    /// Returns whether no events are queued.
     fn is_idle(&self) -> bool;
 
-    /// [`LogRoom::is_at_hand`].
+    /// See [`LogRoom::is_at_hand`].
     fn has_room_at_hand(&self, bytes: u64) -> bool;
 
-    /// [`LogRoom::has`].
+    /// See [`LogRoom::has`].
     fn has_room(&mut self, bytes: u64) -> bool;
 
-    /// What the disk says of its room.
+    /// Returns the disk's free space.
     fn look_at_disk(&self) -> DiskLook;
 
-    /// The reserve of free disk, `reserve_bytes` now, is being used up, or is not any more.
+    /// Reports that free disk space fell below the reserve of `reserve_bytes`, or recovered.
     fn disk_low(&mut self, low: bool, reserve_bytes: u64);
 
-    /// The tick of a leader came so late that these heartbeats did, too.
+    /// Reports that a leader's tick was so late that this many heartbeats were delayed.
     fn heartbeats_late(&mut self, _count: u64) {}
 
-    /// What a step did, for the member's numbers. To apply what was committed `took` so long.
+    /// Records a step's metrics. `took` is the time spent applying committed entries.
     fn tally(&mut self, _tally: &Tally, _took: Duration) {}
 
-    /// Half of a step is made, and nothing of it has left. For those who check the member.
+    /// Called after each half of a step, before its effects are performed, so that tests can inspect the node.
     fn stepped(&mut self, _node: &Node, _effects: &Effects) {}
 
-    /// Sends messages and snapshots to other members. `published` is about to be, if there is a new state.
+    /// Sends messages and snapshots to other members. `published` is the state about to be published, if any.
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>);
 
     /// Queues writes for the log thread.
     fn log(&mut self, writes: Vec<WalWrite>);
 
-    /// Hands what happened to simple tokens to the member's table of them, if it has one: before the new state, so that who
-    /// finds an entry applied finds its token.
+    /// Applies changes to the member's simple token table, if it has one. Called before the new state is published, so
+    /// that a reader that sees an applied entry also finds its token.
     fn tokens(&mut self, _effects: &[TokenEffect]) {}
 
-    /// Puts the new state where readers find it. Gives back the one before: to free it takes time, and is left for the end.
+    /// Makes the new state visible to readers. Returns the previous state, which is slow to free and so is dropped
+    /// last.
     fn publish(&mut self, published: Arc<Published>) -> Arc<Published>;
 
-    /// Tells the watch hubs what changed.
+    /// Delivers changes to the watch hubs.
     fn changed(&mut self, batch: Arc<EventBatch>);
 
-    /// Answers calls.
+    /// Delivers replies to waiting requests.
     fn answer(&mut self, replies: Vec<(Ticket, Reply)>);
 
-    /// Has the log let go of entries through `index`, where nobody waits for that: the log is locked while it is synced.
-    /// False if the thread for it is gone.
+    /// Releases log entries through `index` on a background thread, because the log is locked during an fsync. Returns
+    /// false if that thread has exited.
     fn release_log(&mut self, index: u64) -> bool;
 
-    /// Has a job done. False if the thread for it is gone.
+    /// Queues a background job. Returns false if its thread has exited.
     fn work(&mut self, job: Job) -> bool;
 
-    /// Appends and syncs on this thread, if nothing is before these writes; otherwise they are queued. The node is told what
-    /// this returns in the next turn; of a write that is still under way, what [`Stepper::wrote`] is given.
+    /// Appends and syncs on this thread if no earlier writes are pending, and queues the writes otherwise. The node
+    /// receives the returned event in the next turn. If the write is still in flight, report its result through
+    /// [`Stepper::wrote`].
     fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event>;
 }
 

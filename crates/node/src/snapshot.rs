@@ -1,26 +1,33 @@
-//! Snapshots: how the state of one member becomes another's, as files.
+//! Transfers one member's state to another as files.
 //!
-//! A snapshot is a durable checkpoint made for it and the segments of the revision log that this checkpoint names, up to
-//! their recorded ends. Nothing of it is ever held in memory.
+//! A snapshot consists of a durable checkpoint written for that purpose and the revision log segments that it
+//! references, up to their recorded ends.
 //!
-//! Sending: the group asks for one, the node has a checkpoint made, and [`crate::Effects::snapshots`] hands the shell a
-//! [`SnapshotSend`]: open files that any thread may read while the node goes on, also after they were unlinked. The
-//! shell sends [`SnapshotSend::header`], hears from the receiver where to go on, sends the rest with
-//! [`SnapshotSend::chunk`], and tells the node with [`crate::Event::SnapshotSent`] how it ended. It need not try again:
-//! the node does, with the same id, and the receiver goes on at the byte where it stopped.
+//! # Sending
 //!
-//! A header whose message tells of an index that the receiver has committed already
-//! ([`crate::Published::committed_index`]) says nothing new, unless it is a `resync`: the shell passes the message on as
-//! [`crate::Event::Peer`], so that the sender learns how far the receiver is, and refuses the rest.
+//! When the group requests a snapshot, the node writes a checkpoint and hands the shell a [`SnapshotSend`] in
+//! [`crate::Effects::snapshots`]. It holds open files that any thread may read while the node continues, even after
+//! they are unlinked. The shell sends [`SnapshotSend::header`], learns the start position from the receiver, sends the
+//! rest with [`SnapshotSend::chunk`], and reports the result with [`crate::Event::SnapshotSent`]. The shell does not
+//! retry. The node retries with the same ID, and the receiver resumes at the byte where it stopped.
 //!
-//! Receiving: one [`SnapshotReceiver`] per member, on whatever thread the shell likes. It writes into a log directory of
-//! its own and a checkpoint file under a temporary name; what is in use is not touched. When all is there and synced,
-//! [`ReceivedSnapshot::prepare`] verifies every byte and restores a state from it (seconds: on a background thread), and
-//! [`crate::Event::Snapshot`] brings it to the node, which steps its group. Only if the group takes it, one rename makes
-//! it this member's state: the name of the checkpoint says which log directory belongs to it.
+//! # Receiving
 //!
-//! Promises: a crash at any moment leaves the old state or the new one; what is refused, abandoned or replaced removes
-//! its files; a start removes the rest.
+//! A snapshot at an index that the receiver has already committed ([`crate::Published::committed_index`]) is stale,
+//! unless it is a `resync`. The shell passes its message on as [`crate::Event::Peer`], so that the sender learns the
+//! receiver's position, and rejects the files.
+//!
+//! Each member has one [`SnapshotReceiver`], which may run on any thread. It writes to a new log directory and a
+//! temporary checkpoint file, and never touches the files in use. Once everything is synced,
+//! [`ReceivedSnapshot::prepare`] verifies every byte and restores the state, which takes seconds and runs on a
+//! background thread. [`crate::Event::Snapshot`] then delivers it to the node. If the group accepts it, a single rename
+//! installs it, because the checkpoint's file name identifies its log directory.
+//!
+//! # Invariants
+//!
+//! - A crash at any point leaves either the old state or the new one.
+//! - Neither side holds more of a snapshot in memory than one chunk and the restored state.
+//! - A rejected, abandoned or superseded snapshot removes its files, and startup removes any that remain.
 
 mod incoming;
 mod outgoing;
@@ -39,26 +46,26 @@ pub use receive::SnapshotReceiver;
 use send::id_of;
 pub use send::{SnapshotFiles, SnapshotSend};
 
-/// Data of one chunk at most, in bytes: small enough that a heartbeat on the same line does not wait long.
+/// Maximum data bytes in one chunk. Small enough not to delay a heartbeat on the same link for long.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
-/// Files of one snapshot at most; a header that names more is nonsense.
+/// Maximum number of files in a snapshot. A header that lists more is invalid.
 pub const FILES_MAX: usize = 1 << 16;
 
-/// Why a snapshot was not received or not used. Its files are removed, unless it can be gone on with.
+/// The reason that a snapshot was not received or installed. Its files are removed unless the transfer can resume.
 #[derive(Debug)]
 pub enum SnapshotError {
     /// The file system failed.
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// How.
+        /// The underlying error.
         error: io::Error,
     },
-    /// The header or a chunk is not what it should be.
+    /// The header or a chunk is invalid.
     Nonsense(&'static str),
-    /// The chunk is not the next one: ask for the position and go on there.
+    /// The chunk is not the next one. The sender must request the position and resume there.
     OutOfOrder,
-    /// What was received is damaged or not what its header says.
+    /// The received data is corrupt or does not match its header.
     Damaged(String),
 }
 
@@ -67,7 +74,7 @@ impl fmt::Display for SnapshotError {
         match self {
             Self::Io { path, error } => write!(f, "snapshot: {}: {error}", path.display()),
             Self::Nonsense(what) => write!(f, "snapshot: {what}"),
-            Self::OutOfOrder => f.write_str("snapshot: a chunk out of order"),
+            Self::OutOfOrder => f.write_str("snapshot: chunk is out of order"),
             Self::Damaged(what) => write!(f, "snapshot: {what}"),
         }
     }

@@ -1,28 +1,28 @@
-//! What a step adds to the numbers of its member, for whoever gathers them.
+//! Defines the metric updates that a step produces.
 
-/// Requests of one kind that were applied, and all went well or none did.
+/// A count of applied requests with the same operation and outcome.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Applied {
-    /// Which: the name that etcd's metrics have for it.
+    /// The operation, as named in etcd's metrics.
     pub op: &'static str,
-    /// Whether they were done, and not refused.
+    /// Whether the requests succeeded.
     pub done: bool,
-    /// How many.
+    /// Number of requests.
     pub count: u32,
 }
 
-/// See the module.
+/// The metric updates of one step.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Tally {
-    /// Requests, by kind.
+    /// Applied requests, by operation and outcome.
     pub applied: Vec<Applied>,
-    /// Seconds of the leases that were granted.
+    /// The TTL of each granted lease, in seconds.
     pub granted: Vec<i64>,
-    /// Leases that are gone.
+    /// Number of revoked leases.
     pub revoked: u32,
-    /// Those of them whose time was over, as this member found as leader.
+    /// How many of those this member expired as leader.
     pub expired: u32,
-    /// Keep-alives that this member granted as leader.
+    /// Number of renewals that this member granted as leader.
     pub renewed: u32,
 }
 

@@ -1,12 +1,13 @@
-//! Who waits for a leadership transfer (M-7, R-4).
+//! Tracks the requests that wait for a leadership transfer (M-7, R-4).
 //!
-//! The raft library does the transfer: the next leader is brought up to date, then told to stand at once. It may come to
-//! nothing (that member is gone, say); the library gives up after an election timeout, and whoever waits is told.
+//! The `raft` library performs the transfer: it brings the target up to date, then tells it to campaign immediately. If
+//! that fails, for example because the target is down, the library gives up after an election timeout and the request
+//! fails.
 
 use crate::event::{Refusal, Reply, Ticket};
 use crate::replies::{Replies, refuse_all};
 
-/// See the module.
+/// The pending transfer requests.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers(Vec<Transfer>);
 
@@ -22,8 +23,8 @@ impl Transfers {
         self.0.push(Transfer { ticket, to, deadline_ms });
     }
 
-    /// Tells those whose transfer has ended what came of it. `transferring` is the member to which this one, if it leads,
-    /// transfers leadership at the moment.
+    /// Responds to the requests whose transfer has ended. `transferring` is the target of this leader's current
+    /// transfer, if any.
     pub(crate) fn settle(
         &mut self,
         leader: u64,

@@ -1,14 +1,21 @@
-//! The watch hub of one front thread: it is told of changes and sends them to the watchers of its clients' streams.
+//! Implements the watch hub, which receives changes from the node and sends them to watchers. Each frontend thread has
+//! its own hub, so a hub needs no lock.
 //!
-//! A watcher is a cursor, the next revision it has not seen, and a state (`watch/state.rs`). A *live* one is sent each
-//! change as it comes. One that is *catching up* reads what it missed, in a group with others: from the ring of recent
-//! batches or, further back, from the history of a view. It does so in bounded slices, one per [`Hub::turn`], so that
-//! other calls of the thread are not starved. A watcher is *parked* when a change matches it and its stream takes no more
-//! output; once the stream does, the watcher catches up from that change. One that needs *compacted* changes is canceled.
+//! A watcher has a cursor (the next revision that it has not seen) and a state (`watch/state.rs`):
 //!
-//! Promises: every change from the start revision on that matches is sent once, in order, whole revisions at a time
-//! (W-12), or the watcher is told that it was compacted (W-6). Progress is told only up to a revision whose changes were
-//! all sent (W-15). The hub never reads a clock, touches a file itself, or drops an event.
+//! - A *live* watcher is sent each change as it arrives.
+//! - A watcher that is *catching up* reads missed changes in a group with others, from the ring of recent batches or
+//!   from a view's history. Each [`Hub::turn`] reads a bounded amount, so the thread's other requests are not starved.
+//! - A watcher is *parked* when a change matches it while its stream is under backpressure. When the stream drains, the
+//!   watcher catches up from that change.
+//! - A watcher that needs *compacted* changes is canceled.
+//!
+//! Invariants:
+//!
+//! - A watcher receives every matching change from its start revision exactly once, in order and in whole revisions
+//!   (W-12), or is notified of the compaction (W-6).
+//! - A progress response reports a revision only after all changes up to it have been sent (W-15).
+//! - The hub never reads a clock, accesses a file directly or drops an event.
 
 mod catch_up;
 mod encode;
@@ -37,7 +44,7 @@ pub use self::table::StreamKey;
 use self::table::{FRAGMENT, Group, NO_DELETE, NO_PUT, NOTIFY, PREV_KV, Place, QUIET, Slab, Stream, Watcher};
 use self::targets::Keys;
 
-/// The id in answers that are not for one watcher, and to refused creations.
+/// The watch ID in responses that apply to the whole stream and in rejected create requests.
 pub const NO_WATCHER: i64 = -1;
 /// W-1.
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
@@ -45,33 +52,33 @@ const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 /// W-4.
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-/// Shortest interval of progress notifications, milliseconds (W-16).
+/// Minimum interval between progress notifications, in milliseconds (W-16).
 const NOTIFY_MS_MIN: u64 = 100;
-/// The group of the live watchers.
+/// The group of live watchers.
 const LIVE: u8 = 0;
-/// The group of watchers that begin within the ring, so that they do not wait for those that read history.
+/// The group of watchers that start within the ring. It is separate so that they do not wait for history reads.
 const RECENT: u8 = 1;
-/// Groups that read history. While one is free, watchers that are far apart do not share a group.
+/// The groups that read history. Watchers that are far apart share a group only if none is free.
 const PAST: RangeInclusive<u8> = 2..=9;
 
-/// Bounds of a hub.
+/// The limits of a hub.
 #[derive(Clone, Debug)]
 pub struct HubOptions {
-    /// Bytes of recent changes kept.
+    /// Maximum bytes of recent changes in the ring.
     pub ring_bytes: usize,
-    /// Batches of recent changes kept.
+    /// Maximum number of batches in the ring.
     pub ring_batches: usize,
-    /// Bytes of changes one slice of catching up reads.
+    /// Bytes of changes that one catch-up slice reads.
     pub slice_bytes: usize,
-    /// Bytes after which a response takes no further revision.
+    /// Response size after which no further revision is added.
     pub response_bytes: usize,
-    /// Bytes one stream is sent in one turn; one response may go over it.
+    /// Bytes sent to one stream per turn. The last response may exceed this.
     pub stream_turn_bytes: usize,
-    /// A response of this size is split if the watcher asked for it (W-10): `--max-request-bytes` + 512 KiB.
+    /// Size at which a response is split, if the watcher enabled fragments (W-10): `--max-request-bytes` + 512 KiB.
     pub fragment_bytes: usize,
     /// `--watch-progress-notify-interval` in milliseconds (W-16).
     pub notify_ms: u64,
-    /// Seed of the jitter of that interval.
+    /// Seed for the jitter of that interval.
     pub seed: u64,
 }
 
@@ -90,38 +97,38 @@ impl Default for HubOptions {
     }
 }
 
-/// Where responses go.
+/// The destination of watch responses.
 pub trait Sink {
-    /// One `WatchResponse`: `head`, and behind it `events`, whose bytes other responses share.
+    /// Sends one `WatchResponse`, which is `head` followed by `events`. Other responses share the `events` bytes.
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes);
-    /// The log could not be read for this stream: it is closed, and its client must be told.
+    /// Reports that the stream was closed because the log could not be read. The client must be notified.
     fn broken(&mut self, stream: StreamKey, error: &LogError);
 }
 
-/// A request for a watcher.
+/// A request to create a watcher.
 #[derive(Clone, Debug, Default)]
 pub struct Create {
-    /// As sent; empty is the smallest key (W-3).
+    /// The key from the request. Empty means the smallest key (W-3).
     pub key: Bytes,
-    /// As sent (W-3).
+    /// The range end from the request (W-3).
     pub range_end: Bytes,
-    /// As sent (W-4, W-5, W-6).
+    /// The start revision from the request (W-4, W-5, W-6).
     pub start_revision: i64,
-    /// As sent; 0 for one of our choosing (W-1).
+    /// The watch ID from the request, or 0 to assign one (W-1).
     pub watch_id: i64,
-    /// No puts (W-8).
+    /// Whether to filter out puts (W-8).
     pub no_put: bool,
-    /// No deletes (W-8).
+    /// Whether to filter out deletes (W-8).
     pub no_delete: bool,
-    /// With the pairs replaced (W-9).
+    /// Whether to include the previous key-value pairs (W-9).
     pub prev_kv: bool,
-    /// Large responses in parts (W-10).
+    /// Whether to split large responses (W-10).
     pub fragment: bool,
-    /// With progress notifications (W-16).
+    /// Whether to send progress notifications (W-16).
     pub progress_notify: bool,
 }
 
-/// What a hub holds.
+/// Statistics of a hub.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct HubStats {
     /// Open streams.
@@ -136,29 +143,29 @@ pub struct HubStats {
     pub events: u64,
 }
 
-/// The hub.
+/// The watch streams and watchers of one frontend thread.
 pub struct Hub {
     options: HubOptions,
     view: View,
     origin: Origin,
     /// Applied index of the view.
     view_index: u64,
-    /// The next revision to come: everything below is in the ring or in history.
+    /// The next revision expected from the node. Earlier revisions are in the ring or in history.
     head: i64,
-    /// Applied index of the view this hub last started over from. Batches before it are old, whatever their revisions.
+    /// Applied index of the view at the hub's last reset. Earlier batches are stale, whatever their revisions.
     begun_at: u64,
     ring: Ring,
-    /// By number. One without watchers is free.
+    /// Indexed by group number. A group without watchers is free.
     groups: Vec<Group>,
-    /// The group whose slice of history was last.
+    /// The history group that was served last.
     last_past: u8,
     streams: Slab<Stream>,
     watchers: Slab<Watcher>,
-    /// Streams with parked watchers that may be sent more.
+    /// Streams that have parked watchers and can accept output again.
     resumable: Vec<u32>,
-    /// Streams whose progress request waits for changes under way, or for a watcher that catches up.
+    /// Streams whose progress request is waiting for changes in flight or for a watcher to catch up.
     asking: Vec<u32>,
-    /// When streams are due for progress notifications.
+    /// The time of each stream's next progress notification.
     notify: BTreeSet<(u64, u32)>,
     now_ms: u64,
     turn: u64,
@@ -170,7 +177,7 @@ pub struct Hub {
 }
 
 impl Hub {
-    /// A hub that is told of every change above the revision of `view`.
+    /// Creates a hub. It must receive every change after the revision of `view`.
     pub fn new(options: HubOptions, view: View, origin: Origin) -> Hub {
         let head = view.revision() + 1;
         let groups = (LIVE..=*PAST.end()).map(|_| Group { next: head, ..Group::default() }).collect();
@@ -199,10 +206,10 @@ impl Hub {
         }
     }
 
-    /// Begins a turn of the thread with the view published last. `origin` goes into the headers of responses.
+    /// Starts a turn of the thread with the latest published view. `origin` is used for response headers.
     ///
-    /// A hub without streams starts over from each view and need not be told of changes. From the turn in which a stream
-    /// is opened, it must be told of every change that the view of that turn does not contain.
+    /// A hub without streams resets to each new view and does not need changes. From the turn in which a stream opens,
+    /// it must receive every change that is not in that turn's view.
     pub fn begin_turn(&mut self, view: &View, applied_index: u64, origin: Origin) {
         self.turn += 1;
         self.origin = origin;
@@ -212,26 +219,27 @@ impl Hub {
             self.head = view.revision() + 1;
             self.begun_at = applied_index;
             self.groups[usize::from(LIVE)].next = self.head;
-            // Even if the revisions meet, the hub may have missed changes, or the whole state may have been replaced.
+            // Even if the revisions line up, the hub may have missed changes, or the whole state may have been
+            // replaced.
             self.ring.clear();
         }
     }
 
-    /// Whether the hub must be told of changes: it has a stream, even if that has no watchers yet.
+    /// Returns whether the hub needs changes, which it does if it has a stream, even one without watchers.
     pub fn wants_changes(&self) -> bool {
         self.streams.len() > 0
     }
 
-    /// A new stream.
+    /// Opens a stream.
     pub fn open(&mut self) -> StreamKey {
-        // Up to a tenth more, so that clients that came together are not notified together.
+        // Add up to 10% jitter, so that clients that connected together are not notified together.
         let base = self.options.notify_ms.max(NOTIFY_MS_MIN);
         self.drawn = self.drawn.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
         let notify_every_ms = base + (self.drawn >> 33) % (base / 10);
         StreamKey(self.streams.insert(Stream { notify_every_ms, ..Stream::default() }))
     }
 
-    /// Ends a stream and its watchers; nothing more is sent.
+    /// Closes a stream and removes its watchers without sending anything.
     pub fn close(&mut self, stream: StreamKey) {
         let ids: Vec<u32> = self.streams.at(stream.0).watchers.values().copied().collect();
         for watcher in ids {
@@ -249,7 +257,7 @@ impl Hub {
         }
     }
 
-    /// Creates a watcher and says so, or says why not (W-1 to W-6).
+    /// Creates a watcher and sends the confirmation, or sends a rejection (W-1 to W-6).
     pub fn create(&mut self, stream: StreamKey, create: Create, sink: &mut impl Sink) {
         if create.start_revision < 0 {
             return self.refuse(stream, COMPACTED, sink);
@@ -310,13 +318,13 @@ impl Hub {
         }
     }
 
-    /// Answers a creation that is not granted (W-7).
+    /// Rejects a create request (W-7).
     pub fn refuse(&mut self, stream: StreamKey, reason: &str, sink: &mut impl Sink) {
         let head = Head::new(&self.origin, self.view.revision()).id(NO_WATCHER).created().canceled().reason(reason);
         self.control(stream.0, &head, sink);
     }
 
-    /// Cancels a watcher and says so; an unknown one is not answered (W-14).
+    /// Cancels a watcher and sends the confirmation. An unknown watch ID gets no response (W-14).
     pub fn cancel(&mut self, stream: StreamKey, watch_id: i64, sink: &mut impl Sink) {
         let owner = self.streams.at_mut(stream.0);
         let Some(watcher) = owner.watchers.remove(&watch_id) else { return };
@@ -324,12 +332,12 @@ impl Hub {
         self.streams.at_mut(stream.0).notified -= u32::from(gone.flags & NOTIFY != 0);
         let head = Head::new(&self.origin, self.view.revision()).id(watch_id).canceled();
         self.control(stream.0, &head, sink);
-        // It may have been the one that the others waited for.
+        // A pending progress request may have been waiting for this watcher.
         self.answer_progress(sink);
     }
 
-    /// Tells how far all watchers of the stream are, once each of them has every change so far (W-15). Without watchers, or
-    /// with one that begins later, there is nothing to tell.
+    /// Sends a progress response once every watcher of the stream has all changes so far (W-15). Sends nothing if the
+    /// stream has no watchers or one of them starts at a future revision.
     pub fn progress(&mut self, stream: StreamKey, sink: &mut impl Sink) {
         let revision = self.view.revision();
         if is_planted(Bug::ProgressBeforeEvents) {
@@ -343,24 +351,24 @@ impl Hub {
         if owner.slow == 0 && revision < self.head {
             self.tell_progress(stream.0, sink);
         } else if owner.asked.replace(revision).is_none() {
-            // Changes up to this revision are still on their way to the hub, or to a watcher that catches up. They are sent
-            // before the answer.
+            // Changes up to this revision have not yet reached the hub or a watcher that is catching up. They must be
+            // sent before the response.
             self.asking.push(stream.0);
         }
     }
 
-    /// The stream has as much output waiting as it may: nothing is produced for it until [`Hub::drained`].
+    /// Applies backpressure to a stream: no events are produced for it until [`Hub::drained`].
     pub fn full(&mut self, stream: StreamKey) {
         self.streams.at_mut(stream.0).full = true;
     }
 
-    /// The stream takes output again.
+    /// Lifts the backpressure on a stream.
     pub fn drained(&mut self, stream: StreamKey) {
         self.streams.at_mut(stream.0).full = false;
         self.resume_later(stream.0);
     }
 
-    /// Lets time pass: sends the progress notifications that are due (W-16).
+    /// Advances the clock and sends the progress notifications that are due (W-16).
     pub fn tick(&mut self, now_ms: u64, sink: &mut impl Sink) {
         self.now_ms = now_ms;
         while let Some(&(at, stream)) = self.notify.first().filter(|(at, _)| *at <= now_ms) {
@@ -393,7 +401,7 @@ impl Hub {
         }
     }
 
-    /// Numbers for metrics.
+    /// Returns statistics for metrics.
     pub fn stats(&self) -> HubStats {
         HubStats {
             streams: self.streams.len(),
@@ -404,12 +412,12 @@ impl Hub {
         }
     }
 
-    /// The next revision this hub is to be told of.
+    /// Returns the next revision that the hub expects.
     pub fn head(&self) -> i64 {
         self.head
     }
 
-    /// Whether a stream has watchers, and all of them begin at `revision` or before.
+    /// Returns whether the stream has watchers and all of them start at or before `revision`.
     fn has_begun(&self, stream: u32, revision: i64) -> bool {
         let owner = self.streams.at(stream);
         let begun = |watcher: &u32| self.watchers.at(*watcher).start <= revision;
@@ -428,20 +436,21 @@ impl Hub {
         self.control(stream, &head, sink);
     }
 
-    /// Takes a watcher out of its list and forgets it.
+    /// Unlinks a watcher from its list and removes it.
     fn remove(&mut self, watcher: u32) -> Watcher {
         self.transition(watcher, State::Unplaced { behind: false });
         self.watchers.remove(watcher)
     }
 
-    /// Sends an answer without events.
+    /// Sends a response without events.
     fn control(&mut self, stream: u32, head: &Head, sink: &mut impl Sink) {
         self.streams.at_mut(stream).sent(self.turn, head.bytes().len());
         sink.response(StreamKey(stream), head.bytes(), &Bytes::new());
     }
 }
 
-/// The keys a request watches; `None` if there are none (W-3). They are copied, so that the request's buffer can be freed.
+/// Returns the keys that a request watches, or `None` for an empty range (W-3). The keys are copied so that the
+/// request's buffer can be freed.
 fn watched(key: &[u8], end: &[u8]) -> Option<Keys> {
     let key = if key.is_empty() { b"\0" } else { key };
     let start = Bytes::copy_from_slice(key);

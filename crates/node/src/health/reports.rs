@@ -1,7 +1,7 @@
-//! What this member was, and what the others say they were.
+//! Records this member's state hashes and compares them with those that other members report.
 //!
-//! Members tell each other the hash of their state at indexes where they can meet: the last few multiples of some powers of
-//! two, and where they are now, for a group at rest.
+//! Members report hashes at indexes that they are likely to have in common: the last few multiples of several powers of
+//! two, plus the current applied index, which matches when the cluster is idle.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,39 +12,39 @@ use cetera_state::State;
 use super::verified::Confirmation;
 use crate::limits;
 
-/// See the module.
+/// Recent state hashes of this member and its peers.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    /// Of this member, per distance between agreed indexes, the newest last.
+    /// This member's hashes for each sampling interval, oldest first.
     own: [VecDeque<StateAt>; limits::REPORT_DISTANCES.len()],
-    /// Where this member was when it reported last: others may be there still.
+    /// This member's state at its last report. Other members may still be at that index.
     resting: Option<StateAt>,
     others: BTreeMap<u64, StateReport>,
-    /// Which of them serve nobody.
+    /// The members that report being fenced.
     fenced: BTreeSet<u64>,
-    /// One of them is new.
+    /// Whether a report has arrived since the last comparison.
     heard: bool,
     reported_ms: u64,
-    /// The term of the entry that was applied last.
+    /// The term of the last applied entry.
     applied_term: u64,
 }
 
 /// The result of a comparison, from best to worst.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Verdict {
-    /// Nothing is known to differ.
+    /// No difference was found.
     Equal,
     /// States differ, and no majority agrees.
     Undecided {
-        /// Whether all voters have spoken.
+        /// Whether all voters have reported.
         all_spoke: bool,
     },
-    /// A majority of voters agrees on another state than this member's.
+    /// A majority of voters agrees on a state that differs from this member's.
     Wrong,
 }
 
 impl Reports {
-    /// Keeps the hash of the state if it is at an agreed index.
+    /// Records the state hash if the applied index is a sampling point.
     pub(super) fn note(&mut self, state: &State) {
         let index = state.applied_index();
         if std::mem::replace(&mut self.applied_term, state.applied_term()) != state.applied_term() {
@@ -76,17 +76,17 @@ impl Reports {
         now_ms >= self.reported_ms + limits::REPORT_EVERY_MS
     }
 
-    /// The next report is due at once.
+    /// Makes the next report due immediately.
     pub(super) fn hurry(&mut self) {
         self.reported_ms = 0;
     }
 
-    /// The next report is due as if there had been one now.
+    /// Delays the next report by a full interval.
     pub(super) fn put_off(&mut self, now_ms: u64) {
         self.reported_ms = now_ms;
     }
 
-    /// Where this member is, and where it was.
+    /// Returns the recent and current hashes for a report.
     pub(super) fn take(&mut self, state: &State, now_ms: u64) -> Vec<StateAt> {
         self.reported_ms = now_ms;
         let now = state_now(state);
@@ -109,17 +109,17 @@ impl Reports {
         std::mem::take(&mut self.heard)
     }
 
-    /// Members that serve nobody.
+    /// Returns the fenced members.
     pub(super) fn fenced(&self) -> &BTreeSet<u64> {
         &self.fenced
     }
 
-    /// Members that spoke, and do serve.
+    /// Returns the members that have reported and are not fenced.
     pub(super) fn sound(&self) -> impl Iterator<Item = u64> {
         self.others.keys().copied().filter(|member| !self.fenced.contains(member))
     }
 
-    /// Members whose last report says that they serve nobody, each once for a report.
+    /// Returns the members whose latest report says that they are fenced, once per report.
     pub(super) fn take_asking(&mut self) -> Vec<u64> {
         let asking = |(member, it): (&u64, &mut StateReport)| std::mem::take(&mut it.fenced).then_some(*member);
         self.others.iter_mut().filter_map(asking).collect()
@@ -135,7 +135,7 @@ impl Reports {
         states.filter(|it| it.index <= through).map(compaction).max().unwrap_or(-1)
     }
 
-    /// The most recent proof that `member` has the same state as this member.
+    /// Returns the most recent proof that `member` has the same state as this member.
     pub(super) fn confirmation(&self, member: u64) -> Option<Confirmation> {
         let theirs = &self.others.get(&member)?.states;
         let is_equal =
@@ -156,14 +156,15 @@ impl Reports {
         sums.max(self.compare_by(member_id, voters, |_, it| (it.outline != 0).then_some(it.outline)))
     }
 
-    /// The worst verdict at any index since a majority last agreed with this member. Earlier differences are for the
-    /// dissenting members to resolve. `hash` gives the hash of the second state if it is comparable with the first.
+    /// Returns the worst verdict at any index since a majority last agreed with this member. The dissenting members
+    /// must resolve earlier differences. `hash` returns the hash of its second argument if that is comparable with the
+    /// first.
     fn compare_by(&self, member_id: u64, voters: &[u64], hash: impl Fn(&StateAt, &StateAt) -> Option<u64>) -> Verdict {
         let majority = voters.len() / 2 + 1;
         let agree = |sums: &[u64], sum: u64| sums.iter().filter(|other| **other == sum).count() >= majority;
         let meet = |own: &StateAt| {
             let sum = hash(own, own)?;
-            // A member that is known to be wrong has no say.
+            // Fenced members do not count.
             let others = self.others.iter().filter(|(id, _)| voters.contains(id) && !self.fenced.contains(id));
             let at_own = |report: &StateReport| {
                 report.states.iter().filter(|it| it.index == own.index).find_map(|it| hash(own, it))

@@ -13,7 +13,7 @@ pub(super) struct Confirmation {
     pub(super) is_current: bool,
 }
 
-/// See the module.
+/// The last confirmation for each running member.
 #[derive(Debug, Default)]
 pub(super) struct Verified {
     /// By member: the highest confirmed index, and the time of the last confirmation.

@@ -14,7 +14,7 @@ use prost::Message as _;
 use super::{Conflict, History, HistoryFile, HistoryStatus, REPLAYED_ORIGIN};
 use crate::limits;
 
-/// Conflicts that are tracked at most. Only a sender that is not a member can exceed it.
+/// Maximum number of tracked conflicts. Only senders that are not members can exceed it.
 const CONFLICTS_MAX: usize = 64;
 
 /// What to do with a message from another member.
@@ -26,13 +26,13 @@ pub(crate) enum Admission {
     Ignore,
 }
 
-/// See the module.
+/// This member's history and its conflicts with other members.
 pub(crate) struct Peers {
     history: History,
     file: HistoryFile,
-    /// The history changed and the file does not say so yet.
+    /// The history has changed since the file was written.
     unsaved: bool,
-    /// Members of other histories, and when each last showed it.
+    /// Members of other histories, and when each conflict was last seen.
     conflicts: BTreeMap<u64, (Conflict, u64)>,
     /// Members that published their attributes in an entry that was not yet applied at startup.
     started: BTreeSet<u64>,
@@ -45,8 +45,8 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// `file` already holds `history`. The `unapplied` entries count as evidence too, because a power loss can take the commit
-    /// index back behind entries that were committed.
+    /// `file` already holds `history`. The `unapplied` entries count as evidence too, because a power loss can roll the
+    /// commit index back to before entries that were committed.
     pub(crate) fn new(history: History, file: HistoryFile, state: &State, unapplied: &[Entry]) -> Self {
         let requests = unapplied.iter().filter_map(request);
         let attributes = requests.filter_map(|data| InternalRaftRequest::decode(data).ok()?.cluster_member_attr_set);
@@ -71,12 +71,12 @@ impl Peers {
         self.history
     }
 
-    /// Whether `member` belongs to another history.
+    /// Returns whether `member` belongs to another history.
     pub(crate) fn is_foreign(&self, member: u64) -> bool {
         self.conflicts.contains_key(&member)
     }
 
-    /// The stamp for a message to `member`.
+    /// Returns the stamp for a message to `member`.
     pub(crate) fn stamp(&self, member: u64, state: &State) -> HistoryStamp {
         // Only one of the two members can detect these, so it must tell the other.
         let one_sided = matches!(self.conflicts.get(&member), Some((Conflict::DataLost | Conflict::Forked, _)));
@@ -118,8 +118,8 @@ impl Peers {
         }
     }
 
-    /// Whether this member may help to start a new history. Empty initial members must not outvote an initial member that
-    /// has data, and a joiner waits for the cluster that added it.
+    /// Returns whether this member may help to start a new history. Empty initial members must not outvote an initial
+    /// member that has data, and a joiner waits for the cluster that added it.
     fn may_bootstrap(&self) -> bool {
         self.history.is_restored() || (self.history.origin != 0 && self.conflicts.is_empty())
     }
@@ -150,20 +150,20 @@ impl Peers {
         }
     }
 
-    /// Whether an accepted stamp proves that this member joined the sender's cluster without its restored data. A joiner's ID
-    /// is unique, so a sender that lists it shares its log.
+    /// Returns whether an accepted stamp proves that this member joined the sender's cluster without its restored data.
+    /// A joiner's ID is unique, so a sender that lists it shares its log.
     pub(crate) fn shows_missing_data(&mut self, stamp: Option<&HistoryStamp>) -> bool {
         let shows = self.history.lacks_data_of(History::of(stamp)) && stamp.is_some_and(|it| it.receiver_started);
         self.lacks_data |= shows;
         shows
     }
 
-    /// Whether the state of a member with this history may replace this member's state without losing restored data.
+    /// Returns whether the state of a member with this history may replace this member's without losing restored data.
     pub(crate) fn trusts_state_of(&self, theirs: History) -> bool {
         if self.lacks_data { theirs.is_restored() } else { !theirs.lacks_data_of(self.history) }
     }
 
-    /// This member has installed the state of a member with this history.
+    /// Records that this member installed the state of a member with this history.
     pub(crate) fn state_replaced(&mut self, theirs: History) {
         self.lacks_data = false;
         if self.history.origin == REPLAYED_ORIGIN {

@@ -1,9 +1,9 @@
-//! Lease questions of this member's clients, on their way to the leader (L-6, L-9, L-10).
+//! Forwards lease requests from this member's clients to the leader (L-6, L-9, L-10).
 //!
-//! The questions of a step go to the leader as one message. It treats them like its own: a confirmation round begun
-//! after they arrived, then the lessor. A question that gets no answer, or goes to one who leads no more, is asked again
-//! until its time is up; asked twice it does no harm, because a renewal only moves a deadline on, and an answer that
-//! comes twice finds nobody waiting.
+//! The requests of one step are sent in one message. The leader treats them like its own: it runs a confirmation round
+//! that starts after they arrive, then consults the lessor. A request that gets no response, or reaches a former
+//! leader, is retried until it times out. Duplicates are harmless, because a renewal only extends a deadline and a
+//! duplicate response finds no waiter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,14 +15,14 @@ use crate::event::{LeaseQuestion, Refusal, Reply, Ticket};
 use crate::limits;
 use crate::read::LeaseWant;
 
-/// Questions under way to the leader.
+/// Requests in flight to the leader.
 #[derive(Debug)]
 pub(super) struct Asks {
     next: u64,
     waiting: BTreeMap<u64, Ask>,
-    /// When which of them is to be asked (again).
+    /// The next send time and number of each request.
     due: BTreeSet<(u64, u64)>,
-    /// Term and leader asked last.
+    /// The term and leader to which requests were last sent.
     asked: (u64, u64),
 }
 
@@ -35,7 +35,7 @@ struct Ask {
 }
 
 impl Asks {
-    /// Numbers never repeat over restarts: an answer meant for an earlier life finds nobody.
+    /// Request numbers do not repeat across restarts, so a response to an earlier process matches no waiter.
     pub(super) fn new(nonce: u64) -> Self {
         Self { next: nonce << 32, waiting: BTreeMap::new(), due: BTreeSet::new(), asked: (0, 0) }
     }
@@ -50,13 +50,14 @@ impl Asks {
         self.due.insert((0, self.next));
     }
 
-    /// Takes everyone, by arrival: who waits, for what and until when.
+    /// Takes all requests in arrival order, with their deadlines.
     pub(super) fn take(&mut self) -> impl Iterator<Item = (Ticket, LeaseWant, u64)> + use<> {
         self.due.clear();
         std::mem::take(&mut self.waiting).into_values().map(|ask| (ask.ticket, ask.want, ask.deadline_ms))
     }
 
-    /// Takes those whose time is up. Numbers grow with deadlines, but for what came back from a lost leadership.
+    /// Takes the requests that have timed out. Deadlines increase with request numbers, except for requests that were
+    /// requeued when this member lost leadership.
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<Ticket> {
         if self.waiting.values().next().is_none_or(|first| first.deadline_ms > now_ms) {
             return Vec::new();
@@ -68,7 +69,7 @@ impl Asks {
         over.into_iter().map(|(_, ask)| ask.ticket).collect()
     }
 
-    /// Another leader than the one asked last is asked for everything at once. Whether it is another one.
+    /// Makes all requests due immediately if the leader or term has changed. Returns whether it has.
     pub(super) fn turn_to(&mut self, term: u64, leader: u64) -> bool {
         if self.asked == (term, leader) {
             return false;
@@ -79,7 +80,7 @@ impl Asks {
         true
     }
 
-    /// Questions due at `now_ms`, as many as go into a message.
+    /// Returns the requests due at `now_ms`, up to the limit for one message.
     pub(super) fn questions(&mut self, now_ms: u64) -> Vec<Asked> {
         let due = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms).map(|(_, number)| *number);
         let numbers: Vec<u64> = due.take(limits::LEASE_QUESTIONS_PER_MESSAGE_MAX).collect();
@@ -90,7 +91,8 @@ impl Asks {
         numbers.into_iter().map(ask).collect()
     }
 
-    /// The leader's answer to question `number`: what it says, and to whom.
+    /// Processes the leader's response to request `number`. Returns the ticket and its reply if the request is
+    /// complete.
     pub(super) fn answered(
         &mut self,
         number: u64,
@@ -112,7 +114,7 @@ impl Asks {
         Some((asker, reply))
     }
 
-    /// Whoever waits for such an answer under this number.
+    /// Takes the waiter of request `number`, if the reply has the expected type.
     fn take_asker(&mut self, number: u64, reply: &Reply) -> Option<Ticket> {
         let wants = self.waiting.get(&number)?.want;
         let fits = match reply {
@@ -137,8 +139,8 @@ impl Asks {
     }
 }
 
-/// What another member is told under the number of its question; `None` if it is to ask again by itself, while its client
-/// still waits.
+/// Encodes the response to another member's request. Returns `None` if that member should retry on its own timer while
+/// its client keeps waiting.
 pub(super) fn answer(number: u64, reply: Reply) -> Option<LeaseReply> {
     let reply = match reply {
         Reply::Renewed { ttl } => lease_reply::Reply::Renewed(ttl),
@@ -150,7 +152,7 @@ pub(super) fn answer(number: u64, reply: Reply) -> Option<LeaseReply> {
     Some(LeaseReply { number, reply: Some(reply) })
 }
 
-/// What another member's question wants.
+/// Decodes another member's request.
 pub(crate) fn wanted(question: Question) -> LeaseWant {
     match question {
         Question::Renew(lease) => LeaseWant::Renew(lease),

@@ -1,9 +1,11 @@
-//! What the leader is to propose about leases: their ends, and their records.
+//! Selects the lease revocations and remaining-TTL records that the leader must propose.
 //!
-//! It proposes them only in its own term and to itself, so that an old leader's revocation can never commit. They are meant
-//! for the lease that is applied here. By the time they are applied that may be gone, and another be there under its id: so
-//! nothing is proposed about a lease that an entry before it, which is not applied yet, revokes. A grant alone changes
-//! nothing of a lease that there is.
+//! The leader appends them only to its own log in its own term and never forwards them, so a former leader's revocation
+//! cannot commit.
+//!
+//! Invariant: no revocation or remaining TTL is proposed for a lease that an unapplied entry revokes. By the time the
+//! proposal is applied, a new lease could have the same ID. An unapplied grant alone is harmless, because it cannot
+//! change an existing lease.
 
 use std::collections::HashSet;
 
@@ -15,9 +17,9 @@ use prost::Message as _;
 use super::Leases;
 use crate::limits;
 
-/// `unapplied` are the requests in the raft log that are not applied here, committed or not.
+/// In these methods, `unapplied` holds the requests in the Raft log that are not applied yet, whether committed or not.
 impl Leases {
-    /// Takes leases whose deadline has passed, as many as may end in one append: their revocations are to be proposed.
+    /// Takes as many expired leases as one append may revoke. The caller must propose their revocations.
     pub(crate) fn take_expired<'a>(
         &mut self,
         now_ms: u64,
@@ -35,7 +37,7 @@ impl Leases {
         let revoked = revoked_by(unapplied);
         let under_way: HashSet<i64> = self.revocations.values().map(|(lease, _)| *lease).collect();
         for lease in due.extract_if(.., |lease| revoked.contains(lease)) {
-            // Of one that this member proposed itself no renewal may succeed, however long it takes.
+            // If this member proposed the revocation, renewals must keep failing however long it takes to apply.
             if !under_way.contains(&lease) {
                 self.lessor.revocation_dropped(lease, now_ms);
             }
@@ -43,22 +45,22 @@ impl Leases {
         due
     }
 
-    /// The revocation of a lease is proposed, as request `id`.
+    /// Records that the revocation of a lease was proposed as request `id`.
     pub(crate) fn revocation_proposed(&mut self, id: u64, lease: i64, table: &LeaseTable) {
         self.revocations.insert(id, (lease, weight(table, lease)));
     }
 
-    /// The revocation of a lease did not enter the raft log.
+    /// Records that the revocation of a lease did not enter the Raft log.
     pub(crate) fn revocation_dropped(&mut self, lease: i64, now_ms: u64) {
         self.lessor.revocation_dropped(lease, now_ms);
     }
 
-    /// Request `id` was applied. Whether it was a revocation that this member proposed.
+    /// Records that request `id` was applied. Returns whether it was a revocation that this member proposed.
     pub(crate) fn revocation_applied(&mut self, id: u64) -> bool {
         self.revocations.remove(&id).is_some()
     }
 
-    /// What is to be recorded of leases that are not renewed, and to be forgotten of those that are again.
+    /// Returns requests that record the remaining TTL of idle leases and clear the records of renewed ones.
     pub(crate) fn take_unrecorded<'a>(
         &mut self,
         now_ms: u64,
@@ -67,20 +69,22 @@ impl Leases {
         self.records.take_due(self.lessor.unrecorded(now_ms, limits::RECORDS_PER_STEP_MAX), unapplied)
     }
 
-    /// What [`Leases::take_unrecorded`] gave is proposed. A record that was not taken counts as one all the same: the next
-    /// renewal clears what is not there. What was to be cleared is tried again.
+    /// Records that the result of [`Leases::take_unrecorded`] was proposed.
+    ///
+    /// If the proposal is dropped instead, its leases still count as recorded, so the next renewal clears a record that
+    /// does not exist. Dropped requests to clear a record are retried.
     pub(crate) fn records_proposed(&mut self) {
         self.records.proposed();
     }
 }
 
-/// Leases that requests revoke: they may be granted anew behind that.
+/// Returns the leases that `requests` revoke. Later entries may grant the same IDs again.
 pub(super) fn revoked_by<'a>(requests: impl Iterator<Item = &'a Bytes>) -> HashSet<i64> {
     let revoked = |request: &Bytes| Some(pb::InternalRaftRequest::decode(request.clone()).ok()?.lease_revoke?.id);
     requests.filter_map(revoked).collect()
 }
 
-/// What the end of a lease costs: the lease and its keys.
+/// Returns the cost of revoking a lease: one, plus one per attached key.
 fn weight(table: &LeaseTable, lease: i64) -> usize {
     1 + table.get(lease).map_or(0, Lease::key_count)
 }

@@ -1,18 +1,18 @@
-//! Who holds time over leases: deadlines at the leader, renewed from memory, expired through the log.
+//! Tracks lease deadlines on the leader. Leases are renewed in memory and expired through the log.
 //!
-//! The replicated table (state) knows which leases exist and what keys hang on them; it has no clock. The lessor of the
-//! leader gives every lease a deadline. A renewal moves the deadline and nothing else; the wheel slot it hung in finds
-//! the new deadline when it comes round. A lease never ends before its deadline: the wheel only ever looks late.
+//! The replicated lease table knows the leases and their keys, but has no clock. The leader's lessor gives each lease a
+//! deadline and places it in a timer wheel. A renewal only moves the deadline; the lease is rescheduled when its old
+//! slot comes up. The wheel can fire late but never early, so no lease expires before its deadline.
 //!
-//! A new leader cannot know renewals it did not hear of, so it begins with the full TTL plus an election timeout for
-//! every lease (L-12), but for those of which less is recorded in the log (L-13). Only leases that are not being renewed
-//! are recorded: one whose keep-alives come three times per TTL never gets there. A renewal of a recorded lease is the
-//! node's to hold back until the record is gone. Once a revocation is proposed no renewal succeeds (L-7): the waiters are
-//! told 0 when it is applied.
+//! A new leader does not know about earlier renewals, so it gives each lease its full TTL plus an election timeout
+//! (L-12), unless the log records a smaller remaining TTL (L-13). Only idle leases are recorded: a lease that is
+//! renewed three times per TTL never qualifies. The node must delay the renewal of a recorded lease until the record is
+//! cleared. Once a revocation is proposed, no renewal succeeds (L-7), and the waiting keep-alives get a TTL of 0 when
+//! it is applied.
 //!
-//! Where leaders come and go, a lease that nobody renews would begin anew with each and never end. So what a leader took
-//! over is recorded soon, and then again whenever a third of the time it has led is not: a change of leader costs a lease no
-//! more than that, a second, and the time of an election.
+//! With frequent leader changes, an idle lease would restart its TTL each time and never expire. A new leader therefore
+//! records the leases that it inherited soon after taking over, and again whenever a third of its time as leader is
+//! unrecorded. A leader change extends a lease by at most that third, plus one second and the duration of the election.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,36 +20,36 @@ use cetera_plant::{Bug, is_planted};
 
 use crate::limits::{RECORDED_PARTS, RECORDED_REST_MIN_SECONDS};
 
-/// Width of a wheel slot in milliseconds: how late an expiry may be noticed.
+/// Width of a wheel slot in milliseconds, which bounds how late an expiry is noticed.
 const SLOT_MS: u64 = 100;
-/// Width of a slot of the second wheel, which knows when a lease that is not renewed is to be recorded (again).
+/// Slot width of the second wheel, which schedules the recording of idle leases.
 const RECORD_SLOT_MS: u64 = 1_000;
-/// Slots of the wheel; a lease further away hangs in the last slot and is hung again when it comes round.
+/// Number of wheel slots. A lease that is due later goes into the last slot and is rescheduled when that comes up.
 const SLOTS: u64 = 1024;
 
-/// One lease's time.
+/// The timing state of one lease.
 #[derive(Clone, Copy, Debug)]
 struct Timing {
-    /// Seconds granted.
+    /// Granted TTL in seconds.
     ttl: i64,
     /// Milliseconds on the node's clock.
     deadline_ms: u64,
-    /// Number of the grant or renewal that set the deadline: tells which of two in one millisecond came first.
+    /// Sequence number of the grant or renewal that set the deadline. Breaks ties within a millisecond.
     set_by: u64,
     /// When a revocation was proposed, if one was.
     revoking_since_ms: Option<u64>,
-    /// The slot it hangs in; what an older slot says of it is void.
+    /// The lease's current wheel slot. Its entries in other slots are stale.
     slot: u64,
-    /// Seconds that the log says are left, or may soon say; 0 if it says nothing.
+    /// The remaining TTL that is recorded in the log or about to be, in seconds; 0 if there is none.
     recorded: i64,
-    /// The slot of the second wheel it hangs in.
+    /// The lease's current slot in the second wheel.
     record_slot: u64,
-    /// Seconds that were left when this leader took it over. `None` once it is renewed here, or if it was granted here.
+    /// Remaining seconds when this leader inherited the lease. `None` if this leader has granted or renewed it.
     taken_over: Option<i64>,
 }
 
 impl Timing {
-    /// Whether it cannot be renewed any more: its revocation is proposed, or will be next.
+    /// Returns whether the lease can no longer be renewed, because its revocation is proposed or about to be.
     fn is_ending(&self, now_ms: u64, hold_until_ms: u64) -> bool {
         if is_planted(Bug::RenewalAfterRevocation) {
             return false;
@@ -57,7 +57,7 @@ impl Timing {
         self.revoking_since_ms.is_some() || (self.deadline_ms <= now_ms && now_ms >= hold_until_ms)
     }
 
-    /// When the lease is to be recorded if nobody renews it until then, if it ever is.
+    /// Returns when the remaining TTL should next be recorded if the lease stays idle, or `None` for never.
     fn record_at_ms(&self, extend_ms: u64) -> Option<u64> {
         let part = (self.ttl / RECORDED_PARTS).max(1);
         let (left, least) = match (self.taken_over, self.recorded) {
@@ -71,44 +71,46 @@ impl Timing {
         (left >= least).then(|| self.ends_unextended_ms(extend_ms).saturating_sub(ttl_ms(left)))
     }
 
-    /// The deadline without what was given for the last election: a successor gives as much for the next.
+    /// Returns the deadline without the extension for the last election, because the next leader adds its own.
     fn ends_unextended_ms(&self, extend_ms: u64) -> u64 {
         self.deadline_ms - if self.taken_over.is_some() { extend_ms } else { 0 }
     }
 }
 
-/// What a renewal came to.
+/// The result of a renewal.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Renewed {
-    /// The lease lives for this many seconds from now.
+    /// The lease now expires in this many seconds.
     For(i64),
     /// There is no such lease.
     Unknown,
-    /// Its deadline has passed or its revocation is under way: the answer follows when that is applied.
+    /// The lease has expired or is being revoked. The response follows when the revocation is applied.
     Ending,
 }
 
-/// Deadlines of all leases at the leader; empty on everyone else.
+/// The deadlines of all leases. Empty on members other than the leader.
 #[derive(Debug, Default)]
 pub(super) struct Lessor {
-    /// The term this member leads in.
+    /// The term in which this member is the primary lessor.
     primary_in: Option<u64>,
-    /// Grants and renewals so far.
+    /// Number of grants and renewals so far.
     set: u64,
     leases: HashMap<i64, Timing>,
-    /// Slot number (milliseconds / SLOT_MS) -> leases to look at then.
+    /// Leases to check for expiry, by slot number (milliseconds / `SLOT_MS`).
     wheel: BTreeMap<u64, Vec<i64>>,
-    /// Slot number (milliseconds / RECORD_SLOT_MS) -> leases that may be due to be recorded then.
+    /// Leases that may be due for recording, by slot number (milliseconds / `RECORD_SLOT_MS`).
     quiet: BTreeMap<u64, Vec<i64>>,
-    /// What every lease was given more when this member began to lead.
+    /// The extension that every lease got when this member became leader.
     extend_ms: u64,
-    /// Nothing expires before this moment: set after a pause, so that renewals that waited come first.
+    /// Nothing expires before this time. Set after a pause, so that delayed renewals are processed first.
     hold_until_ms: u64,
 }
 
 impl Lessor {
-    /// This member leads in `term` and has applied an entry of its term: every lease (id, seconds granted, seconds recorded
-    /// as left or 0) gets what is recorded, or a full term of life, and `extend_ms` for the time nobody could renew it.
+    /// Starts tracking deadlines, once this member leads in `term` and has applied an entry of that term.
+    ///
+    /// Each lease is (ID, granted TTL, recorded remaining TTL or 0). It gets its recorded or full TTL, plus `extend_ms`
+    /// for the time during which it could not be renewed.
     pub(super) fn promote(
         &mut self,
         term: u64,
@@ -131,7 +133,7 @@ impl Lessor {
         self.insert(lease, (ttl, recorded.max(0), Some(left)), now_ms, now_ms + ttl_ms(left) + extend_ms);
     }
 
-    /// This member does not lead (any more).
+    /// Stops tracking deadlines.
     pub(super) fn demote(&mut self) {
         self.primary_in = None;
         if is_planted(Bug::LeaseEarlyAfterLeaderChange) {
@@ -142,17 +144,17 @@ impl Lessor {
         self.quiet.clear();
     }
 
-    /// Whether deadlines are kept here.
+    /// Returns whether this member tracks deadlines.
     pub(super) fn is_primary(&self) -> bool {
         self.primary_in.is_some()
     }
 
-    /// The term in which they are.
+    /// Returns the term in which this member tracks deadlines.
     pub(super) fn primary_in(&self) -> Option<u64> {
         self.primary_in
     }
 
-    /// A grant was applied.
+    /// Starts tracking a lease whose grant was applied.
     pub(super) fn granted(&mut self, lease: i64, ttl: i64, now_ms: u64) {
         if self.takes_grants() {
             self.insert(lease, (ttl, 0, None), now_ms, now_ms + ttl_ms(ttl));
@@ -163,7 +165,7 @@ impl Lessor {
         self.is_primary() || is_planted(Bug::LeaseEarlyAfterLeaderChange)
     }
 
-    /// A revocation was applied.
+    /// Stops tracking a lease whose revocation was applied.
     pub(super) fn revoked(&mut self, lease: i64) {
         self.leases.remove(&lease);
     }
@@ -183,15 +185,15 @@ impl Lessor {
         }
     }
 
-    /// Whole seconds left and seconds granted (L-9).
+    /// Returns the remaining whole seconds and the granted TTL (L-9).
     pub(super) fn time_left(&self, lease: i64, now_ms: u64) -> Option<(i64, i64)> {
         let timing = self.leases.get(&lease)?;
-        // Some of the present millisecond is gone: right after a grant of 100 s, 99 whole seconds are left.
+        // Part of the current millisecond has passed, so a lease just granted for 100 s has 99 whole seconds left.
         let left_ms = timing.deadline_ms.saturating_sub(now_ms + 1);
         Some(((left_ms / 1_000) as i64, timing.ttl))
     }
 
-    /// All leases, the first to expire first (L-10).
+    /// Returns all leases in order of expiry (L-10).
     pub(super) fn by_expiry(&self) -> Vec<i64> {
         let mut all: Vec<(u64, u64, i64)> =
             self.leases.iter().map(|(id, timing)| (timing.deadline_ms, timing.set_by, *id)).collect();
@@ -199,13 +201,13 @@ impl Lessor {
         all.into_iter().map(|(_, _, id)| id).collect()
     }
 
-    /// The clock stood still or this process did: nothing expires until `until_ms`.
+    /// Suspends expiry until `until_ms`, after a stall of the process or its disk.
     pub(super) fn hold(&mut self, until_ms: u64) {
         self.hold_until_ms = self.hold_until_ms.max(until_ms);
     }
 
-    /// Takes leases whose deadline has passed, by deadline, until they weigh `most`; they count as being revoked from now
-    /// on. One whose revocation came to nothing for `retry_ms` is taken again.
+    /// Takes expired leases until their total weight reaches `most`, marks them as being revoked, and returns them in
+    /// deadline order. A lease whose revocation is still unapplied after `retry_ms` is returned again.
     pub(super) fn expire(&mut self, now_ms: u64, retry_ms: u64, most: usize, weigh: impl Fn(i64) -> usize) -> Vec<i64> {
         let (mut due, mut weight): (Vec<(u64, i64)>, _) = (Vec::new(), 0);
         if !self.is_primary() || now_ms < self.hold_until_ms {
@@ -223,7 +225,7 @@ impl Lessor {
                     None => timing.deadline_ms,
                 };
                 if wait_until <= now_ms && weight >= most {
-                    // The rest is not looked at, so that many that end together cost no more than one by one.
+                    // Leave the rest of the slot unvisited, so that mass expiry takes linear time.
                     leases.push(lease);
                     self.wheel.insert(number, leases);
                     break;
@@ -242,7 +244,7 @@ impl Lessor {
         due.into_iter().map(|(_, lease)| lease).collect()
     }
 
-    /// A proposed revocation did not enter the log: the lease may be taken again at once.
+    /// Makes a lease eligible for expiry again, because its revocation did not enter the log.
     pub(super) fn revocation_dropped(&mut self, lease: i64, now_ms: u64) {
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.revoking_since_ms = None;
@@ -250,8 +252,8 @@ impl Lessor {
         }
     }
 
-    /// Takes up to `most` leases that nobody has renewed for so long that what is left of them is to be recorded, with
-    /// the seconds that are left. They count as recorded from now on.
+    /// Takes up to `most` idle leases whose remaining TTL is due to be recorded, and returns them with that TTL in
+    /// seconds. They count as recorded from now on.
     pub(super) fn unrecorded(&mut self, now_ms: u64, most: usize) -> Vec<(i64, i64)> {
         let mut due = Vec::new();
         while let Some(slot) = self.quiet.first_entry() {
@@ -265,7 +267,7 @@ impl Lessor {
                 };
                 let is_quiet = timing.record_at_ms(self.extend_ms).is_some_and(|at| at <= now_ms);
                 if is_quiet && timing.revoking_since_ms.is_none() && timing.deadline_ms > now_ms {
-                    // Rounded up: a successor never counts less than there is.
+                    // Round up, so that the next leader never shortens the lease.
                     let left = timing.ends_unextended_ms(self.extend_ms).saturating_sub(now_ms).div_ceil(1_000) as i64;
                     timing.recorded = left.clamp(1, timing.ttl);
                     due.push((lease, timing.recorded));
@@ -280,12 +282,12 @@ impl Lessor {
         due
     }
 
-    /// Whether less than its full time is recorded of a lease, or may soon be.
+    /// Returns whether a remaining TTL is recorded for the lease, or about to be.
     pub(super) fn is_recorded(&self, lease: i64) -> bool {
         self.leases.get(&lease).is_some_and(|timing| timing.recorded > 0)
     }
 
-    /// The log says no more what is left of a lease.
+    /// Records that the log no longer holds a remaining TTL for the lease.
     pub(super) fn record_cleared(&mut self, lease: i64, now_ms: u64) {
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.recorded = 0;
@@ -328,14 +330,14 @@ impl Lessor {
     }
 }
 
-/// The slot in which a lease is looked at that is due at `at_ms`. No further away than the wheel is long: what is revoked
-/// long before stays in its slot.
+/// Returns the slot for a lease that is due at `at_ms`. The distance is capped at the wheel length, because the entry
+/// of a revoked lease stays in its slot until that comes up.
 fn slot_of(now_ms: u64, at_ms: u64) -> u64 {
     let now = now_ms / SLOT_MS;
     at_ms.div_ceil(SLOT_MS).clamp(now + 1, now + SLOTS)
 }
 
-/// The same of the wheel of records.
+/// Like [`slot_of`], for the second wheel.
 fn record_slot_of(now_ms: u64, at_ms: u64) -> u64 {
     let now = now_ms / RECORD_SLOT_MS;
     at_ms.div_ceil(RECORD_SLOT_MS).clamp(now + 1, now + SLOTS)
@@ -429,7 +431,7 @@ mod tests {
             assert!(some > 0 && some <= 100);
             ended += some;
         }
-        // Looking at all that are left each time takes minutes.
+        // Rescanning all remaining leases on each call would take minutes.
         assert!(started.elapsed() < std::time::Duration::from_secs(20));
     }
 
@@ -461,7 +463,7 @@ mod tests {
         assert!(lessor.expire(61_498, 7_000, 10, |_| 1).is_empty());
     }
 
-    /// What is recorded of a lease, as the log would have it, after each life of a leader.
+    /// Each new leader starts from the remaining TTL that its predecessor recorded.
     #[test]
     fn a_lease_ends_however_often_its_leaders_do() {
         const EXTEND_MS: u64 = 1_000;

@@ -1,8 +1,8 @@
-//! What is left of leases that nobody renews, as the raft log records it (L-13).
+//! Tracks the remaining TTLs that the Raft log records for idle leases (LeaseCheckpoint entries, L-13).
 //!
-//! A successor cannot know renewals it did not hear of. Of a lease that is not being renewed the leader records what is
-//! left, so that the next leader gives that and not a full time again; most leases are renewed and never recorded. A record
-//! of a lease that is renewed after all must go before that renewal is acknowledged.
+//! A new leader does not know about earlier renewals. The leader therefore records the remaining TTL of each idle
+//! lease, and its successor uses that instead of the full TTL. Most leases are renewed regularly and never recorded. If
+//! a recorded lease is renewed, the record must be cleared before the renewal is acknowledged.
 
 use std::collections::BTreeSet;
 
@@ -12,32 +12,32 @@ use cetera_proto::etcdserverpb as pb;
 use super::due::revoked_by;
 use crate::limits;
 
-/// Records that must go, because their leases were renewed.
+/// Records that must be cleared because their leases were renewed.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     to_clear: BTreeSet<i64>,
-    /// Their clearance is proposed.
+    /// Leases for which an entry that clears the record has been proposed.
     clearing: BTreeSet<i64>,
 }
 
 impl Records {
-    /// The record of this lease must go.
+    /// Schedules the lease's record to be cleared.
     pub(super) fn clear(&mut self, lease: i64) {
         self.to_clear.insert(lease);
     }
 
-    /// It is gone.
+    /// Notes that the lease's record has been cleared.
     pub(super) fn cleared(&mut self, lease: i64) {
         self.clearing.remove(&lease);
     }
 
-    /// The lease is gone.
+    /// Forgets a revoked lease.
     pub(super) fn forget(&mut self, lease: i64) {
         self.clearing.remove(&lease);
         self.to_clear.remove(&lease);
     }
 
-    /// What is to be proposed: what must go, and the seconds left of the leases in `unrecorded`.
+    /// Returns the requests that clear the scheduled records and record the remaining TTLs in `unrecorded`.
     pub(super) fn take_due<'a>(
         &mut self,
         unrecorded: Vec<(i64, i64)>,
@@ -47,7 +47,7 @@ impl Records {
         let mut due: Vec<(i64, i64)> = clear.map(|lease| (*lease, 0)).collect();
         if !unrecorded.is_empty() {
             let revoked = revoked_by(unapplied);
-            // A record behind a clearance that is under way would outlive it.
+            // A record proposed after an in-flight clear would survive it.
             let may_be = |lease: &i64| {
                 !self.to_clear.contains(lease) && !self.clearing.contains(lease) && !revoked.contains(lease)
             };
@@ -62,7 +62,7 @@ impl Records {
         due.chunks(limits::RECORDS_PER_ENTRY_MAX).map(request).collect()
     }
 
-    /// What was due is proposed.
+    /// Notes that the requests were proposed.
     pub(super) fn proposed(&mut self) {
         self.clearing.append(&mut self.to_clear);
     }

@@ -1,4 +1,7 @@
-//! Committed entries become this member's state.
+//! Applies committed entries to the state.
+//!
+//! Invariant: apply is total and deterministic. A rejected request produces the same `ApplyError` reply on every
+//! member. Any other failure is [`Fatal`], except that corruption fences the member if another voter can repair it.
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::raftpb;
@@ -28,7 +31,7 @@ impl Node {
         self.checkpoints.applied(log_bytes(&entry));
         self.dirty = true;
         if entry.term > self.state.applied_term() {
-            // What an earlier leader was given and is not applied by now was lost with it, unless it is still being sent on.
+            // Unapplied proposals from earlier terms were lost with the old leader, unless it is still forwarding them.
             self.proposals.hurry(entry.term, self.now_ms + self.config.lost_proposal_ms());
         }
         match entry.kind {
@@ -75,7 +78,7 @@ impl Node {
                 self.apply_change(entry.index, entry.term, change, effects)?;
             }
             EntryKind::ConfChangeV2 => {
-                return Err(Fatal(format!("entry {} is a ConfChangeV2, which no member proposes", entry.index)));
+                return Err(Fatal(format!("entry {} has unsupported type ConfChangeV2", entry.index)));
             }
         }
         self.health.applied(&self.state);
@@ -89,7 +92,7 @@ impl Node {
         Ok(())
     }
 
-    /// A bug: every so often an entry is applied by all members but one.
+    /// Injected bug: returns whether this member skips an entry that the others apply.
     fn skips(&self, index: u64) -> bool {
         is_planted(Bug::ApplyDependsOnMember) && index % 128 == self.config.member_id % 128
     }
@@ -104,17 +107,17 @@ impl Node {
     ) -> Result<(), Fatal> {
         let outcome = self.state.apply_conf_change(index, term, &change).map_err(fatal)?;
         if outcome.result.is_err() {
-            // The group still counts it as applied; a change of node 0 changes nothing.
+            // The group must still see the change as applied. A change to node 0 is a no-op.
             change.node_id = 0;
         }
         let conf_state = self.group.apply_conf_change(&change).map_err(Fatal)?;
         let miscounts = is_planted(Bug::RemovedMemberCounts) || is_planted(Bug::LearnerCounts);
         assert!(
             conf_state == outcome.conf_state || miscounts,
-            "the group and the state disagree on who votes: {conf_state:?}, {:?}",
+            "the Raft group and the state have different configurations: {conf_state:?}, {:?}",
             outcome.conf_state
         );
-        // It says nothing more, and need not be waited for.
+        // A removed member sends nothing more, so do not wait for it to time out.
         if let Ok(MemberChange::Removed(id)) = &outcome.result
             && *id != self.config.member_id
         {
@@ -126,7 +129,7 @@ impl Node {
         Ok(())
     }
 
-    /// Answers who asked for membership changes that are durable here now.
+    /// Responds to the membership changes that are now durable on this member.
     pub(super) fn tell_changed(&mut self, effects: &mut Effects) {
         while let Some((id, reply)) = self.writes.next_durable() {
             effects.replies.extend(self.proposals.take_waiter(id).map(|ticket| (ticket, reply)));

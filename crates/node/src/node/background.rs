@@ -1,5 +1,4 @@
-//! What goes on in the background: slices of compaction between batches, and the jobs that other threads do, checkpoints and
-//! rewrites among them.
+//! Runs compaction and rewrite slices between batches, and starts and completes background jobs such as checkpoints.
 
 use cetera_mvcc::LogError;
 use cetera_proto::raftpb;
@@ -11,8 +10,10 @@ use crate::job::{Job, JobDone, Work};
 use crate::limits;
 
 impl Node {
-    /// A slice each of compaction and of following a rewrite. Both end at a damaged record, for good: the member is given
-    /// another state (see `take_over`), or, if it is alone, serves what it can read and says where the damage is.
+    /// Runs one slice each of compaction and of index relocation after a rewrite.
+    ///
+    /// Both stop permanently at a corrupt record. The member then gets a replacement state (see `take_over`). If it is
+    /// the only voter, it serves what it can read and reports the location of the corruption.
     pub(super) fn slices(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         if !self.has_slices() {
             return Ok(());
@@ -47,7 +48,7 @@ impl Node {
         (store.is_compacting() || store.is_relocating()) && !self.health.is_broken() && !self.health.has_met_damage()
     }
 
-    /// Tells those who wait for the end of compaction, and makes the jobs that are due.
+    /// Responds to requests that wait for compaction, and starts the jobs that are due.
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         effects.more = self.has_slices();
         self.compaction.settle(self.state.store().is_compacting(), !effects.more, &mut effects.replies);
@@ -57,12 +58,13 @@ impl Node {
             effects.jobs.extend(job.map(Job::Quarantine));
             return Ok(());
         }
-        // The log of one that is fenced keeps what is applied to the state that it will be given, within bounds.
+        // A fenced member postpones checkpoints, up to a limit, so that its log keeps the entries for its replacement
+        // state.
         let is_short = self.checkpoints.log_bytes() < self.retention.following_bytes && !self.checkpoints.is_making();
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
             return Ok(());
         }
-        // Without slices a rewrite would not be followed.
+        // Slices have stopped after corruption, so the index would never be updated for a rewrite.
         if !self.health.has_met_damage()
             && self.checkpoints.may_rewrite(self.now_ms)
             && let Some(job) = self.state.store_mut().plan_rewrite(limits::REWRITE_BYTES_MAX)
@@ -116,9 +118,9 @@ impl Node {
                 }
                 self.outgoing.made(snapshot, self.now_ms);
                 match self.state.store_mut().remove_retired(&manifest) {
-                    // The disk has their space once no published state holds them open.
+                    // The disk space is freed only once no published state holds the files open.
                     Ok(removed) => self.dirty |= !removed.is_empty(),
-                    // What cannot be unlinked now is removed with the files of a later checkpoint, or by the next start.
+                    // A later checkpoint or the next startup removes the files that cannot be unlinked now.
                     Err(_) => self.checkpoints.pause(self.now_ms),
                 }
                 self.release_log(effects);
@@ -154,7 +156,7 @@ impl Node {
             Work::Rewrite => self.checkpoints.rewrite_failed(self.now_ms),
             Work::Quarantine => self.quarantine.failed(self.now_ms),
             Work::CompactionHash => _ = self.compaction.hashed(),
-            // What is still needed is begun again where it is missed.
+            // These jobs are started again if they are still needed.
             Work::CatchUp | Work::LookForDamage | Work::KeepEvidence => {}
         }
     }

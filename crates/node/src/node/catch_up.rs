@@ -1,4 +1,4 @@
-//! What the loop does for members that lag: entries read back from the disk, and snapshots sent.
+//! Serves lagging members with entries read from disk or with snapshots, and releases the log that they no longer need.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::job::{FetchEntries, Job, NewSnapshot};
 use crate::snapshot::SnapshotFiles;
 
 impl Node {
-    /// Does for members that lag what can be done now. Whether the group was offered a snapshot for them.
+    /// Starts disk reads and offers snapshots for lagging members. Returns whether the group was offered a snapshot.
     pub(super) fn help_to_catch_up(&mut self, effects: &mut Effects) -> bool {
         let wanted = self.group.take_snapshot_wants();
         if self.mode == Mode::Running {
@@ -50,7 +50,7 @@ impl Node {
         }
     }
 
-    /// Sends members whose state is wrong the snapshot at hand, and has another one made if that does not do for everyone.
+    /// Sends the current snapshot to fenced members, and starts a new one if any member needs a newer snapshot.
     pub(super) fn replace_states(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         if !self.outgoing.is_wanted() {
             return Ok(());
@@ -70,13 +70,14 @@ impl Node {
         Ok(())
     }
 
-    /// What a checkpoint that is to be sent must keep: open files of the revision log as the manifest will name them.
+    /// Opens the revision log segments that the checkpoint's manifest will list, if the checkpoint is to become a
+    /// snapshot.
     pub(super) fn new_snapshot(&mut self, metadata: raftpb::SnapshotMetadata) -> Option<NewSnapshot> {
         let id = self.outgoing.next_id()?;
         Some(NewSnapshot { id, metadata, segments: self.state.store().log().files() })
     }
 
-    /// The group wants this snapshot sent.
+    /// Starts the snapshot transfer that the group requested.
     pub(super) fn send_snapshot(&mut self, message: raftpb::Message, effects: &mut Effects) {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         match self.outgoing.at(metadata.map_or(0, |metadata| metadata.index)) {
@@ -97,21 +98,21 @@ impl Node {
         effects.snapshots.push(self.outgoing.send(files, message, history, replaces, known, self.now_ms));
     }
 
-    /// How the sending of one ended.
+    /// Handles the end of a snapshot transfer.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, ok: bool) {
         if self.outgoing.sent(to, id, ok, self.now_ms) {
             self.group.report_snapshot(to, false);
         }
     }
 
-    /// The process of a member is gone.
+    /// Fails any snapshot transfer to a member whose process has exited.
     pub(super) fn receiver_gone(&mut self, member: u64) {
         if self.outgoing.receiver_gone(member, self.now_ms) {
             self.group.report_snapshot(member, false);
         }
     }
 
-    /// The write-ahead log lets go of what the last checkpoint covers, unless another member needs it.
+    /// Releases the write-ahead log entries that the last checkpoint covers, except those that another member needs.
     pub(super) fn release_log(&mut self, effects: &mut Effects) {
         let floor = self.log_floor();
         self.retention.holds = floor < self.covered();
@@ -119,7 +120,7 @@ impl Node {
         effects.release_wal = Some(floor);
     }
 
-    /// What was held for a member goes when no member needs it any more: the next checkpoint may be far.
+    /// Releases the retained entries as soon as no member needs them, because the next checkpoint may be far off.
     pub(super) fn release_held(&mut self, effects: &mut Effects) {
         if self.retention.holds && self.leads() && self.log_floor() == self.covered() {
             self.release_log(effects);
@@ -131,8 +132,8 @@ impl Node {
         self.retention.floor((self.group.first_index() - 1, self.covered()), self.outgoing.indexes(), others)
     }
 
-    /// Entries through this one are in the last checkpoint. With other members, what is kept in memory for them must be
-    /// found in the write-ahead log after a restart.
+    /// Returns the last index that the checkpoint allows the write-ahead log to release. Entries kept in memory for
+    /// other members are excluded, because they must still be available after a restart.
     fn covered(&self) -> u64 {
         let index = self.checkpoints.index();
         if self.group.is_alone() { index } else { index.min(self.group.dropped()) }

@@ -1,4 +1,4 @@
-//! How followers learn what is committed: with the next entries, or a moment later without.
+//! Sends the commit index to followers when no append carries it in time.
 
 use cetera_raft::{CommitNews, EntryKind};
 
@@ -7,8 +7,8 @@ use crate::event::Effects;
 use crate::limits;
 
 impl Node {
-    /// Tells followers what is committed, if somebody there waits for it or nothing carried it to them in time. Whether it
-    /// did.
+    /// Broadcasts the commit index if a follower's client is waiting for it or no append has carried it in time.
+    /// Returns whether it did.
     pub(super) fn tell_commit(&mut self, effects: &mut Effects) -> bool {
         let due_ms = match self.group.commit_news() {
             CommitNews::Told => None,
@@ -24,8 +24,8 @@ impl Node {
         is_due
     }
 
-    /// Tells followers what is committed before it is applied here, if that takes long: then they apply it at the same time,
-    /// instead of missing their leader, and the next one after it. Whether it did.
+    /// Broadcasts the commit index before a slow apply, and returns whether it did. The followers then apply at the
+    /// same time as the leader. Otherwise they would time out on this leader, and later on its successor.
     pub(super) fn tell_before_long(&mut self, effects: &mut Effects) -> bool {
         if self.group.is_alone() {
             return false;

@@ -1,5 +1,4 @@
-//! What the loop does about the health of states: members compare them, one that went wrong keeps to itself, and the leader
-//! has it given another one.
+//! Exchanges state hashes, fences this member if its state is bad, and has the leader repair fenced members.
 
 use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
@@ -12,7 +11,7 @@ use crate::job::Job;
 use crate::limits;
 
 impl Node {
-    /// Every so often: tells the others about the state, and looks at what they told. Whether it proposed something.
+    /// Sends a state report when one is due, and evaluates the reports received. Returns whether it proposed an alarm.
     pub(super) fn compare_states(&mut self, effects: &mut Effects) -> bool {
         if self.mode != Mode::Running {
             return false;
@@ -51,7 +50,7 @@ impl Node {
         self.health.retain_members(|id| members.iter().any(|member| member.id == id) && !self.peers.is_foreign(id));
     }
 
-    /// This member's state is not to be trusted. Nothing that depends on it leaves any more.
+    /// Fences this member, so that it serves nothing more from its state.
     pub(super) fn fence(&mut self, trust: Trust, effects: &mut Effects) {
         self.health.fence(trust);
         self.quarantine.request(&self.state);
@@ -65,14 +64,14 @@ impl Node {
         self.give_up_leadership(effects);
     }
 
-    /// A fenced member does not lead; until another one can, it is asked again with each report.
+    /// Transfers leadership away from a fenced member. Retried with each report until another member can lead.
     fn give_up_leadership(&mut self, effects: &mut Effects) {
         if self.group.role() == Role::Leader && self.group.transferring_to().is_none() {
             self.begin_transfer(None, 0, effects);
         }
     }
 
-    /// The leader gives those that have fenced themselves its own state.
+    /// Schedules the leader's state to be sent to fenced members.
     fn answer_fenced(&mut self) {
         if self.leads()
             && !self.health.is_fenced()
@@ -83,8 +82,8 @@ impl Node {
         }
     }
 
-    /// Whether a running member is fenced with a state that may be the only complete one. Then this member's state is in doubt
-    /// too.
+    /// Returns whether a running member is fenced with a state that may be the only complete one. If so, this member's
+    /// state is in doubt too.
     fn has_unrepairable_member(&self) -> bool {
         let mut running = self.heard_ms.iter().filter(|(_, at)| self.now_ms < **at + limits::REPORT_STALE_MS);
         running.any(|(member, _)| self.health.is_known_fenced(*member) && self.is_unrepairable(*member))
@@ -95,13 +94,15 @@ impl Node {
         !self.may_repair(self.state.store().compacted(), theirs)
     }
 
-    /// Whether a state compacted to revision `source` may replace one compacted to `target`. In a legacy history, a majority
-    /// may have joined without the restored data and its compaction, so the target may be the only complete copy.
+    /// Returns whether a state compacted to revision `source` may replace one compacted to `target`. In a legacy
+    /// history, a majority may have joined without the restored data and its compaction, so the target may be the only
+    /// complete copy.
     pub(super) fn may_repair(&self, source: i64, target: i64) -> bool {
         source >= target || !self.peers.history().is_legacy()
     }
 
-    /// Nobody can say who is wrong: all writes stop. Whether that is in the raft log now.
+    /// Proposes the CORRUPT alarm, which stops all writes, when it is unclear which state is correct. Returns
+    /// whether the alarm entered the Raft log.
     fn raise_corrupt(&mut self) -> bool {
         let alarm = AlarmType::Corrupt as i32;
         let raised = self.state.alarms().iter().any(|it| it.alarm == alarm);
@@ -111,7 +112,7 @@ impl Node {
         let action = AlarmAction::Activate as i32;
         let request = Some(Box::new(pb::AlarmRequest { action, member_id: 0, alarm }));
         let (_, request) = self.proposals.own_request(pb::InternalRaftRequest { alarm: request, ..Default::default() });
-        // Not taken now, it is proposed again with the next report.
+        // If the proposal is dropped, the next report retries it.
         self.group.propose([request]).is_ok()
     }
 }

@@ -1,9 +1,11 @@
-//! What the loop does when the leader's process is gone, or leadership is transferred to this member.
+//! Starts an election when the leader's process exits or leadership is transferred to this member.
 //!
-//! The shell saw the connection to the leader reset or refused. This member then counts the leader as silent for long
-//! enough, so that it grants pre-votes at once, and stands itself when it is its turn ([`crate::failover`]). Until somebody
-//! leads, proposals are held and not sent after the leader that is gone. Members that did not see it go on following the
-//! leader they hear, and a pre-vote changes nothing for them. If the leader is heard again, nothing happens.
+//! When the shell reports that the connection to the leader was reset or refused, this member treats its election
+//! timeout as elapsed. It grants pre-votes immediately and campaigns when its turn comes ([`crate::failover`]).
+//! Proposals are held until there is a new leader. If the old leader is heard from again, the failover ends.
+//!
+//! Invariant: one lost connection never deposes a leader; a majority must have lost theirs. Members that still hear
+//! from the leader reject the pre-vote and keep following it.
 
 use cetera_proto::raftpb::{self, MessageType};
 use cetera_raft::Role;
@@ -13,14 +15,14 @@ use crate::event::Effects;
 use crate::limits;
 
 impl Node {
-    /// The process of a member is gone.
+    /// Handles the exit of a member's process.
     pub(super) fn peer_gone(&mut self, member: u64) {
         self.heard_ms.remove(&member);
         self.group.report_unreachable(member);
         if self.mode == Mode::Running
             && member == self.group.leader()
             && self.group.leader_connection_lost()
-            // Each of its connections ends, and each new one is refused: that is the same loss.
+            // One exit is reported many times: for each closed connection and each refused reconnect.
             && !self.failover.is_begun()
         {
             self.failover.begin(self.now_ms, self.config.election_ms);
@@ -28,7 +30,8 @@ impl Node {
         }
     }
 
-    /// Another member stands: what it began first may end first, if it can win at all.
+    /// Postpones this member's campaign for a candidate that started first, if that candidate's log is long enough to
+    /// win.
     pub(super) fn yield_to(&mut self, message: &raftpb::Message) {
         let asks = matches!(message.r#type(), MessageType::MsgPreVote | MessageType::MsgVote);
         if let Some(round_ms) = self.failover.round_ms()
@@ -39,26 +42,27 @@ impl Node {
         }
     }
 
-    /// Stands, if it is time to and nobody leads yet.
+    /// Campaigns if it is this member's turn and there is still no leader.
     pub(super) fn stand(&mut self, effects: &mut Effects) {
         let Some(at_ms) = self.failover.stands_at_ms() else { return };
         let found = self.group.role() == Role::Leader || (self.group.leader() != 0 && !self.group.leader_is_silent());
         if found || self.mode != Mode::Running || !self.failover.is_under_way(self.now_ms) {
             self.failover.end();
         } else if at_ms <= self.now_ms && self.group.is_settled() {
-            // Also a candidate: the votes it asked for may have been asked of one that led just then.
+            // A candidate campaigns again too, because its requests may have reached a member that was still leading.
             self.group.campaign();
             let round_ms = self.failover.next_round_ms();
             self.stand_later(round_ms);
         } else if at_ms <= self.now_ms {
-            // A vote given to another is on its way to the disk: standing now would be against that one.
+            // A vote for another candidate is being synced, and campaigning now would compete with that candidate.
             self.stand_later(limits::FAILOVER_STEP_MS);
         }
         effects.wake_ms = self.failover.stands_at_ms();
     }
 
-    /// Stands because the leader says so. A leader that was removed tells in one go what is committed and who is to follow
-    /// it: with a change of the members before it the group would not stand, so what came along is applied first.
+    /// Campaigns if the leader requested it. A removed leader sends the commit index and this request together. The
+    /// group does not campaign with an unapplied membership change, so committed entries must be applied before this is
+    /// called.
     pub(super) fn stand_as_told(&mut self) {
         if let Some(message) = self.told_to_stand.take() {
             self.group.step(message);
@@ -70,7 +74,7 @@ impl Node {
         }
     }
 
-    /// Whether a lost leader has no successor yet that is known here.
+    /// Returns whether the leader has exited and no successor is known yet.
     pub(super) fn leader_is_gone(&self) -> bool {
         self.failover.is_begun() && self.group.leader_is_silent()
     }

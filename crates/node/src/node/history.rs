@@ -9,7 +9,7 @@ use crate::history::Admission;
 use crate::limits;
 
 impl Node {
-    /// Whether this member may act on a message or a snapshot with this stamp.
+    /// Returns whether this member may act on a message or a snapshot with this stamp.
     pub(super) fn admits(&mut self, from: u64, stamp: Option<&HistoryStamp>) -> bool {
         self.peers.admit(from, stamp, &self.state, self.now_ms) == Admission::Accept
     }

@@ -1,4 +1,6 @@
-//! What comes into a step: events, messages of other members, and time.
+//! Handles the inputs of a step: events, peer messages and ticks.
+//!
+//! Invariant: time enters the node only as an event, and ticks missed during a pause are never replayed.
 
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
@@ -98,12 +100,12 @@ impl Node {
         } else if self.health.is_fenced() {
             Reply::Refused(Refusal::Corrupt)
         } else {
-            // A revision log that fails ends the member when it publishes next.
+            // If the revision log failed, the next publish stops the member.
             self.state.export().map_or(Reply::Refused(Refusal::Stopped), |state| Reply::Exported(Box::new(state)))
         }
     }
 
-    /// A message of another member.
+    /// Handles a message from another member.
     fn hear(&mut self, message: PeerMessage, effects: &mut Effects) {
         let PeerMessage { from, body, history, .. } = message;
         if !self.admits(from, history.as_ref()) {
@@ -122,12 +124,13 @@ impl Node {
             }
         }
         match body {
-            // A snapshot comes with its files, but for one that says nothing new: its sender is told so.
+            // A new snapshot must arrive with its files. A stale one goes to the group, which responds to the sender.
             Some(Body::Raft(message)) if self.is_new_snapshot(&message) => {}
-            // A removed leader has no more to say than what it had told when it was removed: it is not to be waited for.
+            // Ignore heartbeats from a removed leader. They carry nothing new and would only delay the election.
             Some(Body::Raft(message))
                 if message.r#type() == MessageType::MsgHeartbeat && was_removed(&self.state, from) => {}
-            // As if it were lost. A full disk may take nothing for long, and the leader goes on sending.
+            // Drop the append as if it were lost. A full disk can block writes for a long time while the leader keeps
+            // sending.
             Some(Body::Raft(message))
                 if !message.entries.is_empty()
                     && message.r#type() == MessageType::MsgApp
@@ -155,7 +158,7 @@ impl Node {
                 self.health.hear(from, report);
             }
             Some(Body::ChangeRefused(id)) if is_member => self.change_refused(id, effects),
-            // From one that is no member, or of a later version: to us it says nothing.
+            // Ignore messages from non-members and message types from newer releases.
             Some(Body::LeaseAsk(_) | Body::LeaseAnswer(_) | Body::StateReport(_) | Body::ChangeRefused(_)) | None => {}
         }
     }
@@ -174,8 +177,8 @@ impl Node {
         }
     }
 
-    /// Time moves on. However much of it passed, it is one tick: ticks that a pause swallowed are not replayed, or a
-    /// member that slept would depose a healthy leader the moment it wakes.
+    /// Advances the clock. Any amount of elapsed time counts as at most one Raft tick. If missed ticks were replayed, a
+    /// member would depose a healthy leader as soon as it resumed from a pause.
     fn tick(&mut self, now_ms: u64, effects: &mut Effects) {
         let now_ms = now_ms.max(self.now_ms);
         self.now_ms = now_ms;
@@ -188,7 +191,7 @@ impl Node {
         }
         if now_ms - last >= self.config.tick_ms {
             self.ticked_ms = Some(now_ms);
-            // Renewals that are confirmed and held up by this member's own disk come before any end.
+            // Confirmed renewals that are delayed by this member's disk must be processed before any lease expires.
             if self.reads.waits_for_apply() && self.state.applied_index() == self.applied_at_tick {
                 self.leases.hold(now_ms + 2 * self.config.tick_ms);
             }
@@ -207,7 +210,7 @@ impl Node {
         self.refuse_waiting(now_ms, Refusal::Timeout, effects);
     }
 
-    /// Refuses what waits for a confirmed round and whose time is up.
+    /// Rejects the requests in the read queue whose deadline is at or before `now_ms`.
     pub(super) fn refuse_waiting(&mut self, now_ms: u64, refusal: Refusal, effects: &mut Effects) {
         for waiting in self.reads.expire(now_ms) {
             self.refuse(waiting, refusal, effects);

@@ -1,4 +1,4 @@
-//! What the loop does for leases: questions go round, and what is due about leases is proposed.
+//! Routes lease requests to the leader, and proposes lease revocations and remaining-TTL records.
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::{LeaseAsk, LeaseQuestion as Asked, peer_message::Body};
@@ -13,7 +13,7 @@ use crate::read::{Asker, LeaseWant, Waiting};
 use crate::replies::Replies;
 
 impl Node {
-    /// A client wants something of the lessor, here or elsewhere.
+    /// Queues a client's lease request for the local lessor, or for forwarding to the leader.
     pub(super) fn want(&mut self, ticket: Ticket, want: LeaseWant, effects: &mut Effects) {
         if self.mode == Mode::Running && (self.health.is_fenced() || !self.leads()) {
             self.leases.ask(ticket, want, self.now_ms, &mut effects.replies);
@@ -22,7 +22,8 @@ impl Node {
         }
     }
 
-    /// Whether users have the right to what they want of leases. One that is not known here has no keys, as in etcd.
+    /// Checks users' permissions for lease operations. A lease that is unknown here counts as having no keys, as in
+    /// etcd.
     pub(super) fn check_leases(&self, checks: Vec<LeaseCheck>, replies: &mut Replies) {
         let (auth, leases) = (self.state.auth_view(), self.state.leases());
         for LeaseCheck { ticket, user, auth_revision, access } in checks {
@@ -37,10 +38,10 @@ impl Node {
         }
     }
 
-    /// Another member asks.
+    /// Handles lease requests forwarded by another member.
     pub(super) fn hear_lease_ask(&mut self, member: u64, ask: LeaseAsk, effects: &mut Effects) {
         for Asked { number, question } in ask.questions {
-            // Of a later version: left unanswered, as it would be by one that is lost.
+            // Ignore a request type from a newer release, as if the message had been lost.
             let Some(want) = question.map(wanted) else { continue };
             let asker = Asker::Member { member, number };
             if self.leads() && !self.health.is_fenced() {
@@ -51,7 +52,8 @@ impl Node {
         }
     }
 
-    /// Sends what is due to the leader; takes it over if that is this member now. Then sends what others asked here.
+    /// Forwards due requests to the leader, or queues them locally if this member now leads. Then sends the responses
+    /// to other members' requests.
     pub(super) fn exchange_leases(&mut self, effects: &mut Effects) {
         if self.mode != Mode::Running {
             drop(self.leases.take_answers());
@@ -75,8 +77,8 @@ impl Node {
         }
     }
 
-    /// Proposes the revocation of every lease whose deadline has passed: one entry each, all in one append. Whether any are
-    /// in the log now.
+    /// Proposes the revocation of expired leases, one entry each, in a single append. Returns whether any entered the
+    /// log.
     pub(super) fn expire_leases(&mut self) -> bool {
         if self.mode != Mode::Running || !self.may_revoke() {
             return false;
@@ -102,7 +104,7 @@ impl Node {
         taken
     }
 
-    /// Proposes what is to be recorded of leases, and what is to be forgotten. Whether any of it is in the log now.
+    /// Proposes entries that record or clear remaining TTLs. Returns whether any entered the log.
     pub(super) fn record_leases(&mut self) -> bool {
         if self.mode != Mode::Running || !self.leads() || !self.group.takes_proposals() {
             return false;
@@ -121,7 +123,7 @@ impl Node {
         taken
     }
 
-    /// This member does not lead, or does not any more.
+    /// Handles a change of leadership after which this member is not the leader.
     pub(super) fn lead_no_more(&mut self, effects: &mut Effects) {
         if is_planted(Bug::RevokeByOldLeader) {
             return;
@@ -129,7 +131,7 @@ impl Node {
         self.demote_lessor(effects);
     }
 
-    /// Leadership is another's, and with it the time of leases.
+    /// Stops tracking lease deadlines and redirects pending lease requests to the next leader.
     pub(super) fn demote_lessor(&mut self, effects: &mut Effects) {
         let has_successor = self.group.term() > self.leadership.term;
         self.leases.demote(has_successor, self.reads.take_leases(), &mut effects.replies);

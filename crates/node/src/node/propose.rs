@@ -1,4 +1,4 @@
-//! What the loop proposes for clients, and for other members that sent it on.
+//! Proposes requests from local clients and requests forwarded by other members.
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::peer_message::Body;
@@ -13,7 +13,7 @@ use crate::limits;
 use crate::replies::refuse_all;
 
 impl Node {
-    /// Proposes all that waits, if there is a leader to take it: writes as one append, or none of them.
+    /// Proposes all held requests if a leader can accept them. The writes enter the log as one append or not at all.
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
@@ -32,12 +32,12 @@ impl Node {
                     self.proposals.proposed(id, ticket, request.len(), deadline_ms, term);
                 }
             } else {
-                // There is a leader, and it takes proposals: too much of what it has is not committed yet.
+                // A leader is accepting proposals, so the only possible cause is too much uncommitted data.
                 let tickets = proposals.into_iter().map(|(_, proposal)| proposal.ticket);
                 refuse_all(tickets, Refusal::TooManyRequests, &mut effects.replies);
             }
         }
-        // A leader refuses changes until it has applied what its predecessors left.
+        // A leader rejects membership changes until it has applied the entries of earlier terms.
         if self.group.role() != Role::Leader || self.group.applied_in_term() {
             for (deadline_ms, change) in self.proposals.take_held_changes() {
                 self.propose_change(deadline_ms, change, effects);
@@ -45,16 +45,16 @@ impl Node {
         }
     }
 
-    /// Whether this is a proposal of another member that has nowhere to go at the moment.
+    /// Returns whether `message` is a forwarded proposal that must be held until a leader can accept it.
     pub(super) fn has_to_wait(&self, message: &raftpb::Message) -> bool {
         message.r#type() == raftpb::MessageType::MsgProp && (self.unsure || !self.group.takes_proposals())
     }
 
-    /// Lets the group have what another member proposes. A membership change while one is under way the library would
-    /// swallow: its proposer is told, looks whether it may still be made, and asks again.
+    /// Passes a forwarded proposal to the group. The library would silently discard a membership change while another
+    /// is in progress, so such a change is rejected explicitly. Its proposer then revalidates it and retries.
     pub(super) fn pass_on(&mut self, message: raftpb::Message, effects: &mut Effects) {
         if self.leads() && !message.entries.iter().all(|entry| self.state.takes(entry)) {
-            // As if it were lost.
+            // Drop the proposal as if it were lost.
             return;
         }
         let change = match &message.entries[..] {
@@ -65,7 +65,7 @@ impl Node {
             && let Ok(change) = raftpb::ConfChange::decode(data.clone())
             && (!self.group.takes_changes() || self.strands(&change))
         {
-            // One that came twice is not refused for its own sake.
+            // Do not reject a duplicate of the change that is in progress.
             if !self.group.is_under_way(data) {
                 self.refuse_change(change.id, effects);
             }
@@ -74,7 +74,8 @@ impl Node {
         self.group.step(message);
     }
 
-    /// Whether a change removes, as this leader knows, the last voter whose state is sound: the others wait for it.
+    /// Returns whether, as far as this leader knows, the change removes the last unfenced voter, which the others need
+    /// for their repair.
     fn strands(&self, change: &raftpb::ConfChange) -> bool {
         let removes = change.r#type() == raftpb::ConfChangeType::ConfChangeRemoveNode;
         let is_fenced = |voter: u64| {
@@ -84,7 +85,8 @@ impl Node {
         removes && self.leads() && rest.peek().is_some() && rest.all(is_fenced)
     }
 
-    /// Who passed a change on need not be who proposed it; nobody else waits for its id.
+    /// Broadcasts the rejection of a change, because its sender may not be its proposer. Only the proposer waits for
+    /// its ID.
     fn refuse_change(&mut self, id: u64, effects: &mut Effects) {
         self.change_refused(id, effects);
         let others = self.state.members();
@@ -93,12 +95,12 @@ impl Node {
         }
     }
 
-    /// The leader refused a membership change that this member forwarded.
+    /// Fails a forwarded membership change that the leader rejected.
     pub(super) fn change_refused(&mut self, id: u64, effects: &mut Effects) {
         refuse_all(self.proposals.take_waiter(id), Refusal::ChangeUnderWay, &mut effects.replies);
     }
 
-    /// Holds what arrived, unless there is too much of it.
+    /// Moves newly arrived proposals to the held queue, or rejects them if the member is unavailable or overloaded.
     fn admit_proposals(&mut self, effects: &mut Effects) {
         if !self.proposals.has_arrived() {
             return;
@@ -137,7 +139,8 @@ impl Node {
         }
     }
 
-    /// C-6: the learner must have nearly all that the leader's disk has. What is no learner is left to apply to refuse.
+    /// Checks that the learner has nearly all of the leader's durable log (C-6). Apply rejects a member that is not a
+    /// learner.
     fn may_promote(&self, member: u64) -> Result<(), Reply> {
         if !self.leads() {
             return Err(Reply::Refused(Refusal::NotLeader));
@@ -152,7 +155,7 @@ impl Node {
     }
 }
 
-/// Whether a learner that has the log through `theirs` may vote, where the leader has it through `ours`.
+/// Returns whether a learner at index `theirs` may be promoted when the leader is at `ours`.
 fn is_ready(theirs: u64, ours: u64) -> bool {
     theirs * 100 >= ours * limits::LEARNER_READY_PERCENT || is_planted(Bug::PromotedUnready)
 }

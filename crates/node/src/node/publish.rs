@@ -1,4 +1,4 @@
-//! What readers are given of the state, and the changes that watchers are told.
+//! Publishes the applied state for readers and the batch of changes for watchers.
 
 use std::sync::Arc;
 
@@ -29,11 +29,11 @@ impl Node {
         };
         self.published = Arc::new(published_state(&self.config, &self.group, &mut self.state, outlook)?);
         effects.publish = Some(self.published.clone());
-        // What a fenced member makes of the log is for nobody.
+        // A fenced member's changes must not reach watchers.
         if self.health.is_fenced() {
             self.events.clear();
         }
-        // After a snapshot also an empty one: it tells hubs that there is something they were not told.
+        // After a snapshot, send a batch even if it is empty, so that the hubs notice the gap.
         if !self.events.is_empty() || std::mem::take(&mut self.state_replaced) {
             let events = std::mem::take(&mut self.events);
             let (revision, applied_index) = (self.published.view.revision(), self.published.applied_index);
@@ -43,7 +43,7 @@ impl Node {
     }
 }
 
-/// What is published besides the group's and the state's own.
+/// The published fields that come from neither the group nor the state.
 pub(super) struct Outlook {
     pub(super) leader: u64,
     pub(super) leader_since_ms: u64,

@@ -1,14 +1,14 @@
-//! What the loop does for linearizable reads, and for questions to the lessor: they wait for the same rounds.
+//! Drives the confirmation rounds that linearizable reads and lease requests share.
 
 use super::Node;
 use crate::event::{Effects, Reply};
 use crate::read::{LeaseWant, Waiting};
 
 impl Node {
-    /// Begins a confirmation round if one is due. Whether it did.
+    /// Starts a confirmation round if one is due. Returns whether it did.
     pub(super) fn confirm_reads(&mut self) -> bool {
-        // A leader answers once an entry of its term is committed, and drops what is asked before. On another member nothing
-        // is lost by waiting for it: a read would have to be served from behind that entry anyway.
+        // A leader drops read index requests until an entry of its term is committed. A follower loses nothing by
+        // waiting for that too, because its read could not be served before that entry is applied.
         if self.group.leader() == 0 || !self.group.committed_in_term() {
             return false;
         }
@@ -18,7 +18,7 @@ impl Node {
         begins
     }
 
-    /// Lets go what is confirmed and covered by the applied state.
+    /// Completes the confirmed requests whose read index has been applied.
     pub(super) fn answer_reads(&mut self, effects: &mut Effects) {
         let leads = self.leads();
         for waiting in self.reads.ready(self.state.applied_index()) {

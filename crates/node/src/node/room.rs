@@ -1,4 +1,4 @@
-//! Alarms NOSPACE are ended once there is room again.
+//! Clears NOSPACE alarms once enough of the quota is free again.
 
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
@@ -8,8 +8,8 @@ use crate::room::db_bytes;
 const NO_SPACE: i32 = AlarmType::Nospace as i32;
 
 impl Node {
-    /// Proposes the end of the alarms that this member sees to, if there has been room for long enough. Whether that is in
-    /// the log now.
+    /// Proposes to clear the alarms that this member is responsible for, if space has been free for long enough.
+    /// Returns whether the proposal was accepted.
     pub(super) fn end_alarms(&mut self) -> bool {
         let may_propose = self.mode == Mode::Running && !self.health.is_fenced() && self.group.takes_proposals();
         let members = if may_propose && self.state.no_space() { self.alarmed() } else { Vec::new() };
@@ -28,7 +28,7 @@ impl Node {
         self.group.propose(requests).is_ok()
     }
 
-    /// Members whose alarm it is for this one to end: itself, and, if it leads, those that are not there to do it.
+    /// Returns the members whose alarm this member must clear: itself and, if it leads, any inactive members.
     fn alarmed(&self) -> Vec<u64> {
         let is_there = |id| self.progress.iter().any(|progress| progress.member == id && progress.is_active);
         let sees_to = |id| id == self.config.member_id || (self.leads() && !is_there(id));

@@ -1,13 +1,19 @@
-//! What the loop does when another member's state becomes this one's.
+//! Installs a state received from another member.
 //!
-//! For a member that lags the group decides. Then one rename makes the new state the durable one, and only after it anything
-//! of that step leaves. Whoever waits here for the outcome of an entry that the snapshot skipped is told that it is unknown;
-//! watchers read from the history of the new state what they were not told.
+//! For a lagging member, the Raft group decides whether to accept the snapshot. A single rename then makes the new
+//! state durable, before any effect of that step is performed. Pending proposals fail with an unknown outcome, because
+//! the snapshot may cover their entries. Watchers read the changes that they missed from the new state's history.
 //!
-//! A member whose state went wrong keeps its raft log, and the group takes no part: entries behind the snapshot that memory
-//! does not hold any more are read from the disk and applied to it beside the node, the rest in one step; then one rename
-//! makes the state this member's. A crash before it leaves the old state, one after it the new one with the same entries to
-//! apply.
+//! A fenced member keeps its Raft log, and the group is not involved. The entries after the snapshot are applied to the
+//! new state: by a background job if they must be read from disk, and the rest in one step. A single rename then
+//! installs it.
+//!
+//! Invariants:
+//!
+//! - A crash before the rename leaves the old state. A crash after it leaves the new state, with the same entries to
+//!   apply.
+//! - A member installs a replacement state only if its own log continues from it.
+//! - Entries that a snapshot replaced are never applied, sent or used in a vote again.
 
 use std::collections::BTreeSet;
 
@@ -22,31 +28,31 @@ use crate::history::History;
 use crate::job::{CatchUp, Job};
 
 impl Node {
-    /// Whether it is the message of a snapshot that is not committed here yet.
+    /// Returns whether `message` announces a snapshot beyond this member's commit index.
     pub(super) fn is_new_snapshot(&self, message: &raftpb::Message) -> bool {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         message.r#type() == raftpb::MessageType::MsgSnap
             && metadata.is_none_or(|metadata| metadata.index > self.group.committed())
     }
 
-    /// The group took the snapshot of this index and term over: so does everything else.
+    /// Installs the snapshot that the group has accepted.
     pub(super) fn take_over(
         &mut self,
         metadata: &raftpb::SnapshotMetadata,
         effects: &mut Effects,
     ) -> Result<(), Fatal> {
         let snapshot = self.incoming.take_offered(metadata);
-        let snapshot = snapshot.ok_or_else(|| Fatal("the group took a snapshot over that was not received".into()))?;
+        let snapshot = snapshot.ok_or_else(|| Fatal("Raft accepted a snapshot that was never received".into()))?;
         self.peers.state_replaced(History::of(snapshot.history()));
         let (state, log) = snapshot.commit().map_err(fatal)?;
         self.replace_state(state, (metadata.index, log), effects);
         Ok(())
     }
 
-    /// Goes on with the state that this member was given in place of a wrong one, if it still needs it.
+    /// Catches up and installs the replacement state, if this member is fenced and has received one.
     pub(super) fn take_replacement(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         let Some(mut given) = self.incoming.replacement.take() else { return Ok(()) };
-        // The next start must find the write-ahead log behind it, too.
+        // The write-ahead log must continue from the replacement, also after a restart.
         let follows = self.retention.wal.range().0 <= given.index() + 1 && self.checkpoints.index() <= given.index();
         if self.mode != Mode::Running || !self.health.is_fenced() || given.log() <= self.checkpoints.log() || !follows {
             return Ok(());
@@ -62,9 +68,9 @@ impl Node {
             return Ok(());
         }
         for index in next..=applied {
-            let entry = self.group.entry(index).expect("memory holds what it did not drop");
+            let entry = self.group.entry(index).expect("entries after the dropped index are in memory");
             if given.apply(&entry).is_err() {
-                // It went wrong, too. The leader hears that this member is still fenced.
+                // The replacement is bad too. The next report tells the leader that this member is still fenced.
                 return Ok(());
             }
         }
@@ -75,15 +81,15 @@ impl Node {
         self.peers.state_replaced(History::of(given.history()));
         let (state, log) = given.commit().map_err(fatal)?;
         if !is_same(&state.conf_state(), &self.group.conf_state()) {
-            return Err(Fatal("this member had gone wrong about who the others are; start it again".into()));
+            return Err(Fatal("the repaired state has a different membership; restart this member".into()));
         }
         self.replace_state(state, (index, log), effects);
-        // With a checkpoint the write-ahead log lets go of what was kept for this.
+        // A checkpoint releases the write-ahead log entries that were retained for the repair.
         self.checkpoints.hurry(&self.published.view);
         Ok(())
     }
 
-    /// This state is the member's now, whose checkpoint is at `index` over revision log `log`.
+    /// Switches to `state`, whose checkpoint is at `index` with revision log `log`.
     fn replace_state(&mut self, state: State, (index, log): (u64, u32), effects: &mut Effects) {
         let before = std::mem::replace(&mut self.state, state);
         if is_planted(Bug::SnapshotKeepsRoles) {
@@ -92,7 +98,7 @@ impl Node {
         drop(before);
         self.state_replaced = true;
         self.dirty = true;
-        // Jobs under way are over the state that was replaced: what they bring is void.
+        // Jobs in flight belong to the old state, so their results must be discarded.
         if self.checkpoints.state_replaced(index, log) {
             self.outgoing.made(None, self.now_ms);
         }
@@ -101,7 +107,7 @@ impl Node {
         self.retention.holds = false;
         self.demote_lessor(effects);
         self.events.clear();
-        // Nobody here saw who logged in, and who lost the right to, in the entries that were skipped.
+        // This member did not see the logins and revocations in the skipped entries, so it revokes all simple tokens.
         effects.token_effects.push(TokenEffect::AllRevoked);
         self.proposals.refuse_proposed(Refusal::Timeout, &mut effects.replies);
         effects.jobs.push(Job::RemoveOlder { index, log, evidence: self.health.is_fenced() });

@@ -1,4 +1,4 @@
-//! What the loop does to transfer leadership (M-7, R-4), and what a leader knows of the others.
+//! Starts leadership transfers (M-7, R-4) and reports the other members' progress.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Node {
         Ok(to)
     }
 
-    /// The voter furthest ahead among those lately heard of; the lowest id among equals.
+    /// Returns the most up-to-date voter that is active and not fenced. The lowest ID wins a tie.
     fn successor(&self) -> Option<u64> {
         let progress = self.progress();
         let is_able = |it: &&MemberProgress| it.is_active && !it.is_learner && !self.health.is_known_fenced(it.member);
@@ -44,7 +44,7 @@ impl Node {
         able.rev().max_by_key(|progress| progress.matched).map(|progress| progress.member)
     }
 
-    /// What the leader knows of the others.
+    /// Returns the progress of the other members. Empty unless this member leads.
     pub(super) fn progress(&self) -> Vec<MemberProgress> {
         if !self.leads() {
             return Vec::new();
@@ -63,7 +63,7 @@ impl Node {
             .collect()
     }
 
-    /// The tick renews what is published of the others, if it changed.
+    /// Refreshes the published progress if it changed. Called on every tick.
     pub(super) fn look_at_progress(&mut self) {
         let progress = self.progress();
         if *self.progress != progress {

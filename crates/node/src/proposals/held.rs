@@ -1,4 +1,4 @@
-//! What waits for a leader.
+//! Queues proposals until a leader can accept them.
 
 use std::collections::VecDeque;
 
@@ -7,14 +7,14 @@ use cetera_proto::raftpb;
 use crate::event::{Change, Proposal, Ticket};
 use crate::limits;
 
-/// Writes and membership changes that have nowhere to go, with deadlines, in order of arrival.
+/// Held writes and membership changes with their deadlines, in arrival order.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     pub(super) proposals: VecDeque<(u64, Proposal)>,
     pub(super) changes: VecDeque<(u64, Change)>,
-    /// Of the proposals.
+    /// Total size of `proposals`.
     pub(super) bytes: usize,
-    /// Proposals that other members sent here.
+    /// Proposals forwarded by other members.
     forwarded: VecDeque<(u64, raftpb::Message)>,
     forwarded_bytes: usize,
 }
@@ -30,7 +30,7 @@ impl Held {
         std::mem::take(&mut self.forwarded)
     }
 
-    /// Beyond the bound it is dropped, as a lost message would be.
+    /// Holds a forwarded proposal. If the queue is full, drops it like a lost message.
     pub(super) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64) {
         let bytes = data_bytes(&message);
         if self.forwarded_bytes + bytes <= limits::HELD_FORWARDED_BYTES_MAX {
@@ -39,7 +39,7 @@ impl Held {
         }
     }
 
-    /// Takes everyone.
+    /// Empties the queues and returns the local tickets.
     pub(super) fn drain(&mut self) -> Vec<Ticket> {
         self.bytes = 0;
         self.forwarded.clear();
@@ -48,7 +48,7 @@ impl Held {
         proposals.chain(self.changes.drain(..).map(|(_, change)| change.ticket)).collect()
     }
 
-    /// Takes everyone whose time is up.
+    /// Removes the proposals that have timed out and returns the local tickets.
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<Ticket> {
         let mut due = Vec::new();
         while let Some((_, proposal)) = self.proposals.pop_front_if(|(deadline, _)| *deadline <= now_ms) {
@@ -58,7 +58,7 @@ impl Held {
         while let Some((_, change)) = self.changes.pop_front_if(|(deadline, _)| *deadline <= now_ms) {
             due.push(change.ticket);
         }
-        // Where they came from their callers have been told that time is up.
+        // The originating members have already reported the timeout to their clients.
         while let Some((_, message)) = self.forwarded.pop_front_if(|(deadline, _)| *deadline <= now_ms) {
             self.forwarded_bytes -= data_bytes(&message);
         }

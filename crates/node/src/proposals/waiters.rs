@@ -1,14 +1,14 @@
-//! Who waits for which proposal, and until when.
+//! Tracks the waiter and deadline of each proposal in flight.
 
 use std::collections::{HashMap, VecDeque};
 
 use crate::event::{Refusal, Ticket};
 
-/// Proposals under way, by request id. Bounded by the caller ([`crate::limits::WAITING_BYTES_MAX`]).
+/// Proposals in flight, by request ID. The caller enforces [`crate::limits::WAITING_BYTES_MAX`].
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     waiting: HashMap<u64, Waiter>,
-    /// In order of arrival, which is the order of deadlines and of terms; entries already answered are skipped.
+    /// In arrival order, which is also deadline and term order. Entries of completed requests are skipped.
     deadlines: VecDeque<Deadline>,
     bytes: usize,
 }
@@ -25,19 +25,19 @@ struct Deadline {
     id: u64,
     /// The term in which it was proposed.
     term: u64,
-    /// What is said then.
+    /// The error to return at the deadline.
     refusal: Refusal,
 }
 
 impl Waiters {
     pub(super) fn insert(&mut self, id: u64, ticket: Ticket, bytes: usize, deadline_ms: u64, term: u64) {
         let before = self.waiting.insert(id, Waiter { ticket, bytes });
-        assert!(before.is_none(), "request id {id:x} is under way twice");
+        assert!(before.is_none(), "request ID {id:x} is already in flight");
         self.deadlines.push_back(Deadline { at_ms: deadline_ms, id, term, refusal: Refusal::Timeout });
         self.bytes += bytes;
     }
 
-    /// What was proposed before `term` waits until `deadline_ms` at most, and is then blamed on the leader of then.
+    /// Shortens the deadline of proposals from before `term` to `deadline_ms`, when they fail with `LeaderFailed`.
     pub(super) fn hurry(&mut self, term: u64, deadline_ms: u64) {
         for deadline in self.deadlines.iter_mut().take_while(|deadline| deadline.term < term) {
             if deadline_ms < deadline.at_ms {
@@ -46,7 +46,7 @@ impl Waiters {
         }
     }
 
-    /// Takes the waiter of a request, if it is one of ours and still waits.
+    /// Takes the waiter for a request, if the request is local and still pending.
     pub(super) fn take(&mut self, id: u64) -> Option<Ticket> {
         let waiter = self.waiting.remove(&id)?;
         self.bytes -= waiter.bytes;
@@ -56,7 +56,7 @@ impl Waiters {
         Some(waiter.ticket)
     }
 
-    /// Takes all whose time is up, and says why.
+    /// Takes the waiters that have timed out, each with its error.
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Ticket, Refusal)> {
         let mut due = Vec::new();
         while let Some(&Deadline { at_ms, id, refusal, .. }) = self.deadlines.front() {
@@ -71,7 +71,7 @@ impl Waiters {
         due
     }
 
-    /// Takes everyone, in order of arrival.
+    /// Takes all waiters, in arrival order.
     pub(super) fn drain(&mut self) -> Vec<Ticket> {
         let order: Vec<u64> = self.deadlines.drain(..).map(|deadline| deadline.id).collect();
         let all = order.into_iter().filter_map(|id| self.waiting.remove(&id).map(|waiter| waiter.ticket)).collect();
@@ -79,12 +79,12 @@ impl Waiters {
         all
     }
 
-    /// Whether a request is one of ours and still waits.
+    /// Returns whether a request is local and still pending.
     pub(super) fn contains(&self, id: u64) -> bool {
         self.waiting.contains_key(&id)
     }
 
-    /// Bytes of the proposals under way.
+    /// Returns the total size of the proposals in flight.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,8 +1,9 @@
-//! `--force-new-cluster` (B-6): a member goes on alone from its data, when the others are lost for good.
+//! Implements `--force-new-cluster` (B-6), with which a member continues alone after the others are permanently lost.
 //!
-//! All that is in its log counts as committed. etcd drops what it does not know to be committed, but the others may have
-//! acknowledged it before this one heard that it is committed, and nobody is left to ask. Then membership entries are
-//! appended that leave this member the only one: so every later start, and every member that joins, finds them in the log.
+//! The member's whole log is treated as committed. etcd drops the entries that it does not know to be committed, but
+//! the cluster may have acknowledged them before this member learned the commit index, and no other member is left to
+//! confirm that. Membership changes that remove all other members are then appended to the log, so that later restarts
+//! and joining members see them.
 
 use cetera_proto::raftpb::{ConfChange, ConfChangeType, HardState};
 use cetera_raft::{Entry, EntryKind};
@@ -13,23 +14,23 @@ use prost::Message as _;
 
 use super::{StartError, state as state_error, storage};
 
-/// What was left behind.
+/// The changes made by `--force-new-cluster`.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Forced {
-    /// Members that are no members any more.
+    /// The members that were removed.
     pub removed: Vec<u64>,
-    /// Entries that were dropped: the removal of this member, and what came after.
+    /// Number of entries discarded: an uncommitted removal of this member and all later entries.
     pub discarded: u64,
-    /// Commit index known before.
+    /// The previous commit index.
     pub commit_before: u64,
-    /// Commit index after.
+    /// The new commit index.
     pub commit: u64,
 }
 
 /// Peer URL of a member whose own addition is not in its data (etcd `CreateConfigChangeEnts`).
 const PEER_URL: &str = "http://localhost:2380";
 
-/// Takes the whole log for committed, up to the removal of this member, if that was not certain yet.
+/// Marks the whole log as committed, stopping before any uncommitted removal of this member.
 pub(super) fn commit_all(member_id: u64, undecided: &[Entry], hard_state: &mut HardState) -> Forced {
     let commit_before = hard_state.commit;
     let removes = |entry: &Entry| {
@@ -49,13 +50,13 @@ pub(super) fn commit_all(member_id: u64, undecided: &[Entry], hard_state: &mut H
 pub(super) fn check(member_id: u64, state: &State) -> Result<(), StartError> {
     if state.membership().removed().contains(&member_id) {
         return Err(StartError::State(format!(
-            "--force-new-cluster: member {member_id:x} was removed from its cluster, and its id never returns"
+            "--force-new-cluster: member {member_id:x} was removed from its cluster, and its ID cannot be reused"
         )));
     }
     Ok(())
 }
 
-/// Leaves `member_id` alone, in the log and in the state.
+/// Makes `member_id` the only member, in both the log and the state.
 pub(super) fn force(
     member_id: u64,
     forced: &mut Forced,
@@ -86,7 +87,7 @@ pub(super) fn force(
     Ok(())
 }
 
-/// This member first, so that a voter is left at every moment; then all others go.
+/// Returns the membership changes and the removed IDs. This member becomes a voter first, so that there is always one.
 fn changes(member_id: u64, state: &State) -> (Vec<ConfChange>, Vec<u64>) {
     let membership = state.membership();
     let context = match membership.get(member_id) {

@@ -1,4 +1,4 @@
-//! A data directory that begins with a state from elsewhere: a snapshot that is restored.
+//! Creates a data directory from a restored snapshot.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use prost::Message as _;
 use super::{Start, StartError, begin, storage};
 use crate::job::Sink;
 
-/// Makes the directory of a founder that has the state which `fill` makes over an empty revision log: that of a cluster
-/// whose founding is all that was applied. The next start goes on from there. If this fails the directory is of no use.
+/// Creates the data directory of an initial member. `fill` builds the state on an empty revision log, and must leave
+/// its applied index at the last bootstrap entry. The next startup resumes from that state.
 ///
 /// # Errors
-/// Those of `fill`, and of the disk.
+/// Returns errors from `fill` and from the disk. The directory is then unusable.
 pub fn make<E: From<StartError>>(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -31,7 +31,7 @@ pub fn make<E: From<StartError>>(
     let log = RevLog::create(vfs.clone(), &data_dir.log_dir(0), start.log).map_err(storage)?;
     let mut state = fill(log)?;
     let founders = start.founders.len() as u64;
-    assert_eq!((state.applied_index(), state.applied_term()), (founders, 1), "the founding is all that was applied");
+    assert_eq!((state.applied_index(), state.applied_term()), (founders, 1), "only bootstrap entries may be applied");
     let metadata: Bytes = Metadata { node_id: start.member_id, cluster_id: start.cluster_id }.encode_to_vec().into();
     let mut wal =
         Wal::create(vfs.clone(), &data_dir.wal_dir(), start.wal.clone(), metadata.clone()).map_err(storage)?;

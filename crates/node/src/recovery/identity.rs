@@ -12,7 +12,7 @@ use crate::history::{History, HistoryFile, REPLAYED_ORIGIN};
 /// The term of the entries that add the initial members. Elected leaders have higher terms.
 const FOUNDING_TERM: u64 = 1;
 
-/// The index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
+/// Returns the index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
 pub(super) fn founding_end(log: &WalReader) -> u64 {
     let terms = log.terms();
     if !terms.iter().any(|(_, term)| *term == FOUNDING_TERM) {
@@ -21,7 +21,7 @@ pub(super) fn founding_end(log: &WalReader) -> u64 {
     terms.iter().find(|(_, term)| *term > FOUNDING_TERM).map_or(log.range().1, |(first, _)| first - 1)
 }
 
-/// What a start found in the data directory.
+/// What recovery found in the data directory.
 pub(super) struct Found<'a> {
     pub(super) member_id: u64,
     pub(super) log: &'a WalReader,
@@ -75,18 +75,19 @@ impl Found<'_> {
         self.checkpoint.is_some_and(|(_, log)| log > 0)
     }
 
-    /// Whether the member ever led, followed or voted for another member. Without a history file, it did so in an older
-    /// release.
+    /// Returns whether the member ever led, followed or voted for another member. Without a history file, it did so in
+    /// an older release.
     fn has_taken_part(&self, state: &State) -> bool {
         let has_followed = self.hard_state.term > FOUNDING_TERM && self.hard_state.vote != self.member_id;
         has_followed || state.applied_term() > FOUNDING_TERM || self.log.range().1 > founding_end(self.log)
     }
 }
 
-/// The first entry that a member with a checkpoint may send to others.
+/// Returns the first index that a member with a checkpoint may send to others.
 ///
-/// The checkpoint may hold restored data that no entry describes, so a joiner must not replay the log onto an empty state: it
-/// needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts late.
+/// The checkpoint may hold restored data that no entry describes, so a joiner must not replay the log onto an empty
+/// state: it needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts
+/// late.
 pub(super) fn first_offered(history: History, log: &WalReader) -> u64 {
     founding_end(log) + if history.origin == 0 { 2 } else { 1 }
 }

@@ -116,7 +116,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
 const FIND_THE_LOG: &str = "Mount the disk of this member's log, or point --wal-dir at it. If the log is lost, replace the \
                             member; `cetera util snapshot salvage` can save the remaining data as a snapshot";
 
-/// The data directory that last used the log in `wal_dir`, if that is recorded.
+/// Returns the data directory that last used the log in `wal_dir`, if that is recorded.
 ///
 /// # Errors
 /// The file system failed.
@@ -124,7 +124,7 @@ pub fn last_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<PathBuf>, Stri
     Ok(read_owner(vfs, wal_dir)?.map(|owner| owner.data_dir))
 }
 
-/// Whether the data directory `dir` shows that it had a log: it names one, or it holds state.
+/// Returns whether the data directory `dir` has had a log: it names one, or it holds state.
 ///
 /// # Errors
 /// The file system failed.
@@ -145,17 +145,17 @@ pub(super) fn open(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError
     // Another process may have used the log in between.
     check(vfs.as_ref(), dir, &wal_dir)?;
     if log_id(vfs.as_ref(), &wal_dir)?.is_none() {
-        // The owner of a deleted log has no claim to the next one.
+        // The owner file of a deleted log does not apply to a new log.
         remove_if_present(vfs.as_ref(), &wal_dir.join(OWNER_FILE))
             .and_then(|()| vfs.sync_dir(&wal_dir))
             .map_err(|error| failed(&wal_dir, &error))?;
-        // Nor does the next log continue its history.
+        // A new log does not continue the old history either.
         HistoryFile::new(vfs.clone(), data_dir.member_dir()).remove().map_err(text)?;
     }
     Ok(data_dir)
 }
 
-/// The error for a WAL directory that is locked.
+/// Returns the error message for a locked WAL directory.
 pub fn in_use(wal_dir: &Path) -> String {
     format!(
         "{}: another process is using this write-ahead log; nothing was changed. Every data directory, including a copy, \
@@ -206,7 +206,7 @@ fn has_checkpoint(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
     Ok(names.iter().any(|name| name.starts_with("checkpoint-")))
 }
 
-/// The first segment of the revision log that a member begins with.
+/// Returns the first segment of the member's initial revision log.
 fn first_segment(vfs: &dyn Vfs, dir: &Path) -> Result<Option<PathBuf>, String> {
     let path = dir.join("member").join(datadir::log_name(0));
     let names = list_if_present(vfs, &path).map_err(|error| failed(&path, &error))?;
@@ -252,7 +252,7 @@ fn read_binding(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Binding>, String> {
     Ok(Some(Binding { log: [salt, member, cluster], epoch, stamps: [[a, b], [c, d]] }))
 }
 
-/// A damaged file counts as missing: the log is then checked by its identity and epoch.
+/// Reads the owner file. A corrupt file counts as missing, and the log is then checked by its identity and epoch.
 fn read_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<Owner>, String> {
     let path = wal_dir.join(OWNER_FILE);
     let bytes = read_file(vfs, &path).map_err(|error| failed(&path, &error))?.unwrap_or_default();
@@ -262,7 +262,7 @@ fn read_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<Owner>, String> {
     }))
 }
 
-/// One line of hexadecimal numbers, followed by their checksum.
+/// Encodes the numbers and their checksum as one line of hexadecimal.
 fn encode(numbers: &[u64]) -> Vec<u8> {
     let words: Vec<String> = numbers.iter().chain([&checksum(numbers)]).map(|number| format!("{number:x}")).collect();
     (words.join(" ") + "\n").into_bytes()

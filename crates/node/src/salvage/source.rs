@@ -103,7 +103,7 @@ impl Source {
         })
     }
 
-    /// A new writable view of the checkpoints and segments.
+    /// Returns a new writable overlay of the checkpoints and segments.
     pub(super) fn overlay(&self) -> Result<Arc<dyn Vfs>, String> {
         let overlay = OverlayVfs::default();
         let checkpoints = self.checkpoints.iter().map(|(name, file)| (name, file));
@@ -114,7 +114,7 @@ impl Source {
     }
 }
 
-/// Opens the checkpoints over the newest revision log, and returns its number.
+/// Opens the checkpoints of the newest revision log, and returns them with that log's number.
 fn open_checkpoints(vfs: &dyn Vfs, dir: &Path) -> Result<(Vec<NamedFile>, Option<u32>), String> {
     if list_if_present(vfs, dir).map_err(|error| failed(dir, &error))?.is_empty() {
         return Ok((Vec::new(), None));

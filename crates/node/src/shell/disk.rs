@@ -1,33 +1,34 @@
-//! How much of the disk is free, and how much of it is kept free.
+//! Measures free disk space and compares it with the reserve.
 
 use std::path::Path;
 
 use cetera_storage::checkpoint;
 use cetera_storage::vfs::Vfs;
 
-/// What the disk says of its room.
+/// A measurement of disk space.
 #[derive(Copy, Clone, Debug)]
 pub struct DiskLook {
-    /// Bytes that are free; `None` if the disk cannot be asked. It is taken for one that has room then: what does not fit is
-    /// refused where it is written.
+    /// Free bytes, or `None` if unknown. The disk is then assumed to have space, and a write that does not fit fails
+    /// when it is attempted.
     pub free: Option<u64>,
-    /// Bytes of the newest checkpoint and its copy: the next one will take as many.
+    /// Size of the newest checkpoint plus its copy, as an estimate for the next one.
     pub checkpoint: u64,
 }
 
 impl DiskLook {
-    /// Looks at the disk that `checkpoints`, the directory of the checkpoints, is on.
+    /// Measures the disk that holds the checkpoint directory `checkpoints`.
     pub fn at(vfs: &dyn Vfs, checkpoints: &Path) -> Self {
         let checkpoint = 2 * checkpoint::newest_bytes(vfs, checkpoints).unwrap_or(0);
         Self { free: vfs.free_bytes(checkpoints).ok(), checkpoint }
     }
 
-    /// The whole reserve: `reserve_bytes` and the next checkpoint, without which nothing is ever given back. 0 for none.
+    /// Returns `reserve_bytes` plus space for the next checkpoint, without which no space can be reclaimed. Returns 0
+    /// if the reserve is disabled.
     pub(super) fn reserve(&self, reserve_bytes: u64) -> u64 {
         if reserve_bytes > 0 { reserve_bytes + self.checkpoint } else { 0 }
     }
 
-    /// Whether that reserve is being used up.
+    /// Returns whether free space is below `reserve`.
     pub(super) fn is_low(&self, reserve: u64) -> bool {
         self.free.is_some_and(|free| free < reserve)
     }

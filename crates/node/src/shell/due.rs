@@ -1,20 +1,20 @@
-//! When the node thread is to step although nothing came.
+//! Tracks when the node thread must step the node even though no event has arrived.
 
 use std::time::Duration;
 
-/// How long a background slice that is due waits for a gap between batches.
+/// How long a due background slice waits for a gap between batches.
 const SLICE_PATIENCE: Duration = Duration::from_millis(1);
 
-/// How often the free space of the disk is looked at.
+/// Interval between checks of free disk space.
 const DISK_LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What is due when.
+/// The node thread's timers.
 pub(super) struct Due {
     tick: Duration,
     look: Duration,
-    /// The next background slice, while there are any.
+    /// When the next background slice is due, if any remain.
     slice: Option<Duration>,
-    /// When the node asked to be woken, if it did.
+    /// The wake-up time that the node requested, if any.
     wake: Option<Duration>,
 }
 
@@ -23,29 +23,30 @@ impl Due {
         Self { tick: now, look: now, slice: None, wake: None }
     }
 
-    /// The first of all.
+    /// Returns the earliest time at which a step is due.
     pub(super) fn first(&self) -> Duration {
         [self.slice, self.wake].into_iter().flatten().fold(self.tick, Duration::min)
     }
 
-    /// Whether background slices are left to do.
+    /// Returns whether background slices remain.
     pub(super) fn has_slices(&self) -> bool {
         self.slice.is_some()
     }
 
-    /// Whether a slice is to be done now: between batches, or when batches leave no gap.
+    /// Returns whether to run a slice now. A due slice runs in a gap between batches, or after waiting too long for
+    /// one.
     pub(super) fn is_slice(&self, now: Duration, is_gap: bool) -> bool {
         self.slice.is_some_and(|due| if is_gap { due <= now } else { due + SLICE_PATIENCE <= now })
     }
 
-    /// How late the tick is, if it is due; the next one is after `every`.
+    /// If a tick is due, schedules the next one after `every` and returns how late this one is.
     pub(super) fn ticks(&mut self, now: Duration, every: Duration) -> Option<Duration> {
         let late = now.checked_sub(self.tick)?;
         self.tick = now + every;
         Some(late)
     }
 
-    /// Whether the disk is to be looked at now.
+    /// Returns whether to check free disk space now.
     pub(super) fn looks(&mut self, now: Duration) -> bool {
         let looks = now >= self.look;
         if looks {
@@ -54,8 +55,8 @@ impl Due {
         looks
     }
 
-    /// A step ended, and took from `began` to `ended`. `more`: slices are left. `slice`: one was done. `wake`: when the node
-    /// wants to be woken.
+    /// Updates the timers after a step that ran from `began` to `ended`. `more` says that slices remain, `slice` that
+    /// one just ran, and `wake` is the node's requested wake-up time.
     pub(super) fn stepped(
         &mut self,
         (began, ended): (Duration, Duration),
@@ -67,7 +68,7 @@ impl Due {
         self.slice = match self.slice {
             _ if !more => None,
             Some(due) if !slice => Some(due),
-            // As long a pause as the slice took: at most half of a core goes into them.
+            // Pause for as long as the slice took, which limits slices to half a core.
             _ => Some(ended + (ended - began)),
         };
     }

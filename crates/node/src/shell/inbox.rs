@@ -1,8 +1,8 @@
-//! What waits for the node, and who is to step it.
+//! Queues events for the node and decides which thread steps it.
 //!
-//! A short event for a node at rest is stepped by the thread that brought it. Waking the node thread would cost more than
-//! the step, and stand in the way of every write: a put of a group passes the node of three members five times. What is
-//! long, or may wait for the disk, is for the node thread.
+//! When the node is idle, the thread that delivers a small event steps the node itself. Waking the node thread would
+//! cost more than the step and add latency to every write, because a Put in a three-member cluster takes five steps.
+//! Events that are large or may wait for the disk go to the node thread.
 
 use std::time::Duration;
 
@@ -11,62 +11,62 @@ use cetera_proto::ceterapb::PeerMessage;
 use crate::event::Event;
 use crate::limits;
 
-/// Bytes of other members' messages that wait for the node at most; one read more of each connection is taken.
+/// Maximum bytes of queued peer messages. Each connection may exceed it by one read.
 const PEER_BYTES_MAX: usize = 16 << 20;
-/// Bytes of other members' messages that the thread that read them steps at most: more is work for a thread of its own,
-/// while the next is read.
+/// Maximum bytes of peer messages that the reading thread steps itself. Larger batches go to the node thread, so that
+/// reading continues in parallel.
 const STEPPED_PEER_BYTES_MAX: usize = 16 << 10;
-/// Requests that a front thread steps at most, for the same reason.
+/// Maximum number of requests that a frontend thread steps itself, for the same reason.
 const STEPPED_REQUESTS_MAX: usize = 4;
-/// Turns that a thread which brought an event makes at most, of which all but the first are for others.
+/// Maximum number of turns that a delivering thread runs. All but the first process other threads' events.
 const STEPPED_TURNS_MAX: usize = 4;
-/// How long the node thread sleeps while the threads that step the node keep asking for an alarm as near as this, as those
-/// of a leader do with every write: a short sleep costs less than being woken for each.
+/// The node thread's sleep interval while other threads keep setting alarms this close, as they do for every write on a
+/// leader. Short sleeps cost less than being woken for each alarm.
 const NAP: Duration = Duration::from_millis(limits::COMMIT_RIDES_MS);
 
-/// What a thread that brought an event does next.
+/// What a thread does after delivering an event.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Next {
-    /// Nothing: nothing waits.
+    /// Do nothing, because the inbox is empty.
     Nothing,
-    /// It steps the node. If another thread has the node, it does nothing: everybody looks into the inbox again after
-    /// letting go of the node.
+    /// Step the node. If another thread holds the node, do nothing: every thread rechecks the inbox after releasing it.
     Steps,
-    /// It wakes the node thread.
+    /// Wake the node thread.
     Wakes,
 }
 
-/// What waits for the node, and until when the node thread sleeps.
+/// The queued events and the node thread's wake-up time.
 #[derive(Default)]
 pub struct Inbox {
     events: Vec<Event>,
-    /// Bytes of other members' messages among the events.
+    /// Bytes of peer messages in `events`.
     peer_bytes: usize,
-    /// Among the events is something for the node thread alone: it is large, or may wait for the disk.
+    /// Whether some event requires the node thread, because it is large or may wait for the disk.
     is_its: bool,
-    /// The node thread waits for the node. Others would always be faster than a thread that sleeps before a lock.
+    /// Whether the node thread is waiting for the node. Other threads yield, or they would always beat a thread that
+    /// sleeps on the lock.
     is_next: bool,
     is_stopping: bool,
-    /// The node thread sleeps until then at most.
+    /// The time by which the node thread must wake up.
     alarm: Duration,
-    /// An alarm within [`NAP`] was asked for since the last one.
+    /// Whether an alarm within [`NAP`] has been requested since the node thread last went to sleep.
     naps: bool,
 }
 
 impl Inbox {
-    /// Leaves an event for the node thread, which is to be woken.
+    /// Queues an event for the node thread. The caller must wake that thread.
     pub fn send(&mut self, event: Event) {
         self.is_stopping |= matches!(event, Event::Stop);
         self.events.push(event);
         self.is_its = true;
     }
 
-    /// Leaves an event that this thread steps if it is short. Returns how many turns it makes at most.
+    /// Queues an event that the calling thread may step itself if it is small. Returns the caller's turn limit.
     pub fn bring(&mut self, event: Event) -> usize {
         let (is_short, turns_max) = match &event {
             Event::Propose(proposals) => (proposals.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
             Event::Read(tickets) => (tickets.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
-            // The log thread has what comes next to write.
+            // The log thread must get back to the next write.
             Event::Persisted(_) => (true, 1),
             _ => (false, STEPPED_TURNS_MAX),
         };
@@ -75,7 +75,7 @@ impl Inbox {
         turns_max
     }
 
-    /// Leaves what another member said, `bytes` of it. Returns how many turns this thread makes at most.
+    /// Queues peer messages with a total size of `bytes`. Returns the caller's turn limit.
     pub fn hear(&mut self, messages: Vec<PeerMessage>, bytes: usize) -> usize {
         self.events.push(Event::Peer(messages));
         self.peer_bytes += bytes;
@@ -83,12 +83,12 @@ impl Inbox {
         STEPPED_TURNS_MAX
     }
 
-    /// Whether the node may be given more of what other members say before it takes what waits.
+    /// Returns whether more peer messages may be queued before the node drains the inbox.
     pub fn has_room_for_peers(&self) -> bool {
         self.peer_bytes < PEER_BYTES_MAX
     }
 
-    /// What a thread that brought an event does after so many turns, of `turns_max`.
+    /// Returns what a delivering thread should do after running `turns` of its `turns_max` turns.
     pub fn next(&self, turns: usize, turns_max: usize) -> Next {
         if self.events.is_empty() {
             Next::Nothing
@@ -99,36 +99,35 @@ impl Inbox {
         }
     }
 
-    /// Appends all that waits to `events`.
+    /// Moves all queued events to the end of `events`.
     pub fn take(&mut self, events: &mut Vec<Event>) {
         events.append(&mut self.events);
         self.is_its = false;
         self.peer_bytes = 0;
     }
 
-    /// Whether nothing waits.
+    /// Returns whether no events are queued.
     pub fn is_empty(&self) -> bool {
         self.events.is_empty()
     }
 
-    /// The node was told to stop.
+    /// Returns whether [`Event::Stop`] has been sent.
     pub fn is_stopping(&self) -> bool {
         self.is_stopping
     }
 
-    /// Until when the node thread sleeps now; `None` if it has something to do.
+    /// Returns the time until which the node thread may sleep, or `None` if it has work to do.
     pub fn sleeps_until(&self, now: Duration) -> Option<Duration> {
         let sleeps = self.events.is_empty() && !self.is_stopping && now < self.alarm;
         sleeps.then_some(self.alarm)
     }
 
-    /// The node thread waits for the node, or has it.
+    /// Sets whether the node thread is waiting for the node or holding it.
     pub fn set_next(&mut self, is_next: bool) {
         self.is_next = is_next;
     }
 
-    /// A thread that stepped the node says that the node thread is to step it at `until` at the latest. Whether it must be
-    /// woken to learn that.
+    /// Asks the node thread to step the node by `until`. Returns whether it must be woken to see the earlier alarm.
     pub fn set_alarm(&mut self, until: Duration, now: Duration) -> bool {
         self.naps |= until <= now + NAP;
         let is_earlier = until < self.alarm;
@@ -138,7 +137,8 @@ impl Inbox {
         is_earlier
     }
 
-    /// The node thread has nothing to do until then, but sleeps no longer than [`NAP`] if others asked for such an alarm.
+    /// Sets the node thread's wake-up time to `until`, or to at most [`NAP`] from now if such a short alarm was
+    /// requested.
     pub fn rest(&mut self, until: Duration, now: Duration) {
         let naps = std::mem::take(&mut self.naps);
         self.alarm = if naps { until.min(now + NAP) } else { until };

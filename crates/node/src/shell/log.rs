@@ -1,7 +1,11 @@
-//! Who writes the write-ahead log: all that waits is appended, and synced as one. The node is told after the sync.
+//! Writes the write-ahead log with group commit: all queued writes are appended and share one fsync. The node is
+//! notified after the fsync.
 //!
-//! A write that the disk has no room for waits until it has: it may have been proposed elsewhere, and a member that refuses
-//! it falls silent. Any other failure is final: nothing behind it is written, or the log would have a hole.
+//! If the disk is full, a write waits for space. Its entries may have been proposed elsewhere, and a member that
+//! rejected them would stop responding.
+//!
+//! Invariant: any other failure is permanent. A failed fsync is never retried and no later write is attempted, because
+//! the log would have a hole. The member stops acknowledging entries and voting.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,77 +16,78 @@ use cetera_storage::wal::{PrepareJob, Prepared, Wal, WalError};
 use super::log_room::LogRoom;
 use crate::event::{Event, WalWrite};
 
-/// Time between looks at whether a full disk has room again. No event tells.
+/// Interval for polling a full disk. No event signals that space has become free.
 pub const ROOM_RETRY: Duration = Duration::from_millis(250);
-/// Room in the present segment below which the next one is made ready.
+/// Free space in the current segment below which the next segment is preallocated.
 const PREPARE_BELOW_BYTES: u64 = 8 << 20;
-/// Time before a segment that could not be made ready is tried again, in milliseconds.
+/// Delay before a failed preallocation is retried, in milliseconds.
 const PREPARE_RETRY_MS: u64 = 5_000;
 
-/// The write-ahead log, in the hands of one writer at a time. Whoever else needs it waits, or does without.
+/// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogRoom`].
 pub struct LogWriter {
     pub(super) wal: Wal,
-    /// Whether anything is synced at all.
+    /// Whether fsync is enabled.
     sync: bool,
-    /// A write did not get there: none after it may.
+    /// Whether a write has failed, after which no more are allowed.
     failed: bool,
-    /// No segment is made ready before, on the node's clock.
+    /// No segment is preallocated before this time on the node's clock.
     prepare_from_ms: u64,
 }
 
-/// How writes get to the disk.
+/// How writes are made durable.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum DiskSteps {
-    /// The last write is made durable in the same step of the disk, if it has one: that is shorter than two.
+    /// Combine the last write with the fsync where the file system supports it, which is faster than two operations.
     One,
-    /// All are written, and made durable by [`LogWriter::sync`].
+    /// Write everything first, then fsync in [`LogWriter::sync`].
     Two,
 }
 
-/// Writes that are in the log, and not durable yet.
+/// Writes that have been appended but may not be durable yet.
 #[derive(Debug)]
 pub struct Appended {
-    /// How many there are; fewer than all if there was no room for more.
+    /// Number of writes appended. Fewer than requested if the disk is full.
     pub count: usize,
     must_sync: bool,
     error: Option<WalError>,
 }
 
 impl Appended {
-    /// Whether the log failed with it.
+    /// Returns whether an append failed.
     pub fn has_failed(&self) -> bool {
         self.error.is_some()
     }
 }
 
-/// What became of writes.
+/// The result of writing a batch.
 #[derive(Default)]
 pub struct Written {
-    /// For the node.
+    /// The event to deliver to the node.
     pub event: Option<Event>,
-    /// The next segment is to be made ready, for [`LogWriter::install`]. Without it the log makes its segments itself.
+    /// A job that preallocates the next segment for [`LogWriter::install`]. If it is not run, the log creates the
+    /// segment itself.
     pub prepare: Option<PrepareJob>,
-    /// There was a sync.
+    /// Whether an fsync was performed.
     pub synced: bool,
-    /// Why the log failed, if it did just now.
+    /// The error, if this write made the log fail.
     pub error: Option<WalError>,
 }
 
 impl LogWriter {
-    /// `sync`: whether anything is synced at all.
+    /// Creates a writer and its space tracker. `sync` enables fsync.
     pub fn new(wal: Wal, sync: bool) -> (Self, LogRoom) {
         let room = LogRoom::new(&wal);
         (Self { wal, sync, failed: false, prepare_from_ms: 0 }, room)
     }
 
-    /// Appends and syncs. What the disk has no room for stays in `writes`.
+    /// Appends and syncs the writes. Those that do not fit on the disk stay in `writes`.
     pub fn write(&mut self, writes: &mut VecDeque<WalWrite>, room: &LogRoom, now_ms: u64) -> Written {
         let appended = self.append(writes, DiskSteps::One);
         self.sync(appended, writes, room, now_ms)
     }
 
-    /// The first half of [`LogWriter::write`]: nothing counts before [`LogWriter::sync`], which must follow with the same
-    /// `writes`.
+    /// Runs the first half of [`LogWriter::write`]. Nothing counts as durable until [`LogWriter::sync`], which must
+    /// follow with the same `writes`.
     pub fn append(&mut self, writes: &VecDeque<WalWrite>, steps: DiskSteps) -> Appended {
         let syncs = self.sync && !is_planted(Bug::NoSync);
         let in_one_step = steps == DiskSteps::One && syncs && writes.iter().any(|write| write.must_sync);
@@ -112,7 +117,7 @@ impl LogWriter {
         appended
     }
 
-    /// Makes what was appended durable, takes it out of `writes`, and says what the node is told.
+    /// Makes the appended writes durable, removes them from `writes`, and returns the event for the node.
     pub fn sync(
         &mut self,
         appended: Appended,
@@ -141,29 +146,29 @@ impl LogWriter {
         Written { event, prepare, synced: must_sync, error }
     }
 
-    /// Whether the log failed: nothing is written any more.
+    /// Returns whether the log has failed and accepts no more writes.
     pub fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// Lets go of what a checkpoint covers.
+    /// Releases the entries through `index`, which a checkpoint covers.
     ///
     /// # Errors
-    /// This costs space only: the next checkpoint lets go of it too.
+    /// A failure only wastes space, because the next checkpoint releases these entries too.
     pub fn release(&mut self, index: u64, room: &LogRoom) -> Result<(), WalError> {
         let released = self.wal.release(index);
         room.note(&self.wal, true);
         match released {
-            // Reads go on without the log.
+            // The member keeps serving reads after the log has failed.
             Err(WalError::Failed) => Ok(()),
             released => released,
         }
     }
 
-    /// Takes a segment that was made ready.
+    /// Installs a preallocated segment.
     ///
     /// # Errors
-    /// It could not be made; it is tried again after a while.
+    /// Preallocation failed. It is retried after a delay.
     pub fn install(&mut self, prepared: Prepared, room: &LogRoom, now_ms: u64) -> Result<(), WalError> {
         let installed = self.wal.install(prepared);
         room.note(&self.wal, true);
@@ -174,7 +179,8 @@ impl LogWriter {
     }
 }
 
-/// Puts what there was no room for back to the front of the queue. Only then others may have the log.
+/// Puts the writes that did not fit back at the front of the queue. Call this before releasing the log to other
+/// threads.
 pub fn put_back(mut left: VecDeque<WalWrite>, queue: &mut VecDeque<WalWrite>) {
     left.append(queue);
     *queue = left;

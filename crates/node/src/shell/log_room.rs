@@ -1,4 +1,4 @@
-//! How much room the write-ahead log has, for those who must not wait while it is written.
+//! Tracks the write-ahead log's free space for threads that must not block on a write in progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -7,20 +7,21 @@ use cetera_storage::wal::{Wal, WalError};
 use super::log::LogWriter;
 use crate::event::{Event, WalWrite};
 
-/// Room asked for per proposal besides its bytes, and per batch.
+/// Space reserved per proposal, in addition to its data, and per batch.
 const RECORD_OVERHEAD_BYTES: usize = 128;
 const BATCH_OVERHEAD_BYTES: usize = 4096;
-/// Room below which the next segment is needed soon: whoever makes it rests no more in between.
+/// Free space below which the next segment is urgent, so preallocation stops pausing.
 const HURRY_BELOW_BYTES: u64 = 4 << 20;
 
-/// What is known of the log's room without having the log. Kept up to date by [`LogWriter`] and whoever has the queue.
+/// The log's free space, readable without its lock. Updated by [`LogWriter`] and the owner of the write queue.
 #[derive(Debug)]
 pub struct LogRoom {
-    /// The log has grown to its bound, or the disk is full: what does not fit into its segments is refused.
+    /// The log has reached its size limit or the disk is full. Proposals that do not fit in existing segments are
+    /// rejected.
     is_full: AtomicBool,
     /// Bytes that are queued or being written.
     queued: AtomicU64,
-    /// What the present segment can take, and what the next one can, if it is ready.
+    /// Free space in the current segment, and in the next one if it is preallocated.
     segment: AtomicU64,
     next: AtomicU64,
 }
@@ -35,24 +36,26 @@ impl LogRoom {
         }
     }
 
-    /// Writes were queued.
+    /// Records that writes were queued.
     pub fn queued<'a>(&self, writes: impl IntoIterator<Item = &'a WalWrite>) {
         self.queued.fetch_add(writes.into_iter().map(write_bytes).sum(), Ordering::AcqRel);
     }
 
-    /// So many bytes of what was queued are written, or will never be.
+    /// Records that this many queued bytes were written or discarded.
     pub fn done(&self, bytes: u64) {
         self.queued.fetch_sub(bytes, Ordering::AcqRel);
     }
 
-    /// Whether the present segment, or the next one if it is ready, takes proposals of `bytes` and all that is queued.
+    /// Returns whether the current or the preallocated segment can hold the queued writes plus `bytes` of proposals.
     pub fn is_at_hand(&self, bytes: u64) -> bool {
         let needed = bytes + self.queued.load(Ordering::Acquire);
         bytes == 0 || needed <= self.segment.load(Ordering::Acquire) || needed <= self.next.load(Ordering::Acquire)
     }
 
-    /// Whether proposals of `bytes` can be logged behind all that is queued, when it is not at hand. The log asks the disk.
-    /// `None`: somebody writes it. Heartbeats would wait for them, too, so that it counts as it was last.
+    /// Returns whether `bytes` of proposals can be logged after the queued writes, allocating disk space if necessary.
+    ///
+    /// `log` is `None` if another thread is writing. Waiting for that thread would delay heartbeats, so the last known
+    /// result is used.
     pub fn has(&self, bytes: u64, log: Option<&mut LogWriter>) -> bool {
         let Some(log) = log else { return !self.is_full.load(Ordering::Acquire) };
         let reserved = log.wal.reserve(bytes + self.queued.load(Ordering::Acquire));
@@ -61,12 +64,12 @@ impl LogRoom {
         has_room
     }
 
-    /// Whether the next segment is needed soon.
+    /// Returns whether the next segment is needed soon.
     pub fn is_short(&self) -> bool {
         self.segment.load(Ordering::Acquire) < HURRY_BELOW_BYTES
     }
 
-    /// `disk`: whether it had room for what was asked of it last.
+    /// Updates the counters. `disk` says whether the last write or reservation had enough disk space.
     pub(super) fn note(&self, wal: &Wal, disk: bool) {
         self.is_full.store(!disk || wal.is_at_bound(), Ordering::Release);
         self.segment.store(wal.room(), Ordering::Release);
@@ -74,13 +77,13 @@ impl LogRoom {
     }
 }
 
-/// What a write takes of the log, nearly.
+/// Returns the approximate size of a write in the log.
 pub fn write_bytes(write: &WalWrite) -> u64 {
     let entries = &write.batch.entries;
     entries.iter().map(|entry| (entry.data.len() + RECORD_OVERHEAD_BYTES) as u64).sum()
 }
 
-/// What the log needs for the proposals among these; 0 if there are none.
+/// Returns the log space needed for the proposals in `events`, or 0 if there are none.
 pub(super) fn proposed_bytes(events: &[Event]) -> u64 {
     let of = |event: &Event| match event {
         Event::Propose(proposals) => {

@@ -1,5 +1,5 @@
-//! A turn of the node: everything that waits is taken as one batch, the node stepped, its effects carried out in their
-//! order. One thread at a time does that, whichever it is.
+//! Runs the node's turns. A turn takes all queued events as one batch, steps the node, and performs the effects in the
+//! order described in [`crate::shell`]. Any thread may run a turn, but only one at a time.
 
 use std::time::Duration;
 
@@ -10,58 +10,58 @@ use crate::event::{Effects, Event, Fatal, Refusal, Reply};
 use crate::node::Node;
 use crate::tally::Tally;
 
-/// How a node is stepped.
+/// Settings of a [`Stepper`].
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
     /// Time between ticks.
     pub tick: Duration,
-    /// Whether the node thread may sync the log itself, while there is nobody but this member.
+    /// Whether the node thread may sync the log itself in a single-member cluster.
     pub sync_inline: bool,
-    /// Free bytes of the disk below which writes that grow the store are refused, so that the next files of both logs can
-    /// still be made; the next checkpoint is counted by itself. 0 for no reserve.
+    /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create their
+    /// next files. Space for the next checkpoint is added automatically. 0 disables the reserve.
     pub reserve_bytes: u64,
 }
 
-/// The node, and where its turns stand.
+/// The node and the state of its turns.
 pub struct Stepper {
     node: Node,
     options: Options,
     due: Due,
     disk_low: bool,
-    /// Taken and not stepped yet.
+    /// Events taken from the inbox but not yet processed.
     events: Vec<Event>,
-    /// Of a step that takes long, and that another thread began: the node thread ends it.
+    /// The effects of a slow step that another thread began and the node thread must finish.
     begun: Option<Effects>,
 }
 
 impl Stepper {
-    /// Everything is due at once. `now` is [`Outside::now`].
+    /// Creates a stepper whose timers are all due immediately. `now` is [`Outside::now`].
     pub fn new(node: Node, options: Options, now: Duration) -> Self {
         Self { node, options, due: Due::at_once(now), disk_low: false, events: Vec::new(), begun: None }
     }
 
-    /// The node, to be looked at.
+    /// Returns the node.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Whether a thread that brought an event may make a turn. A member that is alone syncs its log on the node thread,
-    /// where nobody else waits for that; and a step that was begun is ended first.
+    /// Returns whether a delivering thread may run a turn. It may not while a step is unfinished, or in a single-member
+    /// cluster, where the node thread syncs the log so that no other thread blocks on it.
     pub fn may_be_stepped_by_others(&self) -> bool {
         !self.node.is_alone() && self.begun.is_none()
     }
 
-    /// When the next turn is due, if nothing comes before.
+    /// Returns when the next turn is due if no event arrives first.
     pub fn due(&self) -> Duration {
         if self.events.is_empty() && self.begun.is_none() { self.due.first() } else { Duration::ZERO }
     }
 
-    /// Whether nothing is left to do but to keep time.
+    /// Returns whether no work remains except timers.
     pub fn is_at_rest(&self) -> bool {
         self.events.is_empty() && self.begun.is_none() && !self.due.has_slices()
     }
 
-    /// Turns of the node thread until nothing is left to take. When the next one is due.
+    /// Runs turns on the node thread until no events are left over. Returns when the next turn is due.
     ///
     /// # Errors
     /// The member must stop.
@@ -77,7 +77,7 @@ impl Stepper {
         }
     }
 
-    /// Takes all that waits, steps the node and carries out what follows. When the next turn is due.
+    /// Takes all queued events, steps the node and performs the effects. Returns when the next turn is due.
     ///
     /// # Errors
     /// The member must stop.
@@ -86,7 +86,7 @@ impl Stepper {
         outside.take(&mut events);
         let bytes = proposed_bytes(&events);
         if by == By::Another && !outside.has_room_at_hand(bytes) {
-            // Who asks the disk for more may wait for it.
+            // Allocating log space may block on the disk, so leave the batch to the node thread.
             self.events = events;
             return Ok(self.due());
         }
@@ -95,7 +95,7 @@ impl Stepper {
         if by == By::Its {
             self.keep_time(now, outside);
         }
-        // Every batch begins with the time, so that no lease is measured from a moment before its grant arrived.
+        // Start every batch with a tick, so that no lease is timed from before its grant arrived.
         events.insert(0, Event::Tick { now_ms: outside.now_ms() });
         if bytes > 0 && !outside.has_room_at_hand(bytes) && !outside.has_room(bytes) {
             refuse_proposals(&mut events, outside);
@@ -115,12 +115,12 @@ impl Stepper {
         Ok(self.due())
     }
 
-    /// What became of a write that [`Outside::write_inline`] left under way.
+    /// Reports the result of a write that [`Outside::write_inline`] left in flight.
     pub fn wrote(&mut self, event: Option<Event>) {
         self.events.extend(event);
     }
 
-    /// The second half of a turn.
+    /// Runs the second half of a turn.
     fn finish(&mut self, mut effects: Effects, slice: bool, by: By, outside: &mut impl Outside) -> Result<(), Fatal> {
         let began = outside.now();
         self.node.advance(&mut effects)?;
@@ -141,7 +141,7 @@ impl Stepper {
         if late.is_some_and(|late| late > self.options.tick) {
             let published = self.node.published();
             if published.leader == published.member_id {
-                // They are twice as far apart as they should be, for every other member.
+                // The heartbeat to every other member came after more than twice the usual interval.
                 outside.heartbeats_late(published.members.len().saturating_sub(1) as u64);
             }
         }
@@ -156,12 +156,12 @@ impl Stepper {
         }
     }
 
-    /// Whether this thread may wait for the log itself.
+    /// Returns whether this thread may sync the log itself.
     fn syncs_itself(&self, by: By) -> bool {
         by == By::Its && self.options.sync_inline && self.node.is_alone()
     }
 
-    /// What a whole step ordered, in the order that the module states.
+    /// Performs the remaining effects of a step, in the order described in [`crate::shell`].
     fn carry_out(&mut self, mut effects: Effects, by: By, outside: &mut impl Outside) -> Result<(), Fatal> {
         let inline = self.syncs_itself(by) && outside.is_idle();
         let writes = if inline { std::mem::take(&mut effects.wal) } else { Vec::new() };
@@ -176,13 +176,13 @@ impl Stepper {
         if !effects.replies.is_empty() {
             outside.answer(effects.replies);
         }
-        // What only the state before held is freed with it. Nobody waits for that.
+        // Drop the previous state only now, so that freeing its memory does not delay the replies.
         drop(before);
         let released = effects.release_wal.is_none_or(|index| outside.release_log(index));
         if !released || !effects.jobs.into_iter().all(|job| outside.work(job)) {
-            return Err(Fatal("a thread for background work is gone".into()));
+            return Err(Fatal("a background worker thread has exited".into()));
         }
-        // Last, because nothing here goes on before it is synced.
+        // Do this last, because it blocks until the fsync completes.
         if !writes.is_empty() {
             self.events.extend(outside.write_inline(writes));
         }
@@ -190,7 +190,7 @@ impl Stepper {
     }
 }
 
-/// What others wait for. Entries travel while the disk here syncs them.
+/// Sends messages and then queues log writes, so that replication overlaps with the local fsync.
 fn hand_on(effects: &mut Effects, outside: &mut impl Outside) {
     let snapshots = std::mem::take(&mut effects.snapshots);
     outside.send(&mut effects.messages, snapshots, effects.publish.as_deref());
@@ -199,7 +199,7 @@ fn hand_on(effects: &mut Effects, outside: &mut impl Outside) {
     }
 }
 
-/// The log has no room for the batch's proposals.
+/// Rejects the batch's proposals because the log has no space for them.
 fn refuse_proposals(events: &mut [Event], outside: &mut impl Outside) {
     let mut refused = Vec::new();
     for event in events {

@@ -1,4 +1,4 @@
-//! The order in which things leave a member, told by an outside that writes it down.
+//! Tests the order of a member's effects, using an [`Outside`] that records them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -16,7 +16,7 @@ use super::*;
 use crate::event::{Proposal, Refusal};
 use crate::recovery::{self, Start};
 
-/// Writes down what leaves, in its order.
+/// Records effects in the order in which they are performed.
 struct Recorder {
     now: Duration,
     inbox: Inbox,
@@ -31,12 +31,12 @@ struct Recorder {
 }
 
 impl Recorder {
-    /// What left since the last look.
+    /// Returns the effects recorded since the last call.
     fn left(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.left)
     }
 
-    /// The log thread writes what waits; what the node is told.
+    /// Writes the queue as the log thread would, and returns the event for the node.
     fn sync(&mut self) -> Option<Event> {
         self.log.write(&mut self.queue, &self.room, 0).event
     }
@@ -116,7 +116,7 @@ impl Outside for Recorder {
 
 const TICK: Duration = Duration::from_millis(10);
 
-/// Member 1 of a new group of so many, everything of its start done.
+/// Returns member 1 of a new cluster of this size, with its startup complete.
 fn member(members: u64) -> (Stepper, Recorder) {
     let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
     let start = Start {
@@ -185,7 +185,7 @@ fn what_the_log_has_no_room_for_is_refused_and_goes_nowhere() {
     assert!(matches!(outside.replies[..], [Reply::Refused(Refusal::NoSpace)]));
 }
 
-/// Entries of a leader, from index 4 on: the founders take three.
+/// Builds an append from the leader. The first index is 4, after the three bootstrap entries.
 fn appended(entries: &[pb::InternalRaftRequest], from: u64, commit: u64) -> PeerMessage {
     let entries = (from..).zip(entries).map(|(index, request)| raftpb::Entry {
         term: 2,
@@ -228,7 +228,7 @@ fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_half_to_the_node_thr
     outside.inbox.bring(persisted);
     stepper.turn(By::Another, &mut outside).expect("a turn");
     outside.left();
-    // The deletion is committed. The next entry is on its way to the disk before that is applied.
+    // The deletion is committed. The next entry is queued for the log before the deletion is applied.
     assert_eq!(hear(appended(&[put(3)], 6, 5), &mut stepper, &mut outside), ["log"]);
     assert!(!stepper.may_be_stepped_by_others());
     assert_eq!(stepper.due(), Duration::ZERO, "the node thread is to end it at once");
@@ -277,7 +277,7 @@ fn the_node_thread_sleeps_until_the_first_alarm_and_naps_while_near_ones_are_set
     assert_eq!(inbox.sleeps_until(ms(13)), None);
 }
 
-/// A log of small segments, and writes of a kilobyte each for it.
+/// Returns a log with small segments, and a generator of 1 KiB writes.
 fn small_log(disk: &MemoryVfs) -> (LogWriter, LogRoom, impl FnMut(u64) -> VecDeque<WalWrite>) {
     let options = WalOptions { segment_bytes: 16 << 10, ..WalOptions::default() };
     let wal = Wal::create(Arc::new(disk.clone()), Path::new("/wal"), options, Bytes::new()).expect("an empty disk");

@@ -1,4 +1,4 @@
-//! Snapshots that were received and verified, and are not this member's state yet.
+//! Holds snapshots that have been received and verified but not yet installed.
 
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::raftpb;
@@ -6,12 +6,12 @@ use cetera_raft::Group;
 
 use super::PreparedSnapshot;
 
-/// See the module.
+/// The snapshots that are waiting to be installed.
 #[derive(Default)]
 pub(crate) struct IncomingSnapshots {
-    /// For the group to take.
+    /// A snapshot to offer to the Raft group.
     offered: Option<Box<PreparedSnapshot>>,
-    /// To take the place of a wrong state. The group has no part in it.
+    /// A replacement for a fenced member's state. The Raft group is not involved.
     pub(crate) replacement: Option<Box<PreparedSnapshot>>,
 }
 
@@ -21,9 +21,11 @@ impl IncomingSnapshots {
         *place = Some(snapshot);
     }
 
-    /// The message of a snapshot that the group is to take. A leader that began to send it may not lead any more: what it
-    /// sent is committed all the same, and is taken as if the present leader had sent it. `log` is the number of the
-    /// revision log's directory.
+    /// Returns the message that offers the pending snapshot to the group. `log` is the current revision log's directory
+    /// number.
+    ///
+    /// The sender may no longer be the leader. Its snapshot is still committed, so it is presented as coming from the
+    /// current leader.
     pub(crate) fn offer(&mut self, group: &Group, member_id: u64, log: u32) -> Option<raftpb::Message> {
         let snapshot = self.offered.as_ref()?;
         let (leader, term) = (group.leader(), group.term());
@@ -39,10 +41,10 @@ impl IncomingSnapshots {
         if is_planted(Bug::SnapshotKeepsMembers) {
             keep_members(&mut message, &group.conf_state());
         }
-        // The highest directory counts at a start, so an older one is never taken over. What is committed here already
-        // the group does not take over but answers, so that its sender stops.
+        // Startup uses the highest-numbered directory, so a lower one must never be installed. An already committed
+        // snapshot is safe to offer: the group only responds to it, which stops the sender.
         let is_taken = snapshot.log() > log || snapshot.index() <= group.committed();
-        // One that an earlier leader sent to this one is not needed.
+        // If this member now leads, it does not need a snapshot from an earlier leader.
         if leader == member_id || !is_taken {
             self.offered = None;
             return None;
@@ -50,19 +52,19 @@ impl IncomingSnapshots {
         Some(message)
     }
 
-    /// Takes the snapshot that the group took, of this index and term.
+    /// Takes the snapshot that the group accepted, if it has this index and term.
     pub(crate) fn take_offered(&mut self, metadata: &raftpb::SnapshotMetadata) -> Option<Box<PreparedSnapshot>> {
         let here = |it: &PreparedSnapshot| (it.state().applied_index(), it.state().applied_term());
         self.offered.take().filter(|it| here(it) == (metadata.index, metadata.term))
     }
 
-    /// The group did not take the one that it was offered, and will not: its files go with it.
+    /// Drops the snapshot that the group declined, which removes its files.
     pub(crate) fn drop_offered(&mut self) {
         self.offered = None;
     }
 }
 
-/// A bug: the message tells of the members as this one knew them, if it knew any.
+/// Injected bug: replaces the snapshot's membership with this member's own, if it has one.
 fn keep_members(message: &mut raftpb::Message, members: &raftpb::ConfState) {
     let metadata = message.snapshot.as_mut().and_then(|snapshot| snapshot.metadata.as_mut());
     if let Some(metadata) = metadata.filter(|_| !members.voters.is_empty()) {

@@ -1,13 +1,13 @@
-//! Which members need a snapshot, which one is at hand for them, and how its sending goes.
+//! Tracks which members need a snapshot, the snapshot available for them, and the transfers in progress.
 //!
-//! A snapshot is a checkpoint made when the first member needs it, and serves every other one that needs it while the
-//! write-ahead log still goes on from it. It is bounded in time, so that files nobody names any more are not kept for ever;
-//! what fails is tried again after a pause, for as long as it is wanted.
+//! A snapshot is created when the first member needs one, and is reused for others while the write-ahead log still
+//! continues from it. Its lifetime is limited, so that unlinked files are not held open forever. A failed transfer is
+//! retried after a pause for as long as the member needs it.
 //!
-//! Two kinds of members need one: those to whom the group has no entries to send any more, and those that said that their
-//! state is wrong. Of the second kind the group knows nothing. Any snapshot will do for them that is not older than the last
-//! checkpoint of its receiver, which its log goes on from: so it must be of the end of the leader's log as it was when the
-//! member first said so, or later.
+//! Two kinds of members need a snapshot: those that need entries that the log no longer has, and fenced members, which
+//! the Raft group does not know about. A fenced member's log continues from its last checkpoint, so its snapshot must
+//! not be older than that. The snapshot index must therefore be at least the leader's last index at the time the member
+//! first reported being fenced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,49 +21,49 @@ use cetera_rng::Rng;
 use super::{SnapshotFiles, SnapshotSend, id_of};
 use crate::limits;
 
-/// See the module.
+/// The leader's snapshot state.
 pub(crate) struct OutgoingSnapshots {
-    /// Members the group wants to send one to.
+    /// Members for which the group requested a snapshot.
     wanted: BTreeSet<u64>,
-    /// Members whose state is wrong.
+    /// Fenced members.
     replacing: BTreeMap<u64, Replacing>,
-    /// The one that is at hand, and when it was last needed.
+    /// The current snapshot, and when it was last needed.
     made: Option<(Arc<SnapshotFiles>, u64)>,
-    /// One is being made.
+    /// Whether a snapshot is being created.
     making: bool,
     sending: BTreeMap<u64, Sending>,
-    /// Members whose last one failed: no other before.
+    /// The earliest retry time for each member whose last transfer failed.
     pause_until_ms: BTreeMap<u64, u64>,
-    /// How many sendings in a row came to nothing, by member.
+    /// Consecutive failed transfers, by member.
     failed: BTreeMap<u64, u32>,
-    /// However many fail, the revision log is not looked through before.
+    /// The earliest time for the next scrub of the revision log, however many transfers fail.
     look_from_ms: u64,
-    /// Ids are drawn from this, and from how many there were.
+    /// Snapshot IDs are derived from this seed and the counter.
     seed: u64,
     count: u64,
 }
 
-/// A member whose state is wrong.
+/// A fenced member that needs a replacement state.
 struct Replacing {
-    /// Lowest index of a snapshot that will do.
+    /// The lowest acceptable snapshot index.
     floor: u64,
-    /// It was heard of since it was last sent something.
+    /// Whether the member has reported being fenced since its last transfer started.
     asks: bool,
 }
 
-/// A snapshot on its way. Dropping it has the shell stop.
+/// A transfer in progress. Dropping it cancels the transfer in the shell.
 struct Sending {
     id: u64,
-    /// Of the snapshot.
+    /// The snapshot's index.
     index: u64,
-    /// Its receiver said before that it knows as much: it lost what it had not written yet.
+    /// The receiver had already reported this commit index, and then lost its unsynced data.
     claimed: bool,
-    /// It is for a state that is wrong.
+    /// Whether the snapshot replaces a fenced member's state.
     replaces: bool,
     begun_ms: u64,
     until_ms: u64,
     cancelled: Arc<AtomicBool>,
-    /// It is all there; what is left is to take it over.
+    /// Whether the receiver has all the data and only needs to install it.
     arrived: bool,
 }
 
@@ -89,13 +89,13 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// The group wants to send these members one.
+    /// Records that the group requested a snapshot for these members.
     pub(crate) fn want(&mut self, members: Vec<u64>) {
         self.wanted.extend(members);
     }
 
-    /// Of the members in `fenced`, whose state is wrong, `asking` said so just now. A snapshot from `floor` on will do for
-    /// those that are new among them. What is sent to members whose state is right again ends.
+    /// Updates the set of fenced members, of which `asking` have just reported. Newly fenced members need a snapshot at
+    /// `floor` or later. Cancels the transfers to members that are no longer fenced.
     pub(crate) fn replace(&mut self, fenced: &BTreeSet<u64>, asking: &[u64], floor: u64) {
         self.replacing.retain(|member, _| fenced.contains(member));
         for member in asking {
@@ -106,12 +106,12 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Whether anybody needs one.
+    /// Returns whether any member needs a snapshot.
     pub(crate) fn is_wanted(&self) -> bool {
         !self.wanted.is_empty() || !self.replacing.is_empty()
     }
 
-    /// This member does not lead, or is not to be trusted: nobody gets anything from it.
+    /// Cancels all transfers and requests, because this member is not the leader or cannot be trusted.
     pub(crate) fn stop(&mut self) {
         self.sending.clear();
         self.failed.clear();
@@ -119,15 +119,16 @@ impl OutgoingSnapshots {
         self.replacing.clear();
     }
 
-    /// The metadata of the one at hand, and to whom the group is to offer it; `None` if there is none. Who is no member of
-    /// `members` needs none any more, and who was none when it was made waits for the next one.
+    /// Returns the current snapshot's metadata and the members to offer it to, or `None` if there is no snapshot.
+    /// Requests for members not in `members` are dropped. Members added after the snapshot was created wait for the
+    /// next one.
     pub(crate) fn take_offer(
         &mut self,
         members: &raftpb::ConfState,
         now_ms: u64,
     ) -> Option<(raftpb::SnapshotMetadata, BTreeSet<u64>)> {
         self.pause_until_ms.retain(|_, until_ms| *until_ms > now_ms);
-        // Asked for again at the next sign of life.
+        // The group repeats a dropped request when the member next responds.
         self.wanted.retain(|member| !self.pause_until_ms.contains_key(member) && has(members, *member));
         let (files, used_ms) = self.made.as_mut()?;
         *used_ms = now_ms;
@@ -138,7 +139,8 @@ impl OutgoingSnapshots {
         Some((metadata, now))
     }
 
-    /// Members whose state is wrong and that may be sent the one at hand now. They count as served until they ask again.
+    /// Returns the fenced members that can be sent the current snapshot now. Each counts as served until it reports
+    /// again.
     pub(crate) fn take_replacements(
         &mut self,
         members: &raftpb::ConfState,
@@ -157,8 +159,7 @@ impl OutgoingSnapshots {
         served
     }
 
-    /// Whether somebody waits for another one than that at hand, and one that is made now, of the state at `applied`, will
-    /// do.
+    /// Returns whether some member is still waiting for a snapshot and could use a new one at index `applied`.
     pub(crate) fn wants_another(&self, members: &raftpb::ConfState, applied: u64) -> bool {
         let waits = |(to, it): (&u64, &Replacing)| {
             let may_be_sent = !self.sending.contains_key(to) && !self.pause_until_ms.contains_key(to);
@@ -167,12 +168,12 @@ impl OutgoingSnapshots {
         !self.wanted.is_empty() || self.replacing.iter().any(waits)
     }
 
-    /// The next checkpoint is to become one.
+    /// Requests that the next checkpoint become a snapshot.
     pub(crate) fn make(&mut self) {
         self.making = true;
     }
 
-    /// The id of the one that is made with the next checkpoint, if one is to be.
+    /// Returns the ID for the snapshot of the next checkpoint, if one was requested.
     pub(crate) fn next_id(&mut self) -> Option<u64> {
         if !self.making {
             return None;
@@ -181,7 +182,7 @@ impl OutgoingSnapshots {
         Some(Rng::new(self.seed ^ self.count << 48).next_u64())
     }
 
-    /// A checkpoint ended, well or not.
+    /// Records that a checkpoint finished or failed.
     pub(crate) fn made(&mut self, files: Option<Arc<SnapshotFiles>>, now_ms: u64) {
         let wanted = std::mem::take(&mut self.making);
         if let Some(files) = files {
@@ -194,18 +195,18 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// The one at hand, if it is of this index.
+    /// Returns the current snapshot if it is at `index`.
     pub(crate) fn at(&self, index: u64) -> Option<Arc<SnapshotFiles>> {
         self.made.as_ref().filter(|(files, _)| files.metadata.index == index).map(|(files, _)| files.clone())
     }
 
-    /// The one at hand is of a state that this member does not have any more.
+    /// Drops the current snapshot, because this member's state was replaced.
     pub(crate) fn drop_made(&mut self) {
         self.made = None;
     }
 
-    /// The one at hand is kept while it is being sent, and for a while after that, as long as the log, which begins at
-    /// `first_index`, goes on from it.
+    /// Drops the current snapshot if it has been unused for a while, or if the log, which starts at `first_index`, no
+    /// longer continues from it.
     pub(crate) fn forget_made(&mut self, first_index: u64, now_ms: u64) {
         let Some((files, used_ms)) = &mut self.made else { return };
         if !self.sending.is_empty() {
@@ -217,16 +218,16 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Indexes from which receivers will go on.
+    /// Returns the snapshot indexes from which receivers will resume.
     pub(crate) fn indexes(&self) -> impl Iterator<Item = u64> {
         let sent = self.sending.values().map(|sending| sending.index);
         sent.chain(self.made.iter().map(|(files, _)| files.metadata.index))
     }
 }
 
-/// What becomes of those that are sent.
+/// Tracking of transfers in progress.
 impl OutgoingSnapshots {
-    /// Begins to send one. `known` is what the receiver was heard to know as committed, if anything.
+    /// Starts a transfer. `known` is the commit index that the receiver last reported, if any.
     pub(crate) fn send(
         &mut self,
         files: Arc<SnapshotFiles>,
@@ -256,13 +257,14 @@ impl OutgoingSnapshots {
         !self.sending.is_empty()
     }
 
-    /// The sending of one ended. Whether it failed, and the group is to know.
+    /// Records the end of a transfer. Returns whether it failed and must be reported to the group.
     pub(crate) fn sent(&mut self, to: u64, id: u64, ok: bool, now_ms: u64) -> bool {
         let Some(sending) = self.sending.get_mut(&to).filter(|sending| sending.id == id) else { return false };
         if ok {
-            // It counts as arrived when its receiver's log goes on from it, or its receiver says that its state is right.
+            // The transfer is complete only when the receiver's log continues from it or the receiver is no longer
+            // fenced.
             sending.arrived = true;
-            // One that replaces a state lacks what was written while it was on its way.
+            // A replacement state must also catch up on the entries written during the transfer.
             let took_ms = if sending.replaces { now_ms - sending.begun_ms } else { 0 };
             sending.until_ms = now_ms + took_ms.max(limits::SNAPSHOT_INSTALL_MS_MAX);
         } else {
@@ -271,8 +273,8 @@ impl OutgoingSnapshots {
         !ok
     }
 
-    /// The process of a member is gone: what it had received it begins anew. Whether that ends a sending, and the group is
-    /// to know.
+    /// Fails the transfer to a member whose process has exited, losing what it had received. Returns whether there was
+    /// one, which must be reported to the group.
     pub(crate) fn receiver_gone(&mut self, member: u64, now_ms: u64) -> bool {
         let was_sent = self.sending.contains_key(&member);
         if was_sent {
@@ -281,11 +283,11 @@ impl OutgoingSnapshots {
         was_sent
     }
 
-    /// Lets go of those that have arrived, that nobody needs any more, or that took too long. Returns what the group is to
-    /// know: to whom, and whether it arrived.
+    /// Removes the transfers that are complete, no longer needed or timed out. Returns the results to report to the
+    /// group, as (member, success).
     ///
-    /// The acknowledgement of one that was taken over may be lost; then every heartbeat's answer says it: without the
-    /// snapshot its receiver would not know that so much is committed.
+    /// The acknowledgement of an installed snapshot may be lost. Heartbeat responses then prove the installation,
+    /// because the receiver could not otherwise have such a high commit index.
     pub(crate) fn review(&mut self, progress: &[Progress], now_ms: u64) -> Vec<(u64, bool)> {
         let waiting = |to: u64| progress.iter().find(|it| it.member == to && it.in_snapshot);
         let Self { sending, failed, .. } = self;
@@ -311,8 +313,8 @@ impl OutgoingSnapshots {
         ended
     }
 
-    /// Whether the revision log is to be looked through for damage now. Receivers verify what they get, and this member
-    /// sends its files as they are: if sending fails again and again, it may be for them.
+    /// Returns whether to scrub the revision log now. The sender does not verify its files but receivers do, so
+    /// repeated failures may indicate local corruption.
     pub(crate) fn suspects_files(&mut self, now_ms: u64) -> bool {
         let fails = self.failed.values().any(|times| *times >= limits::SNAPSHOT_FAILURES);
         let looks = now_ms >= self.look_from_ms && fails;
@@ -329,7 +331,7 @@ impl OutgoingSnapshots {
             && sending.replaces
             && sending.arrived
         {
-            // It did not do: the next one is to be newer.
+            // The receiver could not use this snapshot, so the next one must be newer.
             self.replacing.remove(&to);
         }
         self.pause_until_ms.insert(to, now_ms + limits::SNAPSHOT_RETRY_MS);

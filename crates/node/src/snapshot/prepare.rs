@@ -1,4 +1,4 @@
-//! From received files to a state that is ready to be this member's.
+//! Verifies a received snapshot, restores its state and installs it.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use super::SnapshotError;
 use super::receive::{Leftovers, Place};
 use crate::replay::apply_again;
 
-/// A snapshot of which every byte is on the disk. Dropping it removes its files.
+/// A snapshot that is completely on disk. Dropping it removes its files.
 pub struct ReceivedSnapshot {
     pub(super) place: Place,
     pub(super) message: raftpb::Message,
@@ -21,13 +21,13 @@ pub struct ReceivedSnapshot {
     pub(super) leftovers: Leftovers,
 }
 
-/// A snapshot that was verified, with the state it gives. Dropping it removes its files.
+/// A verified snapshot and its restored state. Dropping it removes its files.
 pub struct PreparedSnapshot {
     place: Place,
     message: raftpb::Message,
     resync: bool,
     history: Option<HistoryStamp>,
-    /// Applied index of the checkpoint; the state may have gone on.
+    /// Applied index of the checkpoint. The state may have advanced beyond it.
     index: u64,
     state: State,
     leftovers: Leftovers,
@@ -50,10 +50,10 @@ fn damaged(error: impl fmt::Display) -> SnapshotError {
 }
 
 impl ReceivedSnapshot {
-    /// Verifies every byte and restores the state. Takes as long as reading all of it; on a background thread.
+    /// Verifies every byte and restores the state. This reads all the files, so call it on a background thread.
     ///
     /// # Errors
-    /// It is damaged, or not what its message says: the sender is to begin anew.
+    /// The snapshot is corrupt or does not match its message. The sender must start over.
     pub fn prepare(self) -> Result<PreparedSnapshot, SnapshotError> {
         let Self { place, message, header, leftovers } = self;
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.clone()).unwrap_or_default();
@@ -62,7 +62,7 @@ impl ReceivedSnapshot {
         let mut parts = StateRestore::new();
         while let Some((kind, data)) = reader.next_chunk().map_err(damaged)? {
             if !parts.chunk(kind, data).map_err(damaged)? {
-                return Err(SnapshotError::Damaged(format!("a chunk of unknown kind {kind}")));
+                return Err(SnapshotError::Damaged(format!("unknown checkpoint chunk kind {kind}")));
             }
         }
         let mut whole = false;
@@ -76,7 +76,7 @@ impl ReceivedSnapshot {
         reader.verify(u64::MAX).map_err(damaged)?;
         let here = (state.applied_index(), state.applied_term(), Some(state.conf_state()));
         if !whole || here != (metadata.index, metadata.term, metadata.conf_state) {
-            return Err(SnapshotError::Nonsense("the message tells of another state than the files hold"));
+            return Err(SnapshotError::Nonsense("the files do not match the snapshot metadata"));
         }
         let SnapshotHeader { resync, history, .. } = header;
         Ok(PreparedSnapshot { place, message, resync, history, index: metadata.index, state, leftovers })
@@ -89,46 +89,45 @@ fn names(manifest: &LogManifest, files: &[SnapshotFile]) -> bool {
 }
 
 impl PreparedSnapshot {
-    /// Applied index of its checkpoint.
+    /// Returns the applied index of the checkpoint.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// The state it gives, with what was applied to it since.
+    /// Returns the restored state, including any entries applied since.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// Applies an entry that this member's log holds behind it.
+    /// Applies a later entry from this member's log.
     pub(crate) fn apply(&mut self, entry: &Entry) -> Result<(), Fatal> {
         apply_again(&mut self.state, entry)
     }
 
-    /// Number of the directory of its revision log.
+    /// Returns the directory number of the snapshot's revision log.
     pub fn log(&self) -> u32 {
         self.leftovers.log
     }
 
-    /// The `MsgSnap` it came with.
+    /// Returns the `MsgSnap` that announced the snapshot.
     pub fn message(&self) -> &raftpb::Message {
         &self.message
     }
 
-    /// The sender's history.
+    /// Returns the sender's history.
     pub(crate) fn history(&self) -> Option<&HistoryStamp> {
         self.history.as_ref()
     }
 
-    /// Whether it is to replace a state that went wrong, whatever the log holds.
+    /// Returns whether the snapshot replaces a fenced member's state, regardless of its log position.
     pub fn is_resync(&self) -> bool {
         self.resync
     }
 
-    /// Makes it this member's durable state: from here on every start begins with it. Returns the state and the number
-    /// of its log directory.
+    /// Durably installs the snapshot, so that later restarts use it. Returns the state and its log directory number.
     ///
     /// # Errors
-    /// It may or may not be durable: the member must stop and be started anew.
+    /// The snapshot may or may not be installed. The member must stop and be restarted.
     pub fn commit(self) -> Result<(State, u32), SnapshotError> {
         let Self { place, index, state, mut leftovers, .. } = self;
         leftovers.kept = true;

@@ -1,4 +1,4 @@
-//! The receiving side: chunks into files.
+//! Receives snapshot chunks and writes them to files.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -14,12 +14,12 @@ use super::prepare::ReceivedSnapshot;
 use super::send::skip_ended;
 use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, io_error};
 
-/// Takes snapshots, one at a time. A new one takes the place of one that is under way.
+/// Receives one snapshot at a time. A new snapshot replaces the one in progress.
 pub struct SnapshotReceiver {
     place: Place,
     next_log: u32,
     under_way: Option<Sink>,
-    /// The last one that was handed out whole, as long as it is not dropped or taken over.
+    /// The last completed snapshot, until it is dropped or installed.
     done: Option<(u64, Weak<()>)>,
 }
 
@@ -27,18 +27,18 @@ pub struct SnapshotReceiver {
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) vfs: Arc<dyn Vfs>,
-    /// Of the data directory.
+    /// The `member` directory inside the data directory.
     pub(crate) member: PathBuf,
     pub(crate) checkpoints: PathBuf,
     pub(crate) options: RevLogOptions,
-    /// What apply must respect, in the state that is made of it.
+    /// Limits that apply enforces in the restored state.
     pub(crate) limits: StateLimits,
 }
 
-/// The files of a snapshot that is no member's state yet; dropping it removes them.
+/// The files of a snapshot that is not installed yet. Dropping this removes them.
 pub(super) struct Leftovers {
     pub(super) vfs: Arc<dyn Vfs>,
-    /// Number of the log directory, and where it lies.
+    /// The number and path of the log directory.
     pub(super) log: u32,
     pub(super) log_dir: PathBuf,
     pub(super) checkpoint: PathBuf,
@@ -67,11 +67,11 @@ impl SnapshotReceiver {
         Self { place: Place { vfs, member, checkpoints, options, limits }, next_log, under_way: None, done: None }
     }
 
-    /// A snapshot of this header begins, or goes on: returns the position from which chunks are wanted. One that was
-    /// received whole before wants none.
+    /// Starts or resumes a snapshot, and returns the position of the first chunk needed. Returns the end position if
+    /// the snapshot is already complete.
     ///
     /// # Errors
-    /// The header is nonsense, or there is no room for the files.
+    /// The header is invalid, or the disk has no space for the files.
     pub fn begin(&mut self, header: &SnapshotHeader) -> Result<SnapshotPosition, SnapshotError> {
         if self.has(header.id) {
             return Ok(SnapshotPosition { file: header.files.len() as u32, offset: 0 });
@@ -90,11 +90,11 @@ impl SnapshotReceiver {
         Ok(sink.at)
     }
 
-    /// Writes the next chunk of the snapshot `id` and returns the position behind it. Blocks on the disk at the end of
-    /// each file.
+    /// Writes the next chunk of snapshot `id` and returns the position after it. Blocks on an fsync at the end of each
+    /// file.
     ///
     /// # Errors
-    /// [`SnapshotError::OutOfOrder`]: nothing was done. Everything else abandons the snapshot.
+    /// After [`SnapshotError::OutOfOrder`], nothing has changed. Any other error abandons the snapshot.
     pub fn chunk(&mut self, id: u64, chunk: &SnapshotChunk) -> Result<SnapshotPosition, SnapshotError> {
         let sink = self.under_way.as_mut().filter(|sink| sink.header.id == id).ok_or(SnapshotError::OutOfOrder)?;
         if chunk.at != Some(sink.at) {
@@ -107,10 +107,11 @@ impl SnapshotReceiver {
         written
     }
 
-    /// All chunks of the snapshot `id` were sent: makes its files durable and hands it out, once.
+    /// Makes the files of snapshot `id` durable after its last chunk and returns it. Returns `None` if it was already
+    /// returned.
     ///
     /// # Errors
-    /// Something is missing ([`SnapshotError::OutOfOrder`]: it can be gone on with), or the disk failed.
+    /// Chunks are missing ([`SnapshotError::OutOfOrder`], after which the transfer can resume), or the disk failed.
     pub fn finish(&mut self, id: u64) -> Result<Option<ReceivedSnapshot>, SnapshotError> {
         if self.has(id) {
             return Ok(None);
@@ -132,12 +133,12 @@ impl SnapshotReceiver {
         self.done.as_ref().is_some_and(|(done, alive)| *done == id && alive.strong_count() > 0)
     }
 
-    /// What is under way, by its id, and how much of it is here.
+    /// Returns the ID and position of the snapshot in progress.
     pub fn stands(&self) -> Option<(u64, SnapshotPosition)> {
         self.under_way.as_ref().map(|sink| (sink.header.id, sink.at))
     }
 
-    /// Gives up what is under way if it still stands there. Its files go.
+    /// Abandons the snapshot in progress and removes its files, if it is still at position `at`.
     pub fn abandon(&mut self, at: (u64, SnapshotPosition)) {
         if self.stands() == Some(at) {
             self.under_way = None;
@@ -145,22 +146,22 @@ impl SnapshotReceiver {
     }
 }
 
-/// The message of a header that could be a snapshot's.
+/// Validates a header and returns its message.
 fn check(header: &SnapshotHeader) -> Result<raftpb::Message, SnapshotError> {
     let nonsense = SnapshotError::Nonsense;
-    let message = header.message.clone().ok_or(nonsense("a header without a message"))?;
+    let message = header.message.clone().ok_or(nonsense("header has no Raft message"))?;
     let index = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()).map_or(0, |meta| meta.index);
     if message.r#type() != MessageType::MsgSnap || index == 0 {
-        return Err(nonsense("a header of something else"));
+        return Err(nonsense("header does not describe a snapshot"));
     }
-    let (first, segments) = header.files.split_first().ok_or(nonsense("no files"))?;
+    let (first, segments) = header.files.split_first().ok_or(nonsense("header lists no files"))?;
     if first.segment.is_some() || segments.iter().any(|file| file.segment.is_none()) || segments.len() >= FILES_MAX {
-        return Err(nonsense("other files than a snapshot has"));
+        return Err(nonsense("header has an invalid file list"));
     }
     let mut ids: Vec<u32> = segments.iter().filter_map(|file| file.segment).collect();
     ids.sort_unstable();
     if ids.windows(2).any(|pair| pair[0] == pair[1]) || header.files.iter().any(|file| file.bytes == 0) {
-        return Err(nonsense("files that cannot be"));
+        return Err(nonsense("header lists a duplicate or empty file"));
     }
     Ok(message)
 }
@@ -189,9 +190,9 @@ impl Sink {
 
     fn write(&mut self, place: &Place, data: &[u8]) -> Result<SnapshotPosition, SnapshotError> {
         let nonsense = SnapshotError::Nonsense;
-        let of = *self.header.files.get(self.at.file as usize).ok_or(nonsense("a chunk behind the end"))?;
+        let of = *self.header.files.get(self.at.file as usize).ok_or(nonsense("chunk is past the last file"))?;
         if data.is_empty() || data.len() > CHUNK_BYTES_MAX || self.at.offset + data.len() as u64 > of.bytes {
-            return Err(nonsense("a chunk of no possible length"));
+            return Err(nonsense("chunk has an invalid length"));
         }
         let path = self.path(&of);
         let file = match self.file.take() {
@@ -213,7 +214,7 @@ impl Sink {
 
 impl Leftovers {
     fn remove(&self) {
-        // Best effort: what stays is found and removed by the next start.
+        // Best effort: the next startup removes anything that remains.
         let _ = self.vfs.remove(&self.checkpoint);
         for name in self.vfs.list(&self.log_dir).unwrap_or_default() {
             let _ = self.vfs.remove(&self.log_dir.join(name));

@@ -1,4 +1,4 @@
-//! The sending side: open files and the header that goes before them.
+//! Reads a snapshot's header and chunks for sending.
 
 use std::fmt;
 use std::io;
@@ -12,14 +12,13 @@ use cetera_storage::vfs::File;
 
 use super::CHUNK_BYTES_MAX;
 
-/// The files of one snapshot, open. They stay readable when their names are gone, and take room on the disk as long as
-/// this lives.
+/// The open files of a snapshot. They stay readable after being unlinked, and occupy disk space until this is dropped.
 pub struct SnapshotFiles {
-    /// Names these bytes.
+    /// Identifies the contents of the files.
     pub(crate) id: u64,
-    /// Of the snapshot: index, term and configuration.
+    /// The snapshot's index, term and configuration.
     pub(crate) metadata: raftpb::SnapshotMetadata,
-    /// The checkpoint, then the segments, each with the bytes of it that count.
+    /// The checkpoint followed by the segments, each with the length to send.
     pub(crate) files: Vec<(SnapshotFile, Arc<dyn File>)>,
 }
 
@@ -29,7 +28,7 @@ impl fmt::Debug for SnapshotFiles {
     }
 }
 
-/// A snapshot on its way to one member. Cloning takes reference counts; any thread may read.
+/// A snapshot transfer to one member. Cheap to clone, and readable from any thread.
 #[derive(Clone, Debug)]
 pub struct SnapshotSend {
     pub(crate) files: Arc<SnapshotFiles>,
@@ -40,17 +39,17 @@ pub struct SnapshotSend {
 }
 
 impl SnapshotSend {
-    /// The member it is for.
+    /// Returns the receiver's member ID.
     pub fn to(&self) -> u64 {
         self.message.to
     }
 
-    /// Its id, for [`crate::Event::SnapshotSent`].
+    /// Returns the ID for [`crate::Event::SnapshotSent`].
     pub fn id(&self) -> u64 {
         id_of(&self.files, self.resync)
     }
 
-    /// What goes first.
+    /// Returns the header, which is sent before the chunks.
     pub fn header(&self) -> SnapshotHeader {
         SnapshotHeader {
             id: self.id(),
@@ -61,15 +60,15 @@ impl SnapshotSend {
         }
     }
 
-    /// Bytes of all files.
+    /// Returns the total size of the files.
     pub fn bytes(&self) -> u64 {
         self.files.files.iter().map(|(file, _)| file.bytes).sum()
     }
 
-    /// The chunk at `at`, `None` at the end. Reads at most [`CHUNK_BYTES_MAX`] from the file; blocks on the disk.
+    /// Reads the chunk of up to [`CHUNK_BYTES_MAX`] at `at`, or returns `None` at the end. Blocks on the disk.
     ///
     /// # Errors
-    /// The disk failed, or a file is shorter than it was.
+    /// The disk failed, or a file is shorter than expected.
     pub fn chunk(&self, at: SnapshotPosition) -> io::Result<Option<SnapshotChunk>> {
         let at = skip_ended(at, self.files.files.iter().map(|(file, _)| file.bytes));
         let Some((of, file)) = self.files.files.get(at.file as usize) else { return Ok(None) };
@@ -80,18 +79,19 @@ impl SnapshotSend {
         Ok(Some(SnapshotChunk { at: Some(at), data: Bytes::from(data) }))
     }
 
-    /// Whether the node wants it no more (the member is gone, leadership is, or it took too long): stop sending.
+    /// Returns whether the node canceled the transfer because the receiver is gone, leadership was lost or it timed
+    /// out. The shell must then stop sending.
     pub fn is_cancelled(&self) -> bool {
         self.cancelled.load(Ordering::Acquire)
     }
 }
 
-/// What is sent for the log is not gone on with for a state that went wrong, nor the other way round.
+/// Returns the transfer ID. It differs between catch-up and repair, so that neither resumes a transfer of the other.
 pub(crate) fn id_of(files: &SnapshotFiles, resync: bool) -> u64 {
     files.id ^ u64::from(resync)
 }
 
-/// Where the bytes go on that end at `at`: at the start of the next file if this one is complete.
+/// Moves `at` to the start of the next file if it is at the end of one.
 pub(super) fn skip_ended(at: SnapshotPosition, lengths: impl Iterator<Item = u64>) -> SnapshotPosition {
     let mut at = at;
     for length in lengths.skip(at.file as usize) {

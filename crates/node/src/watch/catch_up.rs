@@ -1,4 +1,4 @@
-//! Catching up: groups of watchers that read what they missed, in slices, until they are live.
+//! Reads missed changes for groups of watchers, one slice at a time, until they are live.
 
 use cetera_mvcc::{EventRec, MvccError};
 use cetera_plant::{Bug, is_planted};
@@ -12,18 +12,19 @@ use super::{Hub, PAST, RECENT, Sink};
 const NEAR_REVISIONS: i64 = 1_000;
 
 impl Hub {
-    /// Whether some watchers can catch up further: call [`Hub::turn`] until there are none, with other work in between.
+    /// Returns whether any watcher can catch up further. While it does, call [`Hub::turn`], interleaved with other
+    /// work.
     pub fn pending(&self) -> bool {
         !self.resumable.is_empty() || self.groups[1..].iter().any(|group| group.targets.len() > 0)
     }
 
-    /// One bounded slice of catching up.
+    /// Runs one bounded round of catching up.
     pub fn turn(&mut self, sink: &mut impl Sink) {
         for stream in std::mem::take(&mut self.resumable) {
             let owner = self.streams.at_mut(stream);
             owner.resuming = false;
             if !owner.full {
-                // Each leaves the stream's list when it is placed.
+                // Placing a watcher removes it from the stream's parked list.
                 for watcher in owner.parked.clone() {
                     self.place(watcher);
                 }
@@ -41,11 +42,11 @@ impl Hub {
         self.answer_progress(sink);
     }
 
-    /// Reads the next slice for a group, and makes its watchers live when they arrive at the head.
+    /// Reads the next slice for a group, and makes its watchers live if they reach the head.
     fn slice(&mut self, group: u8, sink: &mut impl Sink) {
         let at = self.groups[usize::from(group)].next;
         if group == RECENT && at < self.head && !self.ring.reaches(at) {
-            // The ring has dropped what they need next.
+            // The ring has evicted the changes that this group needs next.
             return self.place_anew(group, at);
         }
         let next = if at >= self.head {
@@ -97,7 +98,7 @@ impl Hub {
         let targets = &self.groups[usize::from(group)].targets;
         match self.view.history(at, self.options.slice_bytes, &mut |key| targets.covers(key)) {
             Ok((events, next)) => {
-                // The view may contain changes that the hub was not told of yet. Those are sent when it is.
+                // The view may contain changes that the hub has not received yet. Those are sent when they arrive.
                 let known = events.partition_point(|event| event.revision.main < self.head);
                 let events: Vec<&EventRec> = events[..known].iter().collect();
                 self.serve(Pass { group, events: &events, revision: HeaderRevision::Store(self.head - 1) }, sink);
@@ -116,7 +117,8 @@ impl Hub {
         }
     }
 
-    /// Cancels the watchers of a group whose next changes are compacted (W-6). The others go on at the compacted revision.
+    /// Cancels the group's watchers whose next changes are compacted (W-6). The others resume at the compacted
+    /// revision.
     fn cancel_compacted(&mut self, group: u8, sink: &mut impl Sink) {
         let at = self.groups[usize::from(group)].next;
         for watcher in self.groups[usize::from(group)].targets.all() {
@@ -126,9 +128,9 @@ impl Hub {
         }
     }
 
-    /// Places all watchers of a group again, each at `revision` or, if that is later, where it wants to begin.
+    /// Reassigns all watchers of a group, each at `revision` or at its own cursor if that is later.
     pub(super) fn place_anew(&mut self, group: u8, revision: i64) {
-        // All leave before the first is placed, because only a group without watchers can be given a new cursor.
+        // Remove all watchers before placing any, because only an empty group can be given a new cursor.
         let mut all = self.groups[usize::from(group)].targets.all();
         for watcher in &all {
             let behind = self.watchers.at(*watcher).state.is_behind();
@@ -142,7 +144,7 @@ impl Hub {
         }
     }
 
-    /// Moves a group's cursor back to `revision`. Its watchers remember where they were, and are sent nothing twice.
+    /// Rewinds a group's cursor to `revision`. Its watchers keep their own positions, so they receive no duplicates.
     fn go_back(&mut self, group: u8, revision: i64) {
         let at = std::mem::replace(&mut self.groups[usize::from(group)].next, revision);
         for watcher in self.groups[usize::from(group)].targets.all() {
@@ -151,7 +153,7 @@ impl Hub {
         }
     }
 
-    /// Makes a watcher that is in no group live or, if it has missed something, lets it catch up.
+    /// Makes an ungrouped watcher live, or assigns it to a catch-up group if it has missed changes.
     pub(super) fn place(&mut self, watcher: u32) {
         let Watcher { from, state, .. } = *self.watchers.at(watcher);
         let to = match from >= self.head {
@@ -161,11 +163,11 @@ impl Hub {
         self.transition(watcher, to);
     }
 
-    /// The group in which a watcher reaches `from` soonest: one that is shortly before it, or a free one.
+    /// Returns the group that reaches `from` soonest: one whose cursor is shortly before it, or a free one.
     fn group_for(&mut self, from: i64) -> u8 {
         let recent = &mut self.groups[usize::from(RECENT)];
         let is_free = recent.targets.len() == 0;
-        // This group's cursor never goes back. Otherwise a stream that takes little at a time would hold up all others.
+        // Never rewind this group's cursor, or one slow stream would delay all the others.
         if self.ring.reaches(from) && (is_free || recent.next <= from) {
             if is_free {
                 recent.next = from;
@@ -186,13 +188,14 @@ impl Hub {
         if let Some((below, _)) = below {
             return below;
         }
-        // All groups are past `from`: the nearest goes back.
-        let (nearest, _) = used().min_by_key(|(_, group)| group.next).expect("no group is free, so some are used");
+        // All groups are past `from`, so rewind the nearest one.
+        let (nearest, _) =
+            used().min_by_key(|(_, group)| group.next).expect("no group is free, so at least one is in use");
         self.go_back(nearest, from);
         nearest
     }
 
-    /// Lets the next turn resume a stream's parked watchers, if it has any and takes output.
+    /// Schedules a stream's parked watchers to resume in the next turn, if it has any and can accept output.
     pub(super) fn resume_later(&mut self, stream: u32) {
         let owner = self.streams.at_mut(stream);
         if !owner.resuming && !owner.full && !owner.parked.is_empty() {

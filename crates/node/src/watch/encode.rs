@@ -1,5 +1,5 @@
-//! `WatchResponse` as bytes, in two pieces: a head that differs from watcher to watcher, and the events, which all
-//! watchers of the same changes share. Field order is Go's.
+//! Encodes a `WatchResponse` in two parts: a head that is specific to the watcher, and the events, which are shared by
+//! all watchers of the same changes. Fields are in the same order as in Go's encoding.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_mvcc::{EventRec, LogError, View};
@@ -17,23 +17,23 @@ const EVENTS: u8 = bytes_key(11);
 /// `mvccpb.Event.prev_kv`.
 const PREV_KV: u8 = bytes_key(3);
 
-/// Fills the headers of responses: who answers, in which term.
+/// The fields of a response header that identify the responding member and its term.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Origin {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: u64,
-    /// The member's id.
+    /// The member ID.
     pub member_id: u64,
-    /// Its term.
+    /// The member's term.
     pub term: u64,
 }
 
-/// The head of a response.
+/// The encoded fields of a response, except for its events.
 #[derive(Debug, Default)]
 pub(super) struct Head(Vec<u8>);
 
 impl Head {
-    /// The header field.
+    /// Creates a head that contains the response header.
     pub(super) fn new(origin: &Origin, revision: i64) -> Head {
         let mut head = Head(Vec::with_capacity(64));
         let revision = revision as u64;
@@ -47,7 +47,7 @@ impl Head {
         head
     }
 
-    /// Makes this a copy of another, with a watch id.
+    /// Overwrites this head with a copy of `header` followed by a watch ID.
     pub(super) fn copy_with_id(&mut self, header: &Head, id: i64) {
         self.0.clear();
         self.0.extend_from_slice(&header.0);
@@ -96,7 +96,8 @@ impl Head {
     }
 }
 
-/// Appends one element of the `events` field, with the pair it replaced if `previous` is given.
+/// Appends one element of the `events` field. If `previous` is given, includes the previous key-value pair from that
+/// view.
 pub(super) fn put_event(out: &mut BytesMut, event: &EventRec, previous: Option<&View>) -> Result<(), LogError> {
     let previous = match previous {
         Some(view) if is_planted(Bug::PrevKvIsNew) => view.kv(&event.key, event.revision.main).unwrap_or(None),
@@ -117,8 +118,8 @@ pub(super) fn put_event(out: &mut BytesMut, event: &EventRec, previous: Option<&
     Ok(())
 }
 
-/// Splits a response of `head` and `events` that has `limit` bytes or more (W-10): `f` gets each part's head and
-/// events. A single event is never split; every part but the last says `fragment`.
+/// Splits a response of `limit` bytes or more into fragments (W-10), and calls `f` with the head and events of each. A
+/// single event is never split. Every part except the last has `fragment` set.
 pub(super) fn fragments(head: &mut Head, events: &Bytes, limit: usize, mut f: impl FnMut(&Head, Bytes)) {
     let mut ends = Vec::new();
     let mut at = 0;
@@ -134,7 +135,7 @@ pub(super) fn fragments(head: &mut Head, events: &Bytes, limit: usize, mut f: im
     let marked = head.0.len();
     let (mut start, mut end) = (0, 0);
     for next in ends {
-        // The mark of all parts counts towards their size, as in etcd.
+        // The `fragment` field counts toward the size of every part, as in etcd.
         if end > start && marked + (next - start) >= limit {
             f(head, events.slice(start..end));
             start = end;
@@ -145,7 +146,7 @@ pub(super) fn fragments(head: &mut Head, events: &Bytes, limit: usize, mut f: im
     f(head, events.slice(start..end));
 }
 
-/// Bytes of the element of the `events` field that `bytes` begin with.
+/// Returns the length of the `events` element at the start of `bytes`.
 fn element_len(bytes: &[u8]) -> usize {
     let mut rest = &bytes[1..];
     let len = take_varint(&mut rest).expect("put_event wrote a whole element");

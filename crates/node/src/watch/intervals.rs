@@ -1,17 +1,17 @@
-//! Key ranges by what they contain: all ranges around a key in O(log n + found).
+//! Implements an interval tree that finds all key ranges containing a key in O(log n + matches).
 //!
-//! A treap over (start, end) in which every node knows the furthest end below it. Its shape comes from a fixed seed, so
-//! the same calls make the same tree.
+//! It is a treap ordered by (start, end), in which each node tracks the greatest end in its subtree. Priorities come
+//! from a fixed seed, so the same operations always build the same tree.
 
 use bytes::Bytes;
 use cetera_rng::Rng;
 
 const NONE: u32 = u32::MAX;
 
-/// Where a range ends, itself excluded; `None` is the end of all keys.
+/// The exclusive end of a range. `None` means unbounded.
 pub(super) type End = Option<Bytes>;
 
-/// Distinct ranges, each with a number of the caller's.
+/// A set of distinct ranges, each with a caller-defined value.
 #[derive(Debug)]
 pub(super) struct Intervals {
     nodes: Vec<Node>,
@@ -28,16 +28,16 @@ struct Node {
     priority: u64,
     left: u32,
     right: u32,
-    /// The node of the subtree whose range ends last.
+    /// The node in this subtree with the greatest end.
     furthest: u32,
 }
 
-/// Whether `key` lies before `end`.
+/// Returns whether `key` is before `end`.
 fn before(key: &[u8], end: &End) -> bool {
     end.as_ref().is_none_or(|end| key < &end[..])
 }
 
-/// Whether `a` ends later than `b`.
+/// Returns whether `a` is greater than `b`.
 fn later(a: &End, b: &End) -> bool {
     match (a, b) {
         (Some(a), Some(b)) => a > b,
@@ -53,7 +53,7 @@ impl Default for Intervals {
 }
 
 impl Intervals {
-    /// The number of this very range.
+    /// Returns the value of this exact range.
     pub(super) fn get(&self, start: &[u8], end: &End) -> Option<u32> {
         let mut at = self.root;
         while at != NONE {
@@ -67,7 +67,7 @@ impl Intervals {
         None
     }
 
-    /// Enters a range that is not there.
+    /// Inserts a range, which must not be present.
     pub(super) fn insert(&mut self, start: Bytes, end: End, value: u32) {
         let (from, to, priority) = (start.clone(), end.clone(), self.priorities.next_u64());
         let node = Node { start, end, value, priority, left: NONE, right: NONE, furthest: NONE };
@@ -84,21 +84,21 @@ impl Intervals {
         self.root = self.put(self.root, new, &from, &to);
     }
 
-    /// Removes a range that is there.
+    /// Removes a range, which must be present.
     pub(super) fn remove(&mut self, start: &[u8], end: &End) {
         self.root = self.cut(self.root, start, end);
     }
 
-    /// The numbers of all ranges around `key`.
+    /// Calls `found` with the value of each range that contains `key`.
     pub(super) fn around(&self, key: &[u8], found: &mut impl FnMut(u32)) {
         self.visit(self.root, key, found);
     }
 
-    /// Whether any range is around `key`.
+    /// Returns whether any range contains `key`.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         let mut at = self.root;
-        // The left subtree starts before the node: if anything there ends behind the key, it is around the key or
-        // nothing to the right of it can be.
+        // Ranges in the left subtree start no later than this node. If one of them ends after the key, then either it
+        // contains the key or no range to its right does.
         while at != NONE {
             let node = self.node(at);
             if node.start <= key && before(key, &node.end) {
@@ -124,7 +124,7 @@ impl Intervals {
         self.node(self.node(at).furthest)
     }
 
-    /// How the range of a node compares to another.
+    /// Compares a node's range with the given range.
     fn compare(&self, at: u32, start: &[u8], end: &End) -> std::cmp::Ordering {
         let node = self.node(at);
         node.start[..].cmp(start).then_with(|| {
@@ -152,7 +152,7 @@ impl Intervals {
         }
     }
 
-    /// Looks again which range below `at` ends last.
+    /// Recomputes the greatest end in the subtree at `at`.
     fn update(&mut self, at: u32) {
         let node = self.node(at);
         let mut furthest = at;
@@ -185,7 +185,7 @@ impl Intervals {
         at
     }
 
-    /// Splits into what is before the range and what is behind it.
+    /// Splits a subtree into the ranges before and after the given range.
     fn split(&mut self, at: u32, start: &[u8], end: &End) -> (u32, u32) {
         if at == NONE {
             return (NONE, NONE);
@@ -204,7 +204,7 @@ impl Intervals {
     }
 
     fn cut(&mut self, at: u32, start: &[u8], end: &End) -> u32 {
-        assert!(at != NONE, "a range to remove is there");
+        assert!(at != NONE, "the range to remove must be present");
         match self.compare(at, start, end) {
             std::cmp::Ordering::Equal => {
                 let node = &mut self.nodes[at as usize];

@@ -1,14 +1,14 @@
-//! The recent past: the last batches of changes, shared with every other hub of the process.
+//! Keeps the most recent batches of changes. The batches are shared with the other hubs in the process.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::event::EventBatch;
 
-/// What a change costs besides its bytes, for the ring's bound.
+/// Estimated memory per change in addition to its data, for the ring's size limit.
 const EVENT_OVERHEAD_BYTES: usize = 96;
 
-/// Batches in revision order without a gap, bounded in bytes and number.
+/// Consecutive batches in revision order, limited in size and number.
 #[derive(Debug)]
 pub(super) struct Ring {
     batches: VecDeque<(Arc<EventBatch>, usize)>,
@@ -22,7 +22,7 @@ impl Ring {
         Ring { batches: VecDeque::new(), bytes: 0, bytes_max, batches_max }
     }
 
-    /// Appends the next batch and lets go of the oldest beyond the bounds.
+    /// Appends a batch and evicts the oldest ones that exceed the limits.
     pub(super) fn push(&mut self, batch: Arc<EventBatch>) {
         let bytes = batch.events.iter().map(|event| event.event.len() + EVENT_OVERHEAD_BYTES).sum();
         self.bytes += bytes;
@@ -33,19 +33,19 @@ impl Ring {
         }
     }
 
-    /// Forgets everything.
+    /// Removes all batches.
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.bytes = 0;
     }
 
-    /// Whether every change from `revision` on is here.
+    /// Returns whether the ring has every change from `revision` on.
     pub(super) fn reaches(&self, revision: i64) -> bool {
         let first = self.batches.front().and_then(|(batch, _)| batch.events.first());
         first.is_some_and(|first| first.revision.main <= revision)
     }
 
-    /// Batches that hold changes from `revision` on, until they have `bytes_max`; at least one.
+    /// Returns the batches with changes from `revision` on, stopping once they total `bytes_max`.
     pub(super) fn from(&self, revision: i64, bytes_max: usize) -> Vec<Arc<EventBatch>> {
         let start = self.batches.partition_point(|(batch, _)| batch.revision < revision);
         let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! Sending changes to watchers: those that come from the node to the live ones, and those read again to the others.
+//! Sends changes to watchers: new batches to the live ones, and missed changes to those that are catching up.
 
 use std::sync::Arc;
 
@@ -13,26 +13,26 @@ use super::targets::Target;
 use super::{Hub, LIVE, Sink};
 use crate::event::EventBatch;
 
-/// The revision that headers tell.
+/// The revision to report in response headers.
 #[derive(Copy, Clone)]
 pub(super) enum HeaderRevision {
-    /// That of the last event in the response.
+    /// The revision of the last event in the response.
     LastEvent,
-    /// The store's, which may be ahead of the events (W-11).
+    /// The store's revision, which may be ahead of the events (W-11).
     Store(i64),
 }
 
-/// The events of one target, encoded once for all watchers that want the same of them.
+/// The events of one target, encoded once for all watchers with the same options and position.
 struct Body {
     variant: u8,
-    /// Index of the first hit in it.
+    /// Index of the first hit included.
     start: usize,
     chunks: Vec<Chunk>,
 }
 
-/// One response, but for its watch id.
+/// One response without its watch ID.
 struct Chunk {
-    /// The first revision in it.
+    /// The first revision in the response.
     first: i64,
     count: u64,
     head: Head,
@@ -97,24 +97,24 @@ impl Encoder<'_> {
     }
 }
 
-/// What serving a group leaves to do once its targets are back in place.
+/// Work deferred until a group's targets are back in place.
 #[derive(Default)]
 struct Left {
-    /// Watchers whose stream takes no more, each with the revision it goes on from.
+    /// Watchers to park, each with the revision at which it resumes.
     parked: Vec<(u32, i64)>,
     broken: Vec<u32>,
     error: Option<LogError>,
 }
 
 impl Hub {
-    /// Tells the hub the changes of one apply batch. The view given to [`Hub::begin_turn`] must contain them already.
+    /// Delivers the changes of one apply batch. The view passed to [`Hub::begin_turn`] must already contain them.
     ///
-    /// Changes that were in the view this hub started from are skipped. If some are missing (this member was given a
-    /// snapshot), every watcher catches up from where it is (W-21).
+    /// Changes that were in the view at the hub's last reset are skipped. If there is a gap because this member
+    /// installed a snapshot, every watcher catches up from its own position (W-21).
     pub fn deliver(&mut self, batch: &Arc<EventBatch>, sink: &mut impl Sink) {
-        // A batch from before the view this hub started from is of no use: if the state was replaced since, its revisions
-        // are those of another history. At the same index, a batch without changes came after the view: it says that the
-        // state was replaced.
+        // Ignore a batch from before the hub's last reset: if the state has been replaced since, its revisions belong
+        // to another history. An empty batch at the same index is newer than the view, and signals that the state was
+        // replaced.
         let is_old = match batch.events.is_empty() {
             true => batch.applied_index < self.begun_at,
             false => batch.applied_index <= self.begun_at,
@@ -123,7 +123,7 @@ impl Hub {
             return;
         }
         if batch.events.is_empty() && batch.revision + 1 < self.head {
-            // The state was wrong and had higher revisions. It was replaced, and changes go on from the batch's revision.
+            // A bad state with higher revisions was replaced. Changes continue from this batch's revision.
             self.ring.clear();
             self.head = batch.revision + 1;
             self.groups[usize::from(LIVE)].next = self.head;
@@ -132,8 +132,8 @@ impl Hub {
             return;
         }
         if self.view.revision() < batch.revision {
-            // The state had higher revisions and was replaced while this batch waited. A later batch will say so.
-            assert!(self.view_index >= batch.applied_index, "the view with a change is published before the change");
+            // A state with higher revisions was replaced while this batch was queued. A later batch will signal that.
+            assert!(self.view_index >= batch.applied_index, "a change was delivered before its view was published");
             return;
         }
         let old = batch.events.partition_point(|event| event.revision.main < self.head);
@@ -155,7 +155,7 @@ impl Hub {
         self.answer_progress(sink);
     }
 
-    /// Sends changes to the watchers of a group: to each those that match it and that it has not seen.
+    /// Sends each watcher in a group the matching changes that it has not seen.
     pub(super) fn serve(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
         let group = usize::from(pass.group);
         let mut targets = std::mem::take(&mut self.groups[group].targets);
@@ -194,8 +194,8 @@ impl Hub {
             };
             let Some(first) = hits.get(start) else { continue };
             let stream = self.streams.at_mut(watcher.stream);
-            // While some watchers of a stream are behind, its live ones are parked too, and all catch up in turn.
-            // Otherwise the live ones could use up what the stream takes, and the others would never be served.
+            // While any watcher of a stream is behind, park its live watchers too, so that all catch up in turn.
+            // Otherwise the live ones could use the stream's whole budget and starve the others.
             if !stream.takes(turn, turn_bytes) || (pass.group == LIVE && stream.behind > 0) {
                 left.parked.push((*slot, main(*first)));
                 continue;
@@ -239,15 +239,15 @@ impl Hub {
         target.hits.clear();
     }
 
-    /// Answers the progress requests of streams that have every change by now (W-15).
+    /// Responds to the progress requests of streams that now have every change (W-15).
     pub(super) fn answer_progress(&mut self, sink: &mut impl Sink) {
         if self.asking.is_empty() {
             return;
         }
         for stream in std::mem::take(&mut self.asking) {
             let owner = self.streams.at_mut(stream);
-            let asked = owner.asked.expect("a stream in the list has asked");
-            // Of a state that was replaced since, the revisions may be lower.
+            let asked = owner.asked.expect("a listed stream has a pending progress request");
+            // If the state was replaced after the request, the view's revision may be lower than the requested one.
             if owner.slow > 0 || asked.min(self.view.revision()) >= self.head {
                 self.asking.push(stream);
                 continue;
@@ -266,7 +266,7 @@ impl Hub {
         }
     }
 
-    /// Parks a watcher. It will go on from revision `from`, the first that its stream had no room for.
+    /// Parks a watcher. It will resume at `from`, the first revision that its stream could not accept.
     fn park(&mut self, watcher: u32, from: i64) {
         self.transition(watcher, State::Parked);
         let parked = self.watchers.at_mut(watcher);

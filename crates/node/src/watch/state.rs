@@ -1,25 +1,26 @@
-//! The states of a watcher, and the one function that takes it from one to another.
+//! Defines the states of a watcher and the single function that changes them.
 
 use super::table::{Place, Watcher};
 use super::{Hub, LIVE};
 
-/// What a watcher is doing. One is *behind* from when it is parked until it is live again.
+/// The state of a watcher. A watcher is *behind* from the time it is parked until it is live again.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum State {
-    /// In no list: new, about to be removed, or between two other states. No call of the hub leaves one like this.
+    /// In no list: new, about to be removed, or between two states. No watcher is in this state when a hub method
+    /// returns.
     Unplaced { behind: bool },
-    /// Misses nothing that the hub was told, and is sent each change as it comes. etcd calls it synced.
+    /// Up to date with the hub, and sent each change as it arrives. etcd calls this synced.
     Live,
-    /// Reads what it missed, together with the others of this group. etcd calls it unsynced.
+    /// Reading missed changes along with the rest of its group. etcd calls this unsynced.
     CatchingUp { group: u8, behind: bool },
-    /// Waits until its stream takes more output. etcd calls it a victim.
+    /// Waiting for its stream to accept more output. etcd calls this a victim.
     Parked,
-    /// Canceled, because changes it wanted were compacted. Keeps its id until the client cancels it, as in etcd.
+    /// Canceled because it needed compacted changes. It keeps its ID until the client cancels it, as in etcd.
     Compacted,
 }
 
 impl State {
-    /// The group whose targets it is in.
+    /// Returns the group whose targets include the watcher.
     fn group(self) -> Option<usize> {
         match self {
             State::Live => Some(usize::from(LIVE)),
@@ -28,27 +29,27 @@ impl State {
         }
     }
 
-    /// Whether it counts as slow: it rests in a state that is not live.
+    /// Returns whether the watcher counts as slow: it is placed but not live.
     pub(super) fn is_slow(self) -> bool {
         matches!(self, State::CatchingUp { .. } | State::Parked | State::Compacted)
     }
 
-    /// Whether it was parked and has not been live since.
+    /// Returns whether the watcher was parked and has not been live since.
     pub(super) fn is_behind(self) -> bool {
         matches!(self, State::Parked | State::CatchingUp { behind: true, .. } | State::Unplaced { behind: true })
     }
 }
 
 impl Hub {
-    /// Takes a watcher from its state to another: out of one list, into the next, and from count to count.
+    /// Moves a watcher to a new state, updating the lists and counters.
     ///
-    /// Nothing else changes a watcher's state and place, a stream's list of parked watchers, or the counts `slow` and
-    /// `behind`. So each count is always the number of watchers whose state says so.
+    /// No other code changes a watcher's state or place, a stream's parked list, or the `slow` and `behind` counters.
+    /// The counters therefore always match the watchers' states.
     pub(super) fn transition(&mut self, watcher: u32, to: State) {
         let Watcher { stream, state: from, place, .. } = *self.watchers.at(watcher);
         let owner = self.streams.at_mut(stream);
 
-        // The last one of the list moves to where this one was.
+        // The last watcher in the list takes the removed one's position.
         let moved = match from.group() {
             Some(group) => self.groups[group].targets.remove(place),
             None if from == State::Parked => {

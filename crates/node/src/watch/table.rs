@@ -1,4 +1,4 @@
-//! The streams and watchers of a hub.
+//! Defines the streams and watchers of a hub, and the slab that stores them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,87 +6,87 @@ use std::sync::Arc;
 use super::state::State;
 use super::targets::{Keys, Targets};
 
-/// Names a stream of one hub, until it is closed.
+/// Identifies a stream within one hub, until the stream is closed.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct StreamKey(pub u32);
 
-/// Puts are not wanted (W-8).
+/// Filter out puts (W-8).
 pub(super) const NO_PUT: u8 = 1;
-/// Deletes are not wanted (W-8).
+/// Filter out deletes (W-8).
 pub(super) const NO_DELETE: u8 = 1 << 1;
-/// Events carry the pair they replaced (W-9).
+/// Include the previous key-value pair in events (W-9).
 pub(super) const PREV_KV: u8 = 1 << 2;
-/// The flags that decide which events a watcher is sent, and their bytes.
+/// The flags that affect which events a watcher receives and how they are encoded.
 pub(super) const VARIANT: u8 = NO_PUT | NO_DELETE | PREV_KV;
-/// Large responses are split (W-10).
+/// Split large responses (W-10).
 pub(super) const FRAGMENT: u8 = 1 << 3;
-/// Progress is told in intervals (W-16).
+/// Send periodic progress notifications (W-16).
 pub(super) const NOTIFY: u8 = 1 << 4;
-/// No event went out since the last interval began.
+/// No event has been sent in the current notification interval.
 pub(super) const QUIET: u8 = 1 << 5;
 
-/// Where a watcher stands in the list that its state puts it in.
+/// A watcher's position in the list for its state.
 #[derive(Copy, Clone, Debug, Default)]
 pub(super) struct Place {
-    /// The target of its group; 0 in a stream's list of parked watchers.
+    /// The target within its group, or 0 in a stream's parked list.
     pub(super) target: u32,
     /// The position in the list.
     pub(super) at: u32,
 }
 
-/// One watcher. Its cursor is `from`, or its group's if that is further.
+/// A watcher. Its cursor is the greater of `from` and its group's cursor.
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) stream: u32,
     pub(super) id: i64,
-    /// The start revision the client asked for, 0 if none.
+    /// The start revision that the client requested, or 0.
     pub(super) start: i64,
-    /// Changes below this revision are not sent: they are not wanted, or were sent already.
+    /// Changes before this revision are skipped, because they were not requested or have been sent.
     pub(super) from: i64,
     pub(super) keys: Arc<Keys>,
     pub(super) flags: u8,
-    /// Written by [`super::Hub::transition`] alone, like `place`.
+    /// Only [`super::Hub::transition`] writes this field and `place`.
     pub(super) state: State,
     pub(super) place: Place,
 }
 
-/// One stream of a client.
+/// A client's watch stream.
 #[derive(Debug, Default)]
 pub(super) struct Stream {
-    /// Slots by watch id.
+    /// Watcher slots by watch ID.
     pub(super) watchers: BTreeMap<i64, u32>,
-    /// Where the search for the next id of our choosing begins.
+    /// The first candidate for the next automatically assigned ID.
     pub(super) next_id: i64,
-    /// The front has more of its output than it likes.
+    /// Whether the frontend is applying backpressure.
     pub(super) full: bool,
-    /// Watchers that wait for the stream to take more.
+    /// Watchers that wait for the stream to accept more output.
     pub(super) parked: Vec<u32>,
-    /// Whether it is in the list of streams to resume.
+    /// Whether the stream is in the hub's `resumable` list.
     pub(super) resuming: bool,
-    /// Watchers that are not live.
+    /// Number of watchers that are not live.
     pub(super) slow: u32,
-    /// Watchers that are parked, or were and have not been live since.
+    /// Number of watchers that were parked and have not been live since.
     pub(super) behind: u32,
-    /// The turn `sent_bytes` is counted in.
+    /// The turn that `sent_bytes` refers to.
     pub(super) turn: u64,
     pub(super) sent_bytes: usize,
-    /// The revision a progress request waits for.
+    /// The revision that a pending progress request waits for.
     pub(super) asked: Option<i64>,
-    /// Watchers with progress notifications.
+    /// Number of watchers with progress notifications.
     pub(super) notified: u32,
-    /// Time between notifications, milliseconds.
+    /// Interval between notifications, in milliseconds.
     pub(super) notify_every_ms: u64,
-    /// When they are due; in the hub's list of times.
+    /// When the next notification is due. Mirrored in the hub's `notify` set.
     pub(super) notify_at_ms: Option<u64>,
 }
 
 impl Stream {
-    /// Whether it may be sent more in this turn.
+    /// Returns whether the stream can accept more output in this turn.
     pub(super) fn takes(&self, turn: u64, bytes_max: usize) -> bool {
         !self.full && (self.turn != turn || self.sent_bytes < bytes_max)
     }
 
-    /// Counts what was sent.
+    /// Counts sent bytes against this turn's budget.
     pub(super) fn sent(&mut self, turn: u64, bytes: usize) {
         if self.turn != turn {
             (self.turn, self.sent_bytes) = (turn, 0);
@@ -99,11 +99,11 @@ impl Stream {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub(super) targets: Targets,
-    /// The next revision to look at.
+    /// The next revision to read.
     pub(super) next: i64,
 }
 
-/// Values by the number of their slot. Free slots are used again.
+/// Stores values by slot number and reuses free slots.
 #[derive(Debug)]
 pub(super) struct Slab<T> {
     slots: Vec<Option<T>>,
@@ -125,22 +125,22 @@ impl<T> Slab<T> {
             }
             None => {
                 self.slots.push(Some(value));
-                u32::try_from(self.slots.len() - 1).expect("memory holds fewer than 2^32")
+                u32::try_from(self.slots.len() - 1).expect("the slab has fewer than 2^32 slots")
             }
         }
     }
 
     pub(super) fn remove(&mut self, slot: u32) -> T {
         self.free.push(slot);
-        self.slots[slot as usize].take().expect("a slot is removed once")
+        self.slots[slot as usize].take().expect("the slot to remove is occupied")
     }
 
     pub(super) fn at(&self, slot: u32) -> &T {
-        self.slots[slot as usize].as_ref().expect("slots in use are known by their number")
+        self.slots[slot as usize].as_ref().expect("the slot is occupied")
     }
 
     pub(super) fn at_mut(&mut self, slot: u32) -> &mut T {
-        self.slots[slot as usize].as_mut().expect("slots in use are known by their number")
+        self.slots[slot as usize].as_mut().expect("the slot is occupied")
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,6 +1,6 @@
-//! The keys and ranges that a group of watchers watches, each of them once, with all its watchers.
+//! Indexes a group's watchers by target, which is a distinct watched key or range.
 //!
-//! Changes are matched against targets, not watchers, so a thousand watchers of one key cost one look-up.
+//! Changes are matched against targets rather than watchers, so a thousand watchers of one key cost one lookup.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use super::intervals::{End, Intervals};
 use super::table::Place;
 
-/// The keys a watcher wants to hear of.
+/// The keys that a watcher watches.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Keys {
     /// One key.
     One(Bytes),
-    /// From a key to an end.
+    /// A key range.
     Span(Bytes, End),
 }
 
@@ -23,7 +23,7 @@ pub(super) enum Keys {
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) keys: Arc<Keys>,
-    /// Slots of the watchers, in no order that matters.
+    /// Slots of the watchers, in no particular order.
     pub(super) watchers: Vec<u32>,
     /// Positions of the changes that matched, ascending.
     pub(super) hits: Vec<u32>,
@@ -32,23 +32,23 @@ pub(super) struct Target {
 /// The targets of one group.
 #[derive(Debug, Default)]
 pub(super) struct Targets {
-    /// Only for look-ups. Nothing iterates over it, because the order of a hash map must not be seen.
+    /// Used only for lookups. Never iterate over it, because hash order would make the hub nondeterministic.
     exact: HashMap<Bytes, u32>,
     ranges: Intervals,
     slots: Vec<Target>,
     free: Vec<u32>,
-    /// Targets with hits, in the order of their first.
+    /// Targets with hits, in order of their first hit.
     touched: Vec<u32>,
     watchers: usize,
 }
 
 impl Targets {
-    /// Number of watchers.
+    /// Returns the number of watchers.
     pub(super) fn len(&self) -> usize {
         self.watchers
     }
 
-    /// Adds a watcher. Returns its place and the target's own copy of the keys.
+    /// Adds a watcher. Returns its place and the target's shared copy of the keys.
     pub(super) fn add(&mut self, keys: &Arc<Keys>, watcher: u32) -> (Place, Arc<Keys>) {
         let found = match &**keys {
             Keys::One(key) => self.exact.get(key).copied(),
@@ -81,7 +81,7 @@ impl Targets {
         slot
     }
 
-    /// Removes the watcher at `place`. Returns the watcher that has that place now, if any.
+    /// Removes the watcher at `place`. Returns the watcher that moved into that place, if any.
     pub(super) fn remove(&mut self, place: Place) -> Option<u32> {
         let target = &mut self.slots[place.target as usize];
         target.watchers.swap_remove(place.at as usize);
@@ -98,12 +98,12 @@ impl Targets {
         moved
     }
 
-    /// Whether anyone watches this key.
+    /// Returns whether any target matches this key.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         self.exact.contains_key(key) || self.ranges.covers(key)
     }
 
-    /// Notes that the change at `position` is one of `key`.
+    /// Records the change at `position` as a hit on every target that matches `key`.
     pub(super) fn hit(&mut self, key: &[u8], position: u32) {
         let Targets { exact, ranges, slots, touched, .. } = self;
         let mut note = |slot: u32| {
@@ -124,18 +124,18 @@ impl Targets {
         std::mem::take(&mut self.touched)
     }
 
-    /// Gives the list back, to be used again.
+    /// Takes back the list from `take_touched`, to reuse its allocation.
     pub(super) fn recycle(&mut self, mut touched: Vec<u32>) {
         touched.clear();
         self.touched = touched;
     }
 
-    /// A target by its slot.
+    /// Returns the target in `slot`.
     pub(super) fn target(&mut self, slot: u32) -> &mut Target {
         &mut self.slots[slot as usize]
     }
 
-    /// The slots of all watchers, in an order that depends on nothing but the calls made before.
+    /// Returns the slots of all watchers, in a deterministic order.
     pub(super) fn all(&self) -> Vec<u32> {
         self.slots.iter().flat_map(|target| target.watchers.iter().copied()).collect()
     }

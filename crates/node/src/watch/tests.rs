@@ -1,4 +1,4 @@
-//! Tests of the hub: contract rows one by one, and a naive model under random load.
+//! Tests the hub against individual contract rows, and against a naive model under random load.
 
 mod model;
 mod rows;
@@ -19,7 +19,7 @@ use crate::event::EventBatch;
 
 const ORIGIN: Origin = Origin { cluster_id: 11, member_id: 12, term: 3 };
 
-/// What the clients have been sent.
+/// The responses that clients have received.
 #[derive(Default)]
 struct Received {
     streams: BTreeMap<StreamKey, Vec<WatchResponse>>,
@@ -37,13 +37,13 @@ impl Sink for Received {
     }
 }
 
-/// A store and one hub over it.
+/// A store and its hub.
 struct World {
     vfs: MemoryVfs,
     store: Store,
     hub: Hub,
     received: Received,
-    /// Changes that the hub was not told of yet.
+    /// Changes not yet delivered to the hub.
     waiting: Vec<EventRec>,
     applied_index: u64,
 }
@@ -58,7 +58,7 @@ impl World {
         World { vfs, store, hub, received: Received::default(), waiting: Vec::new(), applied_index: 0 }
     }
 
-    /// One transaction, not yet told to the hub.
+    /// Commits a transaction without delivering it to the hub.
     fn write(&mut self, f: impl FnOnce(&mut WriteTxn<'_>)) {
         let mut txn = self.store.begin();
         f(&mut txn);
@@ -71,7 +71,7 @@ impl World {
         self.hub.begin_turn(&view, self.applied_index, ORIGIN);
     }
 
-    /// What is waiting, on its way to the hub.
+    /// Takes the undelivered changes as a batch.
     fn batch(&mut self) -> Arc<EventBatch> {
         let events = std::mem::take(&mut self.waiting);
         Arc::new(EventBatch { events, revision: self.store.revision(), applied_index: self.applied_index })
@@ -81,7 +81,7 @@ impl World {
         self.hub.deliver(batch, &mut self.received);
     }
 
-    /// Publishes and tells the hub what is waiting.
+    /// Publishes the view and delivers the pending changes.
     fn tell(&mut self) {
         self.publish();
         let batch = self.batch();
@@ -108,7 +108,7 @@ impl World {
         self.hub.create(stream, create, &mut self.received);
     }
 
-    /// Turns until nothing is left to do.
+    /// Runs turns until no work remains.
     fn settle(&mut self) {
         for _ in 0..100_000 {
             if !self.hub.pending() {
@@ -133,7 +133,7 @@ fn over(key: &str, end: &str) -> Create {
     Create { range_end: Bytes::copy_from_slice(end.as_bytes()), ..on(key) }
 }
 
-/// A response as one line.
+/// Formats a response as one line.
 fn line(response: &WatchResponse) -> String {
     let mut line = format!("{}@{}", response.watch_id, response.header.as_ref().map_or(-1, |header| header.revision));
     if response.created {

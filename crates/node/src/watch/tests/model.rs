@@ -1,6 +1,6 @@
-//! A store and its hub under random writes, compactions and watchers, against a model that knows nothing but a list of
-//! changes. Every bound is tiny, so that watchers are parked, catch up from ring and history, and meet compactions all
-//! the time.
+//! Runs random writes, compactions and watchers against a hub, and compares the results with a model that is just a
+//! list of changes. All limits are tiny, so watchers are constantly parked, catch up from the ring and from history,
+//! and hit compactions.
 
 use cetera_proto::mvccpb::{Event, KeyValue};
 use cetera_rng::Rng;
@@ -12,12 +12,12 @@ fn key(rng: &mut Rng) -> String {
     format!("k{}", rng.below(12))
 }
 
-/// What one watcher should have seen, and has.
+/// The model's view of one watcher.
 struct Watched {
     create: Create,
-    /// The first revision it wants.
+    /// The first revision that it should receive.
     from: i64,
-    /// Position in the list of changes, of the next it should see.
+    /// Position of its next expected change in the list.
     next: usize,
     canceled: bool,
     compacted: bool,
@@ -62,7 +62,7 @@ impl Watched {
         inside && !filtered && revision_of(event) >= self.from
     }
 
-    /// The next change it should be told of.
+    /// Returns the next change that the watcher should receive.
     fn peek<'a>(&mut self, changes: &'a [Event]) -> Option<&'a Event> {
         while let Some(event) = changes.get(self.next) {
             if self.wants(event) {
@@ -101,7 +101,7 @@ impl Model {
         }
     }
 
-    /// One transaction on the store and on the list.
+    /// Applies one random transaction to both the store and the model.
     fn transaction(&mut self) {
         let mut operations = Vec::new();
         for _ in 0..=self.rng.below(4) {
@@ -173,11 +173,11 @@ impl Model {
             progress_notify: self.rng.chance(30),
             ..over(&key, &range_end)
         };
-        // The view may be ahead of what the hub was told.
+        // The view may be ahead of the changes delivered to the hub.
         self.world.publish();
         self.world.create(stream, create.clone());
         let created = self.world.received.streams[&stream].last().expect("a creation is answered").clone();
-        // A start below the watermark is canceled in the same breath.
+        // A watcher that starts at a compacted revision is canceled immediately.
         let id = created.watch_id;
         let from = if start_revision == 0 { current + 1 } else { start_revision };
         let watched = Watched { create, from, next: 0, canceled: false, compacted: false };
@@ -185,7 +185,7 @@ impl Model {
         self.check();
     }
 
-    /// Cancels one that ran into a compaction, as clients do, or else any.
+    /// Cancels a compacted watcher, as clients do, or else a random one.
     fn cancel(&mut self) {
         let open = || self.watched.iter().filter(|(_, watched)| !watched.canceled);
         let compacted = open().find(|(_, watched)| watched.compacted).map(|(key, _)| *key);
@@ -232,7 +232,7 @@ impl Model {
             _ if self.rng.chance(40) => self.leave_and_come_back(),
             _ if self.rng.chance(40) => self.rest(),
             _ => {
-                // A snapshot: the hub is not told of what is in it.
+                // Simulate a snapshot, whose changes are never delivered to the hub.
                 self.transaction();
                 self.world.waiting.clear();
                 self.transaction();
@@ -244,7 +244,7 @@ impl Model {
         self.counts.parked += usize::from(self.world.hub.stats().slow > 0);
     }
 
-    /// What the hub counts is what its watchers' states say.
+    /// Checks that the hub's counters match its watchers' states.
     fn check_counts(&self) {
         let hub = &self.world.hub;
         let mut slow = 0;
@@ -268,8 +268,8 @@ impl Model {
         self.world.tell();
     }
 
-    /// All streams end, nobody tells the hub of what comes then, and new streams are opened. What was on its way when
-    /// the last stream ended, or when the front wanted changes again, still arrives, late.
+    /// Closes all streams, makes changes that the hub never receives, and opens new streams. Batches that were in
+    /// flight when the last stream closed, or when the frontend resubscribed, arrive late.
     fn leave_and_come_back(&mut self) {
         let mut late = Vec::new();
         for stream in std::mem::take(&mut self.streams) {
@@ -314,7 +314,7 @@ impl Model {
         }
     }
 
-    /// Holds everything that was received since the last time against the list.
+    /// Checks the responses received since the last call against the model.
     fn check(&mut self) {
         let compacted = self.world.hub.view.compacted();
         let store = self.world.store.revision();
@@ -369,7 +369,7 @@ impl Model {
         }
     }
 
-    /// Progress at a revision means that everything up to it was sent.
+    /// Checks that all changes up to a progress response's revision were sent.
     fn check_progress(&mut self, stream: StreamKey, id: Option<i64>, response: &WatchResponse) {
         let revision = response.header.as_ref().expect("responses have headers").revision;
         assert!(response.events.is_empty());
@@ -384,7 +384,7 @@ impl Model {
         }
     }
 
-    /// All streams take again what they are sent, and nobody is left behind.
+    /// Drains all streams and lets every watcher catch up.
     fn rest(&mut self) {
         self.full.clear();
         for stream in self.streams.clone() {
@@ -430,7 +430,7 @@ fn every_watcher_gets_what_the_model_gets() {
         total.came_back += counts.came_back;
         total.finished += counts.finished;
     }
-    // The load reached what it is meant to reach.
+    // Check that the workload exercised every scenario.
     assert!(total.events > 100_000, "{} events", total.events);
     assert!(total.previous > 10_000, "{} previous pairs", total.previous);
     assert!(total.compacted > 100, "{} compacted", total.compacted);

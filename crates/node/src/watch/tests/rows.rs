@@ -1,4 +1,4 @@
-//! The rows of the contract's section on watches.
+//! Tests the watch rows of the contract.
 
 use super::*;
 
@@ -180,7 +180,7 @@ fn w6_a_compacted_start_is_created_then_canceled_with_header_revision_0() {
     assert_eq!(lines(&responses), ["0@6 created", "0@0 canceled compact=4", "1@6 created", "1@6 a=2:4 a=3:5 a=4:6"]);
     let header = responses[1].header.as_ref().unwrap();
     assert_eq!((header.cluster_id, header.member_id, header.raft_term), (11, 12, 3));
-    // The id stays taken until the client cancels it.
+    // The ID stays in use until the client cancels the watcher.
     world.create(stream, Create { watch_id: 0, ..on("a") });
     world.hub.cancel(stream, 0, &mut world.received);
     world.hub.cancel(stream, 0, &mut world.received);
@@ -250,7 +250,7 @@ fn w9_previous_pairs() {
     world.take(stream);
     world.create(stream, Create { prev_kv: true, start_revision: 6, ..on("a") });
     world.settle();
-    // What was before the watermark is gone.
+    // Values from before the compacted revision are gone.
     assert_eq!(said(&mut world, stream), ["1@7 created", "1@7 a=4:6 a=5:7(4:6)"]);
 }
 
@@ -278,7 +278,7 @@ fn w10_large_responses_come_in_parts() {
     };
     assert_eq!(shape(0), [(3, true, true), (3, true, true), (1, false, true)]);
     assert_eq!(shape(1), [(7, false, false)]);
-    // One event alone is never split, and marks nothing.
+    // A single event is never split or marked as a fragment.
     world.put("a", &"y".repeat(5_000));
     let responses = world.take(stream);
     assert_eq!(responses.iter().map(|r| (r.events.len(), r.fragment)).collect::<Vec<_>>(), [(1, false), (1, false)]);
@@ -286,7 +286,7 @@ fn w10_large_responses_come_in_parts() {
 
 #[test]
 fn w10_parts_fill_up_to_the_limit_and_not_beyond() {
-    // Header and id, then events of 100 bytes each with tag and length: the limit itself is too much.
+    // The header and ID, then 100 bytes per event including tag and length. A response of exactly the limit is split.
     let event = |i: u8| {
         let mut event = vec![(11 << 3) | 2, 98];
         event.extend_from_slice(&[i; 98]);
@@ -364,7 +364,7 @@ fn w15_progress_of_a_stream() {
     world.create(stream, on("a"));
     world.create(stream, Create { start_revision: 4, ..on("b") });
     world.hub.progress(stream, &mut world.received);
-    // A start in the future: no answer until the store is there.
+    // With a future start revision, there is no response until the store reaches it.
     assert_eq!(said(&mut world, stream), ["0@2 created", "1@2 created"]);
     world.put("x", "1");
     world.put("x", "2");
@@ -387,7 +387,7 @@ fn w15_progress_waits_for_events_under_way() {
     assert_eq!(said(&mut world, stream), ["0@1 created"]);
     world.tell();
     assert_eq!(said(&mut world, stream), ["0@2 a=1:2", "-1@2"]);
-    // Answered once.
+    // The request gets only one response.
     world.put("b", "1");
     assert_eq!(said(&mut world, stream), Vec::<String>::new());
 }
@@ -444,10 +444,10 @@ fn w16_progress_notifications() {
     world.take(stream);
     world.hub.tick(999, &mut world.received);
     assert_eq!(said(&mut world, stream), Vec::<String>::new());
-    // At most a tenth later.
+    // Jitter adds at most 10%.
     world.hub.tick(1_100, &mut world.received);
     assert_eq!(said(&mut world, stream), ["0@1"]);
-    // An event in the interval stands for it.
+    // An event during the interval suppresses the notification.
     world.put("a", "1");
     world.hub.tick(2_300, &mut world.received);
     assert_eq!(said(&mut world, stream), ["0@2 a=1:2", "1@2 a=1:2"]);
@@ -516,7 +516,7 @@ fn w21_missing_changes_are_read_from_history() {
     world.put("a", "1");
     world.put("a", "2");
     world.write(|txn| _ = txn.put(b"a", b"3", 0));
-    // A snapshot brought this one; nobody told the hub.
+    // This change came from a snapshot and was never delivered to the hub.
     world.waiting.clear();
     world.put("a", "4");
     world.settle();
@@ -554,7 +554,7 @@ fn a_hub_without_streams_need_not_be_told() {
 fn a_hub_that_begins_anew_is_not_misled_by_what_was_under_way() {
     let (mut world, gone) = world();
     world.put("a", "1");
-    // Of a state that was ahead, then replaced; the last stream ended before any of it arrived.
+    // These batches come from a state that was ahead and then replaced. The last stream closed before they arrived.
     let ahead = EventBatch { events: vec![], revision: 9, applied_index: world.applied_index + 1 };
     let replaced = EventBatch { events: vec![], revision: 1, applied_index: world.applied_index + 2 };
     world.applied_index += 2;
@@ -604,7 +604,7 @@ fn what_waited_while_its_state_was_replaced_is_not_told() {
 }
 
 #[test]
-#[should_panic(expected = "the view with a change is published before the change")]
+#[should_panic(expected = "a change was delivered before its view was published")]
 fn a_change_before_its_view_is_refused() {
     let (mut world, _stream) = world();
     world.write(|txn| _ = txn.put(b"a", b"1", 0));
@@ -640,12 +640,12 @@ fn who_is_nearly_there_waits_for_nobody_who_reads_history() {
     for i in 0..12_000 {
         world.put("a", &i.to_string());
     }
-    // As many as read at the same time, too far apart to read together, and one more.
+    // One more watcher than there are history groups, all too far apart to share a group.
     for start_revision in (2..12_000).step_by(1_200) {
         world.create(readers, Create { start_revision, ..on("a") });
     }
     world.create(late, Create { start_revision: 11_999, ..on("a") });
-    // One change a turn.
+    // Read one change per turn.
     let told: Vec<String> = (0..3)
         .flat_map(|_| {
             world.publish();
