@@ -1,4 +1,4 @@
-// Compares the page with the one that is in the server's crate, or puts it there (--write).
+// Compares the build output with the bundle embedded in crates/console. With --write, updates the bundle.
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
 
@@ -14,7 +14,7 @@ for (const name of readdirSync(built)) {
   const compressed = gzipSync(content, { level: 9 });
   bytes += compressed.length;
   const place = new URL(`${name}.gz`, kept);
-  // What is inside counts: another version of the library may compress otherwise.
+  // Compare decompressed content, because gzip output varies between zlib versions.
   if (existsSync(place) && gunzipSync(readFileSync(place)).equals(content)) continue;
   behind.push(name);
   if (write) {
@@ -22,9 +22,9 @@ for (const name of readdirSync(built)) {
     writeFileSync(place, compressed);
   }
 }
-if (bytes > BYTES_MAX) throw new Error(`the page has ${bytes} bytes compressed, and may have ${BYTES_MAX}`);
+if (bytes > BYTES_MAX) throw new Error(`the bundle is ${bytes} bytes compressed; the limit is ${BYTES_MAX}`);
 if (behind.length > 0 && !write) {
-  console.error(`the server's copy of ${behind.join(", ")} is not what console/ builds: cargo xtask console --write`);
+  console.error(`the embedded bundle is out of date (${behind.join(", ")}); run: cargo xtask console --write`);
   process.exit(1);
 }
-console.log(`the page is current: ${bytes} bytes compressed`);
+console.log(`the embedded bundle is up to date: ${bytes} bytes compressed`);

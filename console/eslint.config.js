@@ -14,7 +14,7 @@ export default ts.config(
       "react-hooks/exhaustive-deps": "error",
       "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
       "@typescript-eslint/no-confusing-void-expression": ["error", { ignoreArrowShorthand: true }],
-      // The server's text never becomes markup.
+      // Data from the server must never be interpreted as markup.
       "no-restricted-properties": ["error", { property: "innerHTML" }, { property: "outerHTML" }],
       "no-restricted-syntax": [
         "error",

@@ -1,6 +1,6 @@
 import { defineConfig } from "vite";
 
-// While developing, everything but the page comes from a real server.
+// In development, API requests are proxied to a real server.
 const server = process.env["CETERA"] ?? "http://127.0.0.1:2379";
 
 export default defineConfig({
@@ -10,7 +10,7 @@ export default defineConfig({
     target: "es2022",
     modulePreload: { polyfill: false },
     assetsInlineLimit: 0,
-    // Names that stay: the server tells browsers by a hash whether what they have is current.
+    // File names are fixed, because the server uses ETags for cache validation.
     rolldownOptions: {
       output: { entryFileNames: "console.js", chunkFileNames: "[name].js", assetFileNames: "console[extname]" },
     },

@@ -18,10 +18,10 @@ beforeEach(() => server.call("/v3/kv/deleterange", { key: "AA==", range_end: "AA
 const row = (page: Page, name: string) => page.getByRole("treeitem", { name });
 const dialog = (page: Page) => page.getByRole("dialog");
 
-describe("a folder is deleted", () => {
+describe("deleting a folder", () => {
   const fill = async () => {
     for (const name of ["a", "b", "c", "d/e"]) await server.put(`/config/web/${name}`, "12345");
-    // Neighbours on both sides of the prefix.
+    // These keys sort just before and after the prefix.
     for (const name of ["/config/web", "/config/web.old", "/config/web0", "/config/x/y"]) await server.put(name, "");
   };
   const left = async (...names: string[]) => {
@@ -29,7 +29,7 @@ describe("a folder is deleted", () => {
     return names.filter((_, at) => values[at] !== undefined);
   };
 
-  test("with all that is in it, and nothing else", async () => {
+  test("removes its keys and no others", async () => {
     await fill();
     const page = await open(browser, `${server.url}/ui/`);
     await row(page, "web/").hover();
@@ -40,7 +40,7 @@ describe("a folder is deleted", () => {
     await dialog(page).getByText(`4 keys with this prefix, ${bytes} B.`).waitFor();
     await expectAccessible(page);
     const run = dialog(page).getByRole("button", { name: "Delete 4 keys" });
-    const name = dialog(page).getByLabel("type the folder's name");
+    const name = dialog(page).getByLabel("type the folder name");
     for (const wrong of ["/config/we", "/config/web"]) {
       await name.fill(wrong);
       expect(await run.isDisabled()).toBe(true);
@@ -56,7 +56,7 @@ describe("a folder is deleted", () => {
     expectNoComplaint(page);
   });
 
-  test("by keyboard, and not if keys were added meanwhile", async () => {
+  test("works by keyboard and aborts if keys were added", async () => {
     await fill();
     const page = await open(browser, `${server.url}/ui/#/keys//config/x/y`);
     await row(page, "y").and(page.locator("[aria-selected=true]")).waitFor();
@@ -71,14 +71,14 @@ describe("a folder is deleted", () => {
     await dialog(page).getByText("1 key with this prefix").waitFor();
     await server.put("/config/x/z", "");
     await dialog(page).getByRole("button", { name: "Delete 1 key" }).click();
-    await dialog(page).getByText("Nothing was deleted: keys were added meanwhile.").waitFor();
+    await dialog(page).getByText("Nothing was deleted because keys were added").waitFor();
     expect(await left("/config/x/y", "/config/x/z")).toEqual(["/config/x/y", "/config/x/z"]);
     await dialog(page).getByRole("button", { name: "Delete 2 keys" }).click();
     await dialog(page).waitFor({ state: "detached" });
     expect(await left("/config/x/y", "/config/x/z")).toEqual([]);
   });
 
-  test("on a phone", async () => {
+  test("works on a phone", async () => {
     await fill();
     const phone = { viewport: { width: 390, height: 780 }, hasTouch: true, isMobile: true, locale: "zh-CN" };
     const page = await open(browser, `${server.url}/ui/`, phone);
@@ -107,24 +107,24 @@ test("a closing dialog returns the focus before another key can be pressed", asy
   expect(await seen.evaluate(({ focused }) => focused)).toBe("tree");
 });
 
-test("long values that are not text are replaced by a file", async () => {
+test("a large binary value is replaced by uploading a file", async () => {
   const [before, after] = [Buffer.alloc(1_000_000, 0xfe), Buffer.from([0, 1, 0xff])];
   await server.put("/binary", before);
   const page = await open(browser, `${server.url}/ui/#/keys//binary`);
   await page.getByRole("button", { name: "Edit" }).click();
   expect(await dialog(page).getByRole("textbox").count()).toBe(0);
-  const file = dialog(page).getByLabel("A file to take its place");
+  const file = dialog(page).getByLabel("Upload a replacement file");
   await file.setInputFiles({ name: "new.bin", mimeType: "application/octet-stream", buffer: after });
   await dialog(page).getByRole("button", { name: "Save" }).click();
   await page.getByText("000000 00 01 ff").waitFor();
   const { kvs } = await server.call<{ kvs: { value: string }[] }>("/v3/kv/range", { key: base64("/binary") });
   expect(kvs[0]?.value).toBe(base64(after));
-  // Short ones are typed.
+  // A short binary value is edited as hex.
   await page.getByRole("button", { name: "Edit" }).click();
   expect(await dialog(page).getByRole("textbox").inputValue()).toBe("00 01 ff");
 });
 
-test("what was typed outlives the login, for who typed it", async () => {
+test("an unsaved edit survives an expired token, for the same user only", async () => {
   await server.put("/team/plan", "ours");
   await server.put("/secret/plan", "theirs");
   for (const name of ["root", "ann", "bob"]) await server.call("/v3/auth/user/add", { name, password: name });
@@ -145,11 +145,11 @@ test("what was typed outlives the login, for who typed it", async () => {
   try {
     const page = await open(browser, `${server.url}/ui/#/keys//team/plan`);
     const logIn = async (name: string, password = name) => {
-      await page.getByLabel("User").fill(name);
+      await page.getByLabel("Username").fill(name);
       await page.getByLabel("Password").fill(password);
       await page.getByRole("button", { name: "Log in" }).click();
     };
-    // Another password ends the logins with the old one.
+    // Changing the password invalidates the user's tokens.
     const endLogin = (name: string, password: string) =>
       server.call("/v3/auth/user/changepw", { name, password }, { authorization });
     const value = dialog(page).getByRole("textbox", { name: "Value" });
@@ -173,11 +173,11 @@ test("what was typed outlives the login, for who typed it", async () => {
     await page.getByRole("region", { name: "Value" }).getByText("a long text").waitFor();
     expect(await dialog(page).count()).toBe(0);
 
-    // What a role forbids is said, and nothing is lost.
+    // A denied delete shows an error and removes nothing.
     await row(page, "/secret/").hover();
     await row(page, "/secret/").getByRole("button", { name: "Delete folder" }).click();
     await dialog(page).getByRole("button", { name: "Delete 1 key" }).click();
-    await dialog(page).getByText("Your roles do not allow this.").waitFor();
+    await dialog(page).getByText("Permission denied.").waitFor();
   } finally {
     await server.call("/v3/auth/disable", {}, { authorization });
   }

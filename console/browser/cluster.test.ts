@@ -17,7 +17,7 @@ afterAll(async () => {
   await Promise.all(servers.map((server) => server.end()));
 });
 
-/** The cluster's page of the member that leads, or of another one. */
+/** Opens the cluster view on the leader or on a follower. */
 async function at(leads: boolean): Promise<Page> {
   const first = await leader(servers);
   const server = leads ? first : servers.find((other) => other !== first);
@@ -26,50 +26,50 @@ async function at(leads: boolean): Promise<Page> {
 
 const member = (page: Page, text: string) => page.getByRole("row").filter({ hasText: text });
 
-test("the leader knows how far the others are", async () => {
+test("the leader shows replication lag", async () => {
   const page = await at(true);
-  await member(page, "(this one)").getByText("leader", { exact: true }).waitFor();
+  await member(page, "(this member)").getByText("Leader", { exact: true }).waitFor();
   await expect.poll(() => member(page, "0 entries").count()).toBe(2);
-  // Nearly all is in one folder, so that is what is shown first.
+  // One folder holds almost all the data, so the treemap starts there.
   await page.getByRole("button", { name: /^one ?20 kB/ }).waitFor();
-  await page.getByRole("navigation", { name: "Folder" }).getByRole("button", { name: "/", exact: true }).click();
+  await page.getByRole("navigation", { name: "Folder path" }).getByRole("button", { name: "/", exact: true }).click();
   await page.getByRole("button", { name: /^large\/folder\/ ?20 kB/ }).waitFor();
-  await page.getByRole("img", { name: "Requests" }).waitFor();
+  await page.getByRole("img", { name: "Requests", exact: true }).waitFor();
   await expectAccessible(page);
   expectNoComplaint(page);
 });
 
-test("another member says who knows", async () => {
+test("a follower links to the leader's console", async () => {
   const page = await at(false);
-  await page.getByText("The leader's page shows how far the others are").waitFor();
+  await page.getByText("To see replication lag, open the leader's console").waitFor();
   const link = page.getByRole("link", { name: /^m\d$/ });
   expect(await link.getAttribute("href")).toBe(`${(await leader(servers)).url}/ui/#/cluster`);
-  expect(await page.getByRole("button", { name: "Let it lead" }).count()).toBe(0);
+  expect(await page.getByRole("button", { name: "Transfer leadership" }).count()).toBe(0);
 });
 
-test("leadership moves", async () => {
+test("leadership can be transferred", async () => {
   const page = await at(true);
-  await page.getByRole("button", { name: "Let it lead" }).first().click();
-  await page.getByText("Another member leads").waitFor();
-  await member(page, "(this one)").getByText("follower").waitFor();
+  await page.getByRole("button", { name: "Transfer leadership" }).first().click();
+  await page.getByText("Leadership transferred").waitFor();
+  await member(page, "(this member)").getByText("Follower").waitFor();
 });
 
-test("a snapshot is saved, and history is let go of", async () => {
+test("a snapshot can be downloaded and history compacted", async () => {
   const page = await at(true);
   const download = page.waitForEvent("download");
-  await page.getByRole("button", { name: "Save a snapshot" }).click();
+  await page.getByRole("button", { name: "Download snapshot" }).click();
   const file = await readFile(await (await download).path());
-  // etcd's files begin with a page's number and this mark.
+  // The magic number of a bbolt file follows the page header.
   expect(file.readUInt32LE(16)).toBe(0xed0cdaed);
   await page.getByRole("button", { name: "Compact" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Compact" }).click();
-  await page.getByText("Compacted").waitFor();
+  await page.getByText("History compacted").waitFor();
   expectNoComplaint(page);
 });
 
-test("a member without a leader says so, and still shows what it knows", async () => {
+test("a member without a leader shows a warning and serves local data", async () => {
   const [first, ...others] = servers;
-  if (!first) throw new Error("there are three");
+  if (!first) throw new Error("no server was started");
   await Promise.all(others.map((server) => server.kill()));
   const page = await open(browser, `${first.url}/ui/#/cluster`);
   await page.getByRole("banner").getByText("No leader").waitFor();

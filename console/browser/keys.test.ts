@@ -27,30 +27,30 @@ describe("keys", () => {
   };
   const row = (name: string) => page.getByRole("treeitem", { name, exact: false });
 
-  test("an empty store says how to begin, and a key appears by itself", async () => {
+  test("an empty store shows a hint, and a new key appears automatically", async () => {
     await at();
-    await heading(page).getByText("Nothing here yet").waitFor();
+    await heading(page).getByText("No keys yet").waitFor();
     await server.put("greeting", "hello");
     await row("greeting").click();
     await page.getByRole("region", { name: "Value" }).getByText("hello").waitFor();
     expectNoComplaint(page);
   });
 
-  test("a phone shows how to begin, too", async () => {
+  test("the first key can be created on a phone", async () => {
     page = await open(browser, `${server.url}/ui/`, { viewport: { width: 390, height: 780 } });
-    await heading(page).getByText("Nothing here yet").waitFor();
-    await page.getByRole("button", { name: "Write the first key" }).click();
+    await heading(page).getByText("No keys yet").waitFor();
+    await page.getByRole("button", { name: "Create a key" }).click();
     await page.getByLabel("Key", { exact: true }).fill("greeting");
-    await page.getByRole("button", { name: "Create" }).click();
+    await page.getByRole("button", { name: "Create", exact: true }).click();
     await page.getByRole("button", { name: "Back" }).click();
     await row("greeting").waitFor();
   });
 
-  test("a new key begins in the folder that is open", async () => {
+  test("a new key defaults to the current folder", async () => {
     await server.put("/config/web/theme", "dark");
     await server.put("/workers/a", "");
     await at("#/keys//config/web/theme");
-    // The keyboard may do what is offered, and that the page has to ask first.
+    // The shortcut works only after the settings have loaded.
     await page.getByRole("button", { name: "New key" }).waitFor();
     await page.keyboard.press("n");
     const name = page.getByLabel("Key", { exact: true });
@@ -62,7 +62,7 @@ describe("keys", () => {
     expect(await name.inputValue()).toBe("/workers/b");
   });
 
-  test("an edit keeps the ends of lines", async () => {
+  test("an edit preserves line endings", async () => {
     await server.put("/windows.ini", "[a]\r\nb=1\r\n");
     await at("#/keys//windows.ini");
     await page.getByRole("button", { name: "Edit" }).click();
@@ -73,7 +73,7 @@ describe("keys", () => {
     expect(await server.get("/windows.ini")).toBe("[a]\r\nb=1\r\nc=2");
   });
 
-  test("a key's name is copied as it is written", async () => {
+  test("a key name is copied verbatim", async () => {
     await server.put("/config/颜色", "蓝色");
     const permissions = ["clipboard-read", "clipboard-write"];
     page = await open(browser, `${server.url}/ui/#/keys//config/%E9%A2%9C%E8%89%B2`, { permissions });
@@ -85,63 +85,63 @@ describe("keys", () => {
   test("a key is created, edited and deleted", async () => {
     await at();
     await page.getByRole("button", { name: "New key" }).click();
-    await page.getByLabel("Key", { exact: true }).fill("/config/colour");
+    await page.getByLabel("Key", { exact: true }).fill("/config/color");
     await page.getByRole("textbox", { name: "Value" }).fill('{"is":"blue"}');
-    await page.getByRole("button", { name: "Create" }).click();
-    await heading(page).getByText("/config/colour").waitFor();
-    expect(await server.get("/config/colour")).toBe('{"is":"blue"}');
+    await page.getByRole("button", { name: "Create", exact: true }).click();
+    await heading(page).getByText("/config/color").waitFor();
+    expect(await server.get("/config/color")).toBe('{"is":"blue"}');
     await page.keyboard.press("e");
     await page.getByRole("textbox", { name: "Value" }).fill('{"is":"green"}');
     await page.getByRole("button", { name: "Save" }).click();
     await page.getByText('"green"').waitFor();
-    expect(await server.get("/config/colour")).toBe('{"is":"green"}');
+    expect(await server.get("/config/color")).toBe('{"is":"green"}');
     await page.getByRole("button", { name: "Delete" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
-    await page.getByText("There is no such key.").waitFor();
-    expect(await server.get("/config/colour")).toBeUndefined();
+    await page.getByText("Key not found").waitFor();
+    expect(await server.get("/config/color")).toBeUndefined();
     expectNoComplaint(page);
   });
 
-  test("what somebody else wrote meanwhile is not lost", async () => {
-    await server.put("/config/colour", "blue");
-    await at("#/keys//config/colour");
+  test("a concurrent write is not silently overwritten", async () => {
+    await server.put("/config/color", "blue");
+    await at("#/keys//config/color");
     await page.getByRole("button", { name: "Edit" }).click();
     await page.getByRole("textbox", { name: "Value" }).fill("green");
-    await server.put("/config/colour", "red");
+    await server.put("/config/color", "red");
     await page.getByRole("button", { name: "Save" }).click();
-    await page.getByText("Somebody else changed this key").waitFor();
-    expect(await server.get("/config/colour")).toBe("red");
-    await page.getByRole("button", { name: "Save mine" }).click();
+    await page.getByText("Another client modified this key").waitFor();
+    expect(await server.get("/config/color")).toBe("red");
+    await page.getByRole("button", { name: "Overwrite" }).click();
     await page.getByRole("dialog").waitFor({ state: "detached" });
-    expect(await server.get("/config/colour")).toBe("green");
+    expect(await server.get("/config/color")).toBe("green");
   });
 
-  test("a key's past is shown, compared, and brought back", async () => {
+  test("old versions can be viewed, compared and restored", async () => {
     for (const amount of [1, 2, 3]) await server.put("/limits", JSON.stringify({ amount, of: "EUR" }));
     await at("#/keys//limits");
     await page.getByRole("tab", { name: "History" }).click();
     await page.locator("del", { hasText: '"amount": 2' }).waitFor();
     await page.locator("ins", { hasText: '"amount": 3' }).waitFor();
     await page.getByRole("button", { name: "Created" }).click();
-    await page.getByRole("button", { name: "Bring this back" }).click();
+    await page.getByRole("button", { name: "Restore this version" }).click();
     await page.getByRole("button", { name: "Version 4" }).waitFor();
     expect(await server.get("/limits")).toBe('{"amount":1,"of":"EUR"}');
   });
 
-  test("a key that never was has no past", async () => {
+  test("a key that never existed has no history", async () => {
     await at("#/keys//never/written");
-    await page.getByText("There is no such key.").waitFor();
-    await page.getByText("Nothing is kept of its past.").waitFor();
+    await page.getByText("Key not found").waitFor();
+    await page.getByText("No history available.").waitFor();
   });
 
-  test("a search finds a part of a name", async () => {
+  test("a search matches substrings", async () => {
     for (let key = 0; key < 30; key++) await server.put(`/a/${key}/needle-${key}`, "");
     await server.put("/a/hay", "");
     await at();
     await row("a/").waitFor();
     await page.keyboard.press("/");
     await page.keyboard.type("Needle-2");
-    await page.getByText("No key contains this.").waitFor();
+    await page.getByText("No matching keys.").waitFor();
     await page.getByRole("searchbox").fill("needle-2");
     await page.getByText("11 keys found").waitFor();
     await page.keyboard.press("Enter");
@@ -153,7 +153,7 @@ describe("keys", () => {
     expect(await page.title()).toBe("/a/27/needle-27 – Cetera");
   });
 
-  test("of a long name that is found, the end can be read", async () => {
+  test("the end of a long search result is visible", async () => {
     await server.put(`/${"long/".repeat(200)}end`, "");
     await at();
     await page.getByRole("searchbox").fill("end");
@@ -178,7 +178,7 @@ describe("keys", () => {
     await page.keyboard.press("Home");
     if ((await row("k/").getAttribute("aria-expanded")) !== "true") await page.keyboard.press("ArrowRight");
     await row("0000").waitFor();
-    // Rows exist only while they can be seen.
+    // Only the visible rows are rendered.
     expect(await page.getByRole("treeitem").count()).toBeLessThan(100);
     while ((await row("1199").count()) === 0) await page.keyboard.press("End");
     await page.keyboard.press("Enter");
@@ -201,7 +201,7 @@ describe("keys", () => {
     ];
     for (const [key, value] of hostile) await server.put(key, value);
     await at();
-    await page.getByRole("combobox", { name: "What separates folders" }).selectOption(":");
+    await page.getByRole("combobox", { name: "Folder delimiter" }).selectOption(":");
     for (const [key, value] of hostile) {
       await page.evaluate((hash) => (location.hash = hash), `#/keys/${[...Buffer.from(key)].map(escaped).join("")}`);
       const shown = page.getByRole("region", { name: "Value" });
@@ -214,7 +214,7 @@ describe("keys", () => {
     expectNoComplaint(page);
   });
 
-  test("values of a megabyte and of bytes are shown", async () => {
+  test("large and binary values are displayed", async () => {
     await server.put("/large", "0123456789 ".repeat(95_000));
     await server.put("/binary", Buffer.from([0, 1, 2, 0xfe, 0xff]));
     await at("#/keys//large");
@@ -224,23 +224,23 @@ describe("keys", () => {
     await page.getByText("000000 00 01 02 fe ff").waitFor();
   });
 
-  test("a lost connection is shown, and comes back", async () => {
+  test("a lost connection is reported and recovers", async () => {
     await server.put("greeting", "hello");
     await at();
     await row("greeting").waitFor();
     await server.kill();
-    await page.getByRole("banner").getByText("No answer from the server").waitFor();
+    await page.getByRole("banner").getByText("Cannot reach the server").waitFor();
     await row("greeting").click();
-    await page.getByRole("alert").getByText("No answer from the server").waitFor();
+    await page.getByRole("alert").getByText("Cannot reach the server").waitFor();
     await server.run();
-    // Nothing was written meanwhile: that the server is there again is enough.
+    // The view reloads on reconnection, even though the revision is unchanged.
     await page.getByRole("region", { name: "Value" }).getByText("hello").waitFor();
     await server.put("again", "hello");
     await row("again").waitFor();
-    await page.getByRole("banner").getByText("No answer from the server").waitFor({ state: "detached" });
+    await page.getByRole("banner").getByText("Cannot reach the server").waitFor({ state: "detached" });
   });
 
-  test("nothing stands in anybody's way", async () => {
+  test("the keys view passes accessibility checks", async () => {
     await server.put("/config/limits", '{"amount": 1, "on": true, "of": null}');
     for (const colorScheme of ["light", "dark"] as const) {
       page = await open(browser, `${server.url}/ui/#/keys//config/limits`, { colorScheme });
@@ -259,7 +259,7 @@ describe("keys", () => {
 
 const escaped = (byte: number): string => `%${byte.toString(16).padStart(2, "0")}`;
 
-test("read-only offers no change", async () => {
+test("a read-only console hides editing controls and explains how to enable them", async () => {
   const server = await Server.start();
   try {
     await server.put("greeting", "hello");
@@ -270,7 +270,28 @@ test("read-only offers no change", async () => {
     await page.getByRole("treeitem", { name: "folder/" }).click();
     await page.getByRole("tree").press("Delete");
     expect(await page.getByRole("dialog").count()).toBe(0);
-    for (const name of ["Edit", "Delete", "New key"]) expect(await page.getByRole("button", { name }).count()).toBe(0);
+    expect(await page.getByRole("button", { name: /^(Edit|Delete|New key)/ }).count()).toBe(0);
+
+    const help = /restart the server with this flag and reload the page:\s*--console=read-write/;
+    await page.getByRole("button", { name: "Enable editing" }).click();
+    await page.getByRole("dialog", { name: "Enable editing" }).filter({ hasText: help }).waitFor();
+    await expectAccessible(page);
+    await page.keyboard.press("Escape");
+    // The start page shows the same instructions without a click.
+    await page.getByRole("link", { name: "Keys" }).click();
+    await page.getByRole("article").filter({ hasText: help }).waitFor();
+    expectNoComplaint(page);
+
+    const phone = await open(browser, `${server.url}/ui/`, { viewport: { width: 390, height: 780 }, locale: "zh-CN" });
+    await phone.getByRole("button", { name: "只读" }).click();
+    const flag = await phone.getByRole("dialog", { name: "启用编辑" }).locator("code").innerText();
+
+    // Following the instructions enables editing.
+    await server.kill();
+    await server.run(flag);
+    await phone.reload();
+    await phone.getByRole("button", { name: "新建键" }).waitFor();
+    expect(await phone.getByText("只读").count()).toBe(0);
   } finally {
     await server.end();
   }
@@ -291,10 +312,10 @@ test("users see what their roles allow", async () => {
     await server.call("/v3/auth/enable", {});
 
     const page = await open(browser, `${server.url}/ui/`);
-    await page.getByLabel("User").fill("ann");
+    await page.getByLabel("Username").fill("ann");
     await page.getByLabel("Password").fill("wrong");
     await page.getByRole("button", { name: "Log in" }).click();
-    await page.getByText("No user has this name and password.").waitFor();
+    await page.getByText("Incorrect username or password.").waitFor();
     await page.getByLabel("Password").fill("ann-pw");
     await page.getByRole("button", { name: "Log in" }).click();
     await page.getByRole("treeitem", { name: "/team/" }).waitFor();
@@ -305,13 +326,13 @@ test("users see what their roles allow", async () => {
     await page.getByRole("button", { name: "Edit" }).click();
     await page.getByRole("textbox", { name: "Value" }).fill("mine");
     await page.getByRole("button", { name: "Save" }).click();
-    await page.getByText("Your roles do not allow this.").waitFor();
+    await page.getByText("Permission denied.").waitFor();
     await page.getByRole("button", { name: "Cancel" }).click();
     await page.evaluate(() => (location.hash = "#/keys//secret"));
-    await page.getByText("Your roles do not allow this.").waitFor();
+    await page.getByText("Permission denied.").waitFor();
     expect(await page.getByText("theirs").count()).toBe(0);
 
-    // The other views, too, show their part.
+    // The other views are also limited to readable keys.
     const token = await server.call<{ token: string }>("/v3/auth/authenticate", { name: "root", password: "root-pw" });
     const write = async (key: string, lease = "0") => {
       const body = { key: base64(key), value: base64("new"), lease };
@@ -321,9 +342,9 @@ test("users see what their roles allow", async () => {
     const { ID: lease } = await server.call<{ ID: string }>("/v3/lease/grant", body, { authorization: token.token });
     await write("/team/worker", lease);
     await page.evaluate(() => (location.hash = "#/live"));
-    await page.getByText("Watching.").waitFor();
+    await page.getByText("Waiting for events.").waitFor();
     await page.getByRole("region", { name: "Leases" }).getByText("/team/worker").waitFor();
-    const events = page.getByRole("list", { name: "Changes as they happen" });
+    const events = page.getByRole("list", { name: "Watch events" });
     while ((await events.getByText("/team/plan").count()) === 0) {
       await write("/secret");
       await write("/team/plan");
@@ -331,16 +352,16 @@ test("users see what their roles allow", async () => {
     expect(await page.getByText("/secret").count()).toBe(0);
     await page.evaluate(() => (location.hash = "#/cluster"));
     await page.getByRole("button", { name: /^worker/ }).waitFor();
-    expect(await page.getByText("Your roles do not allow this.").count()).toBe(0);
+    expect(await page.getByText("Permission denied.").count()).toBe(0);
     expectNoComplaint(page);
 
     const all = await open(browser, `${server.url}/ui/#/live`);
-    await all.getByLabel("User").fill("root");
+    await all.getByLabel("Username").fill("root");
     await all.getByLabel("Password").fill("root-pw");
     await all.getByRole("button", { name: "Log in" }).click();
-    await all.getByText("Watching.").waitFor();
+    await all.getByText("Waiting for events.").waitFor();
     await all.evaluate(() => (location.hash = "#/cluster"));
-    await all.getByRole("row").filter({ hasText: "(this one)" }).waitFor();
+    await all.getByRole("row").filter({ hasText: "(this member)" }).waitFor();
     expectNoComplaint(all);
   } finally {
     await server.end();

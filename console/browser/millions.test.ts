@@ -1,15 +1,15 @@
-/** What the page promises with millions of keys: run with KEYS, by itself, on a machine that does nothing else. */
+/** Checks the console's latency with millions of keys. Set KEYS and run it alone on an idle machine. */
 import type { Page } from "playwright-core";
 import { describe, expect, test } from "vitest";
 import { browse, open } from "./page";
 import { base64, Server } from "./server";
 
 const KEYS = Number(process.env["KEYS"] ?? 0);
-/** Folders of the first level, and in each of them. */
+/** The number of top-level folders, and of subfolders in each. */
 const [OUTER, INNER] = [6, 5000] as const;
 const OPS = 5000;
 
-/** Nothing more is given back for so long. */
+/** Memory use has settled once it stops falling for this long. */
 const SETTLED_MS = 5000;
 
 const FIRST_PAINT_MS = 1000;
@@ -17,7 +17,7 @@ const OPENED_MS = 200;
 const FIRST_HIT_MS = 1000;
 const GROWN_BYTES = 20_000_000;
 
-/** Keys in 30,000 folders, and one that is behind them all. */
+/** Writes keys to 30,000 folders, plus one key outside them to search for. */
 async function fill(server: Server): Promise<void> {
   let put: object[] = [];
   const write = async () => {
@@ -36,7 +36,7 @@ async function fill(server: Server): Promise<void> {
   await write();
 }
 
-/** What the member holds when it has tidied up after the writes. */
+/** Returns the member's memory use once it has settled after the writes. */
 async function settled(server: Server): Promise<number> {
   let [least, since] = [server.anonymousBytes(), Date.now()];
   while (Date.now() - since < SETTLED_MS) {
@@ -47,12 +47,12 @@ async function settled(server: Server): Promise<number> {
   return server.anonymousBytes();
 }
 
-/** Milliseconds from a click on a folder until the first that it holds can be seen, as the page itself counts them. */
+/** Measures, inside the page, the milliseconds from clicking a folder until its first child appears. */
 function opening(page: Page, folder: string, first: string): Promise<number> {
   const look = async (names: string[]) => {
     const shown = () => [...document.querySelectorAll<HTMLElement>("[role=treeitem] .name")];
     const [row, ...others] = shown().filter(({ textContent }) => textContent === names[0]);
-    if (!row || others.length > 0) throw new Error(`one row is called ${names[0]}`);
+    if (!row || others.length > 0) throw new Error(`expected exactly one row named ${names[0]}`);
     const began = performance.now();
     row.click();
     while (!shown().some(({ textContent }) => textContent === names[1])) {
@@ -65,10 +65,10 @@ function opening(page: Page, folder: string, first: string): Promise<number> {
 }
 
 describe.runIf(KEYS)("millions of keys", () => {
-  test("the page is as quick as with ten", { timeout: 600_000 }, async () => {
+  test("the console stays responsive", { timeout: 600_000 }, async () => {
     const flags = ["--console=read-write", `--max-txn-ops=${OPS}`];
     const [browser, [server]] = await Promise.all([browse(), Server.group(1, ...flags)]);
-    if (!server) throw new Error("one was asked for");
+    if (!server) throw new Error("no server was started");
     let looking: NodeJS.Timeout | undefined;
     try {
       await fill(server);

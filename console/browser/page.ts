@@ -1,4 +1,4 @@
-/** Pages in the Chromium that is found on PATH. */
+/** Opens and checks pages in the Chromium found on PATH. */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join } from "node:path";
@@ -9,19 +9,19 @@ const places = (process.env["PATH"] ?? "").split(delimiter).map((directory) => j
 
 export function browse(): Promise<Browser> {
   const found = places.find((place) => existsSync(place));
-  if (!found) throw new Error("there is no chromium on PATH");
+  if (!found) throw new Error("chromium was not found on PATH");
   return chromium.launch({ executablePath: found, args: ["--disable-background-networking"] });
 }
 
-/** What a page complains of: scripts that fail, and all that its policy forbids. */
+/** Script errors and Content Security Policy violations, by page. */
 const complaints = new WeakMap<Page, string[]>();
 
-/** Opens a page in the place of all others. */
+/** Closes all other pages and opens a new one. */
 export async function open(browser: Browser, url: string, options: BrowserContextOptions = {}): Promise<Page> {
   await Promise.all(browser.contexts().map((context) => context.close()));
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: "en-GB", ...options });
   const page = await context.newPage();
-  // Before a test's own time is up, so that it can say what it waited for.
+  // Shorter than the test timeout, so that a failure names the locator it waited for.
   page.setDefaultTimeout(20_000);
   const said: string[] = [];
   complaints.set(page, said);
@@ -31,7 +31,7 @@ export async function open(browser: Browser, url: string, options: BrowserContex
     void dialog.dismiss();
   });
   page.on("console", (message) => {
-    // What the server refuses, or does not answer, the page says itself.
+    // The console reports failed requests itself.
     if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) said.push(message.text());
   });
   await page.goto(url);
@@ -50,9 +50,9 @@ interface Finding {
   nodes: { html: string }[];
 }
 
-/** What stands in the way of people who do not see or do not use a mouse. */
+/** Fails on serious or critical accessibility violations. */
 export async function expectAccessible(page: Page): Promise<void> {
-  // The page's policy lets in no script, so this one comes by another door.
+  // The Content Security Policy blocks injected scripts, so load axe through the DevTools protocol.
   const session = await page.context().newCDPSession(page);
   const { readFileSync } = await import("node:fs");
   await session.send("Runtime.evaluate", { expression: readFileSync(axe, "utf8") });

@@ -1,4 +1,4 @@
-/** The pictures of the docs, made when they are asked for: each run would draw them a little otherwise. */
+/** Generates the screenshots in the docs. It runs only on request, because the images differ on every run. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { Page } from "playwright-core";
@@ -6,14 +6,14 @@ import { describe, test } from "vitest";
 import { browse, open } from "./page";
 import { base64, leader, Server } from "./server";
 
-/** One picture for readers whose pages are light, and one for those whose are dark. */
+/** Takes one screenshot in each color scheme. */
 async function shoot(page: Page, name: string): Promise<void> {
   for (const colorScheme of ["dark", "light"] as const) {
     const file = colorScheme === "dark" ? `${name}-dark` : name;
     const path = fileURLToPath(new URL(`../../docs/images/${file}.png`, import.meta.url));
     await page.emulateMedia({ colorScheme });
     await page.screenshot({ path, animations: "disabled" });
-    // A third of the size, if the program is there.
+    // If installed, pngquant shrinks the file to about a third.
     spawnSync("pngquant", ["--force", "--ext=.png", "--skip-if-larger", "--strip", path]);
   }
 }
@@ -23,8 +23,8 @@ const limits = (amount: number, regions: string[]) =>
 
 const PLOTTED_MS = 90_000;
 
-describe.runIf(process.env["SCREENSHOTS"])("pictures", () => {
-  test("keys and what happens to them", async () => {
+describe.runIf(process.env["SCREENSHOTS"])("screenshots", () => {
+  test("keys, history, live and cluster views", async () => {
     const [browser, servers] = await Promise.all([browse(), Server.group(3, "--console=read-write")]);
     try {
       const server = await leader(servers);
@@ -49,7 +49,7 @@ describe.runIf(process.env["SCREENSHOTS"])("pictures", () => {
         const { ID: id = "" } = await server.call<{ ID?: string }>("/v3/lease/grant", { TTL: ttl });
         return { id, hex: BigInt(id).toString(16) };
       };
-      // The watch begins some time after the page.
+      // The watch starts shortly after the page loads.
       while ((await live.locator(".event").count()) === 0) await server.put("/config/web/theme", "dark");
       const worker = await lease(20);
       await server.put("/workers/host-a", "alive", worker.id);
@@ -60,7 +60,7 @@ describe.runIf(process.env["SCREENSHOTS"])("pictures", () => {
       await server.put("/cron/jobs/backup", "30 2 * * *");
       await server.put("greeting", "hello");
       await server.call("/v3/kv/deleterange", { key: base64("/config/web/banner") });
-      await live.getByText("has it").waitFor();
+      await live.getByText("Holder").waitFor();
       await live.locator(".event").filter({ hasText: "deleted" }).waitFor();
       await shoot(live, "console-live");
 
@@ -68,7 +68,7 @@ describe.runIf(process.env["SCREENSHOTS"])("pictures", () => {
       for (const [folder, bytes] of Object.entries(folders)) {
         for (const name of ["a", "b", "c"]) await server.put(`/${folder}/${name}`, "x".repeat(bytes));
       }
-      // Some samples of the last hour, so that there is something to plot.
+      // Generate load so that the charts have data.
       const cluster = await open(browser, `${server.url}/ui/#/cluster`, { viewport: { width: 1120, height: 980 } });
       const began = Date.now();
       while (Date.now() - began < PLOTTED_MS) {
@@ -76,7 +76,7 @@ describe.runIf(process.env["SCREENSHOTS"])("pictures", () => {
         await Promise.all(Array.from({ length: times }, (_, at) => server.put(`/services/load/${at}`, "x".repeat(99))));
         for (let at = 0; at < times * 3; at++) await server.get("greeting");
       }
-      await cluster.getByRole("img", { name: "Requests" }).waitFor();
+      await cluster.getByRole("img", { name: "Requests", exact: true }).waitFor();
       await shoot(cluster, "console-cluster");
     } finally {
       await browser.close();

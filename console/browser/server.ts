@@ -1,4 +1,4 @@
-/** Real servers for the tests, each with a directory and ports of its own. */
+/** Runs real servers for the tests, each with its own data directory and ports. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -11,7 +11,7 @@ const program = process.env["CETERA"];
 export class Server {
   private process: ChildProcess | undefined;
   private log = "";
-  /** Members that begin and end with this one. */
+  /** Other members that stop together with this one. */
   private others: Server[] = [];
 
   private constructor(
@@ -20,15 +20,15 @@ export class Server {
     private readonly args: string[],
   ) {}
 
-  /** One of three members. */
+  /** Starts a three-member cluster and returns its first member. */
   static async start(...args: string[]): Promise<Server> {
     const [server, ...others] = await Server.group(3, ...args);
-    if (!server) throw new Error("some were asked for");
+    if (!server) throw new Error("no server was started");
     server.others = others;
     return server;
   }
 
-  /** Members of one cluster. */
+  /** Starts a cluster and returns its members. */
   static async group(count: number, ...args: string[]): Promise<Server[]> {
     const names = Array.from({ length: count }, (_, member) => `m${member + 1}`);
     const members: { name: string; client: string; peer: string }[] = [];
@@ -54,21 +54,21 @@ export class Server {
     return servers;
   }
 
-  /** Runs the program, at first or again, until it answers. */
-  async run(): Promise<void> {
-    if (!program) throw new Error("CETERA is to name the server's program");
-    const child = spawn(program, this.args, { stdio: ["ignore", "pipe", "pipe"] });
+  /** Starts or restarts the process and waits until it is healthy. */
+  async run(...extraArgs: string[]): Promise<void> {
+    if (!program) throw new Error("set CETERA to the path of the server binary");
+    const child = spawn(program, [...this.args, ...extraArgs], { stdio: ["ignore", "pipe", "pipe"] });
     this.process = child;
     child.stderr.on("data", (text: Buffer) => (this.log += text.toString()));
     child.stdout.resume();
     const ended = once(child, "exit").then(() => {
-      throw new Error(`the server ended:\n${this.log}`);
+      throw new Error(`the server exited:\n${this.log}`);
     });
     ended.catch(() => undefined);
     const up = async () => {
       while (
         !(await fetch(`${this.url}/health`).then(
-          (answer) => answer.ok,
+          (reply) => reply.ok,
           () => false,
         ))
       ) {
@@ -78,7 +78,7 @@ export class Server {
     await Promise.race([up(), ended]);
   }
 
-  /** Memory of its own that it has in use (Linux). */
+  /** Returns the process's resident anonymous memory (Linux only). */
   anonymousBytes(): number {
     const status = readFileSync(`/proc/${this.process?.pid}/status`, "utf8");
     return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1]);
@@ -97,11 +97,11 @@ export class Server {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  async call<Answer>(path: string, body: object, headers: Record<string, string> = {}): Promise<Answer> {
-    const answer = await fetch(this.url + path, { method: "POST", body: JSON.stringify(body), headers });
-    const text = await answer.text();
-    if (!answer.ok) throw new Error(`${path}: ${answer.status} ${text}`);
-    return JSON.parse(text) as Answer;
+  async call<Reply>(path: string, body: object, headers: Record<string, string> = {}): Promise<Reply> {
+    const reply = await fetch(this.url + path, { method: "POST", body: JSON.stringify(body), headers });
+    const text = await reply.text();
+    if (!reply.ok) throw new Error(`${path}: ${reply.status} ${text}`);
+    return JSON.parse(text) as Reply;
   }
 
   put(key: string | Buffer, value: string | Buffer, lease = "0"): Promise<unknown> {
@@ -114,7 +114,7 @@ export class Server {
   }
 }
 
-/** The member that leads. */
+/** Returns the current leader. */
 export async function leader(servers: Server[]): Promise<Server> {
   for (const server of servers) {
     const status = await server.call<{ leader?: string; header?: { member_id?: string } }>(
@@ -123,7 +123,7 @@ export async function leader(servers: Server[]): Promise<Server> {
     );
     if (status.leader === status.header?.member_id) return server;
   }
-  throw new Error("one of them leads");
+  throw new Error("the cluster has no leader");
 }
 
 export const base64 = (text: string | Buffer): string => Buffer.from(text).toString("base64");
@@ -134,6 +134,6 @@ async function freePort(): Promise<number> {
   const address = probe.address();
   probe.close();
   await once(probe, "close");
-  if (address === null || typeof address === "string") throw new Error("a port was asked for");
+  if (address === null || typeof address === "string") throw new Error("failed to allocate a TCP port");
   return address.port;
 }

@@ -7,7 +7,7 @@ import { base64, Server } from "./server";
 let browser: Browser;
 let server: Server;
 let root: Record<string, string> = {};
-const asRoot = <Answer>(path: string, body: object) => server.call<Answer>(path, body, root);
+const asRoot = <Reply>(path: string, body: object) => server.call<Reply>(path, body, root);
 const put = (key: string, value: string, lease = "0") =>
   asRoot("/v3/kv/put", { key: base64(key), value: base64(value), lease });
 
@@ -45,7 +45,7 @@ const button = (page: Page, name: string) => page.getByRole("button", { name, ex
 const editor = (page: Page) => page.getByRole("dialog").getByRole("textbox", { name: "Value" });
 
 async function logIn(page: Page, name: string): Promise<void> {
-  await page.getByLabel("User").fill(name);
+  await page.getByLabel("Username").fill(name);
   await page.getByLabel("Password").fill(name);
   await button(page, "Log in").click();
   await page.locator("main:not(.login)").waitFor();
@@ -108,7 +108,7 @@ describe.each([
 ])("after %s, the next user", (_, leave) => {
   test("sees no events, leases or elections", async () => {
     const page = await openAsAnn("#/live");
-    const events = page.getByRole("list", { name: "Changes as they happen" }).getByRole("listitem");
+    const events = page.getByRole("list", { name: "Watch events" }).getByRole("listitem");
     await page.getByRole("region", { name: "Leases" }).getByText("/secret/election").waitFor();
     await page.getByText("secret leader").waitFor();
     while ((await events.count()) === 0) await put("/secret/event", "secret event");

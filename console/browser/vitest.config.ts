@@ -6,9 +6,9 @@ export default defineConfig({
     reporters: ["verbose"],
     testTimeout: 30_000,
     hookTimeout: 30_000,
-    // What a page shows follows the server after some seconds, on a busy machine later.
+    // The console polls the server, so it can lag by seconds on a busy machine.
     expect: { poll: { timeout: 20_000 } },
-    // One browser and one server after the other: machines are small.
+    // Run one browser and cluster at a time, to fit small machines.
     fileParallelism: false,
   },
 });

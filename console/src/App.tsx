@@ -1,12 +1,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { connected } from "./api/http";
-import { askSettings, askStatus } from "./api/server";
+import { fetchSettings, fetchStatus } from "./api/server";
 import { loginWanted, session } from "./api/session";
 import { KeysView } from "./keys/KeysView";
 import { LiveView } from "./live/LiveView";
 import { ClusterView } from "./cluster/ClusterView";
 import { Login } from "./Login";
+import { ReadOnlyHelp } from "./ReadOnly";
 import { go, route, views, type View as Name } from "./route";
 import { plain } from "./text";
 import { Top } from "./Top";
@@ -14,24 +15,25 @@ import { Dialog } from "./ui/Dialog";
 import { Notices } from "./ui/notice";
 import { words } from "./words";
 
-/** How often the server is asked how it is, while somebody can see the answer. */
-const ASK_MS = 2000;
+/** The interval between status requests while the tab is visible. */
+const POLL_MS = 2000;
 
 const VIEWS: Record<Name, () => ComponentChildren> = { keys: KeysView, live: LiveView, cluster: ClusterView };
 
 export function App() {
   const [isHelping, setHelping] = useState(false);
+  const [showsReadOnlyHelp, showReadOnlyHelp] = useState(false);
 
   useEffect(() => {
-    void askSettings().catch(() => (connected.value = false));
+    void fetchSettings().catch(() => (connected.value = false));
   }, []);
   useEffect(() => {
     const ask = () => {
-      // What went wrong shows in `connected` and `loginWanted`.
-      if (!document.hidden && !loginWanted.value) void askStatus().catch(() => undefined);
+      // Failures are reported through `connected` and `loginWanted`.
+      if (!document.hidden && !loginWanted.value) void fetchStatus().catch(() => undefined);
     };
     ask();
-    const timer = setInterval(ask, ASK_MS);
+    const timer = setInterval(ask, POLL_MS);
     document.addEventListener("visibilitychange", ask);
     return () => {
       clearInterval(timer);
@@ -50,7 +52,7 @@ export function App() {
     return () => removeEventListener("keydown", onKeyDown);
   }, []);
 
-  const { help, views: names } = words.value;
+  const { enableEditing, help, views: names } = words.value;
   const { view, key } = route.value;
   // The browser's history menu keeps titles after a logout, so they name a key only while authentication is off.
   const title = key === undefined || session.value || loginWanted.value ? names[view] : plain(key);
@@ -60,9 +62,14 @@ export function App() {
   const View = VIEWS[view];
   return (
     <>
-      <Top onHelp={() => setHelping(true)} />
+      <Top onHelp={() => setHelping(true)} onReadOnly={() => showReadOnlyHelp(true)} />
       {loginWanted.value ? <Login /> : <View />}
       {!loginWanted.value && <Notices />}
+      {showsReadOnlyHelp && (
+        <Dialog title={enableEditing} onClose={() => showReadOnlyHelp(false)}>
+          <ReadOnlyHelp />
+        </Dialog>
+      )}
       {isHelping && (
         <Dialog title={help.title} onClose={() => setHelping(false)}>
           <dl class="shortcuts">

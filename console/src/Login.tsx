@@ -1,11 +1,11 @@
 import { useState } from "preact/hooks";
-import { Refused } from "./api/http";
+import { ApiError } from "./api/http";
 import { logIn } from "./api/server";
 import { reason } from "./ui/notice";
-import { Trouble } from "./ui/Trouble";
+import { FormError } from "./ui/FormError";
 import { words } from "./words";
 
-/** Asks who the reader is. Name and password go to the server alone; what stays is its token, in this tab. */
+/** Shows the login form. Only the username and token are stored, and only for this tab. */
 export function Login() {
   const { login } = words.value;
   const [user, setUser] = useState("");
@@ -15,7 +15,7 @@ export function Login() {
     try {
       await logIn(user, password);
     } catch (caught) {
-      setError(caught instanceof Refused ? login.wrong : reason(caught));
+      setError(caught instanceof ApiError ? login.wrong : reason(caught));
     }
   };
   return (
@@ -47,7 +47,7 @@ export function Login() {
             onInput={(event) => setPassword(event.currentTarget.value)}
           />
         </label>
-        <Trouble text={error} />
+        <FormError text={error} />
         <button type="submit" class="primary">
           {login.enter}
         </button>

@@ -1,5 +1,5 @@
 import { connected } from "./api/http";
-import { hasLeader, mayEdit, status } from "./api/server";
+import { hasLeader, isReadOnly, status } from "./api/server";
 import { logOut, session } from "./api/session";
 import { go, route, views } from "./route";
 import { switchTheme, theme } from "./theme";
@@ -8,8 +8,8 @@ import { choose, language, words } from "./words";
 
 const THEME_ICONS = { auto: "half", light: "sun", dark: "moon" } as const;
 
-/** The line above every view: where one is, and how the server is. */
-export function Top({ onHelp }: { onHelp: () => void }) {
+/** Shows the header bar: navigation, server status and settings. */
+export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: () => void }) {
   const text = words.value;
   const now = status.value;
   return (
@@ -46,10 +46,11 @@ export function Top({ onHelp }: { onHelp: () => void }) {
             </span>
           )
         )}
-        {!mayEdit.value && (
-          <span class="badge" title={text.readOnlyWhy}>
+        {isReadOnly.value && (
+          <button type="button" class="badge" aria-haspopup="dialog" onClick={onReadOnly}>
             <Icon name="lock" /> {text.readOnly}
-          </span>
+            <span class="only-wide">· {text.enableEditing}</span>
+          </button>
         )}
       </div>
       <div class="tools">

@@ -1,6 +1,6 @@
 /**
- * Raw bytes, each as one character up to U+00FF. Keys and values are kept so: prefixes, order and maps work on them as
- * they are, and base64 is one call away. Never shown as it is: see `text.ts`.
+ * Raw bytes, stored as one character (up to U+00FF) per byte, so that string comparison, prefixes, maps and base64 work
+ * directly on keys and values. Use `text.ts` to display them.
  */
 export type Bytes = string;
 
@@ -10,12 +10,12 @@ export const toBase64 = (bytes: Bytes): string => btoa(bytes);
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The bytes of a text in UTF-8. */
+/** Encodes text as UTF-8. */
 export function encode(text: string): Bytes {
   return fromArray(encoder.encode(text));
 }
 
-/** The text of bytes in UTF-8; `undefined` if they are none. */
+/** Decodes UTF-8, or returns `undefined` if the bytes are invalid. */
 export function decode(bytes: Bytes): string | undefined {
   try {
     return decoder.decode(toArray(bytes));
@@ -30,7 +30,7 @@ export function toArray(bytes: Bytes): Uint8Array<ArrayBuffer> {
   return array;
 }
 
-/** As many characters as one call of `fromCharCode` takes in every browser. */
+/** An argument count for `fromCharCode` that is safe in every browser. */
 const PIECE = 0x2000;
 
 export function fromArray(array: Uint8Array): Bytes {
@@ -39,7 +39,7 @@ export function fromArray(array: Uint8Array): Bytes {
   return bytes;
 }
 
-/** Where the keys with this prefix end, as etcd counts: `\0` is behind the last key. */
+/** Returns the range end for a prefix. As in etcd, `\0` means the end of the keyspace. */
 export function prefixEnd(prefix: Bytes): Bytes {
   let length = prefix.length;
   while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--;

@@ -6,7 +6,7 @@ vi.stubGlobal("sessionStorage", { getItem: () => null });
 vi.stubGlobal("addEventListener", () => undefined);
 const { read, write } = await import("./route");
 
-test("any key has an address", () => {
+test("every key round-trips through the URL", () => {
   const all = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte)).join("");
   for (const key of ["/a/b", "", "100%", "#?&=", all, undefined]) {
     const route = { view: "keys", key } as const;

@@ -1,4 +1,4 @@
-/** Where the reader is, kept in the address, so that back, reload and bookmarks work. */
+/** Keeps the current view and key in the URL, so that Back, reload and bookmarks work. */
 import { computed, effect, signal } from "@preact/signals";
 import { loginWanted, session } from "./api/session";
 import type { Bytes } from "./bytes";
@@ -8,11 +8,11 @@ export type View = (typeof views)[number];
 
 export interface Route {
   view: View;
-  /** The key that is shown; `undefined` if none is. */
+  /** The open key, if any. */
   key: Bytes | undefined;
 }
 
-/** `#/keys/` and the key, its bytes escaped as in any address. */
+/** Parses a URL fragment such as `#/keys/KEY`, where the key is percent-encoded. */
 export function read(hash: string): Route {
   const [, name, rest] = /^#\/(\w+)(?:\/(.*))?$/s.exec(hash) ?? [];
   const view = views.find((known) => known === name) ?? "keys";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { encode, fromBase64, prefixEnd, toBase64 } from "./bytes";
 import { hexId, pieces, plain, size } from "./text";
 
-test("what cannot be seen is shown by its number", () => {
+test("invisible characters are escaped", () => {
   for (const [text, shown] of [
     ["/config/颜色 🚀", "/config/颜色 🚀"],
     ["a\tb\nc\0", "a\\tb\\nc\\x00"],
@@ -20,7 +20,7 @@ test("what cannot be seen is shown by its number", () => {
   ]);
 });
 
-test("bytes survive base64, and prefixes end where etcd says", () => {
+test("base64 round-trips, and prefix ranges match etcd's", () => {
   const all = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte)).join("");
   expect(fromBase64(toBase64(all))).toBe(all);
   expect([prefixEnd("a/"), prefixEnd("a\xff"), prefixEnd("\xff\xff"), prefixEnd("")]).toEqual(["a0", "b", "\0", "\0"]);

@@ -1,19 +1,19 @@
 import { decode, type Bytes } from "./bytes";
 
-/** A piece of a text as it is shown. */
+/** A run of displayed text. */
 export interface Piece {
   text: string;
-  /** It stands for something that cannot be seen, or would change how its neighbours look. */
+  /** Whether it is an escape sequence for invisible or invalid characters. */
   isEscape: boolean;
 }
 
 /**
- * Characters that are shown by their number: controls, all that has no width, and marks that turn the direction of
- * writing, by which one key could pass for another.
+ * Characters that are shown as escapes: control, zero-width and bidirectional characters, which could make one key look
+ * like another.
  */
 const HIDDEN = /\p{C}|\p{Zl}|\p{Zp}|[\u115f\u1160\u3164\uffa0]|\u034f|\u17b4|\u17b5/u;
 
-/** What bytes look like on one line: text as text, the rest as escapes. */
+/** Splits bytes into printable text and escapes, for display on one line. */
 export function pieces(bytes: Bytes): Piece[] {
   const text = decode(bytes);
   const units = text === undefined ? Array.from(bytes, byteUnit) : Array.from(text, textUnit);
@@ -26,7 +26,7 @@ export function pieces(bytes: Bytes): Piece[] {
   return merged;
 }
 
-/** The same without the difference. */
+/** Returns `pieces` as a single string. */
 export function plain(bytes: Bytes): string {
   return pieces(bytes)
     .map((piece) => piece.text)
@@ -51,7 +51,7 @@ function byteEscape(code: number): string {
 
 const UNITS = ["B", "kB", "MB", "GB", "TB"];
 
-/** 1234567 as `1.2 MB`. */
+/** Formats 1234567 as `1.2 MB`. */
 export function size(bytes: number): string {
   let unit = 0;
   while (bytes >= 1000 && unit < UNITS.length - 1) {
@@ -63,8 +63,8 @@ export function size(bytes: number): string {
 
 const COUNTS = new Intl.NumberFormat("en");
 
-/** 1234567 as `1,234,567`. */
+/** Formats 1234567 as `1,234,567`. */
 export const count = (number: number): string => COUNTS.format(number);
 
-/** A lease's or a member's id, as etcd's tools print it. */
+/** Formats a lease or member ID in hex, as etcdctl does. */
 export const hexId = (id: string): string => BigInt.asUintN(64, BigInt(id)).toString(16);

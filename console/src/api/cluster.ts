@@ -1,4 +1,4 @@
-/** The cluster: its members, its alarms, the last hour, and what is done with all of it. */
+/** Wraps the cluster APIs: members, alarms, recent metrics and maintenance. */
 import { fromBase64, toArray } from "../bytes";
 import { call, lines } from "./http";
 
@@ -10,11 +10,11 @@ export interface Member {
 }
 
 export async function members(abort?: AbortSignal): Promise<Member[]> {
-  interface Answer {
+  interface Reply {
     members?: { ID?: string; name?: string; clientURLs?: string[]; isLearner?: boolean }[];
   }
-  const answer = await call<Answer>("/v3/cluster/member/list", {}, abort);
-  const all = (answer.members ?? []).map((member) => ({
+  const reply = await call<Reply>("/v3/cluster/member/list", {}, abort);
+  const all = (reply.members ?? []).map((member) => ({
     id: member.ID ?? "0",
     name: member.name ?? "",
     clientUrls: member.clientURLs ?? [],
@@ -29,23 +29,23 @@ export interface Alarm {
 }
 
 export async function alarms(abort?: AbortSignal): Promise<Alarm[]> {
-  const answer = await call<{ alarms?: { memberID?: string; alarm?: string }[] }>("/v3/maintenance/alarm", {}, abort);
-  return (answer.alarms ?? []).map(({ memberID = "0", alarm = "NONE" }) => ({ member: memberID, kind: alarm }));
+  const reply = await call<{ alarms?: { memberID?: string; alarm?: string }[] }>("/v3/maintenance/alarm", {}, abort);
+  return (reply.alarms ?? []).map(({ memberID = "0", alarm = "NONE" }) => ({ member: memberID, kind: alarm }));
 }
 
-/** What happened between two samples, and how it was at the second one. */
+/** The metrics for one sampling interval. */
 export interface Sample {
   reads: number;
   writes: number;
   failed: number;
   watches: number;
   slow: number;
-  /** Milliseconds that 50 and 99 of 100 calls took at most. */
+  /** The p50 and p99 latency, in milliseconds. */
   median: number;
   slowest: number;
 }
 
-/** How far a member's log is, as the leader knows. */
+/** A member's replication progress, as seen by the leader. */
 export interface Progress {
   member: string;
   behind: number;
@@ -54,26 +54,26 @@ export interface Progress {
 }
 
 export interface Numbers {
-  /** Seconds between two samples. */
+  /** The sampling interval, in seconds. */
   every: number;
-  /** The oldest first. */
+  /** Oldest first. */
   samples: Sample[];
-  /** Empty if another member leads. */
+  /** Empty unless this member is the leader. */
   progress: Progress[];
 }
 
 export async function numbers(abort?: AbortSignal): Promise<Numbers> {
-  interface Answer {
+  interface Reply {
     every?: string;
     samples?: Partial<
       Record<"reads" | "writes" | "failed" | "watches" | "slow" | "median_us" | "slowest_us", string>
     >[];
     progress?: { member_id?: string; behind?: string; is_active?: boolean; in_snapshot?: boolean }[];
   }
-  const answer = await call<Answer>("/cetera/v1/numbers", {}, abort);
+  const reply = await call<Reply>("/cetera/v1/numbers", {}, abort);
   return {
-    every: Number(answer.every ?? 1),
-    samples: (answer.samples ?? []).map((sample) => ({
+    every: Number(reply.every ?? 1),
+    samples: (reply.samples ?? []).map((sample) => ({
       reads: Number(sample.reads ?? 0),
       writes: Number(sample.writes ?? 0),
       failed: Number(sample.failed ?? 0),
@@ -82,7 +82,7 @@ export async function numbers(abort?: AbortSignal): Promise<Numbers> {
       median: Number(sample.median_us ?? 0) / 1000,
       slowest: Number(sample.slowest_us ?? 0) / 1000,
     })),
-    progress: (answer.progress ?? []).map((member) => ({
+    progress: (reply.progress ?? []).map((member) => ({
       member: member.member_id ?? "0",
       behind: Number(member.behind ?? 0),
       isActive: member.is_active ?? false,
@@ -94,18 +94,18 @@ export async function numbers(abort?: AbortSignal): Promise<Numbers> {
 export const moveLeader = (to: string): Promise<unknown> =>
   call("/v3/maintenance/transfer-leadership", { targetID: to });
 
-/** Lets go of the history before a revision. */
+/** Discards the history before `revision`. */
 export const compact = (revision: number): Promise<unknown> => call("/v3/kv/compaction", { revision });
 
-/** A file that etcd reads, as it comes; `told` hears how far it is. */
-export async function snapshot(told: (got: number, of: number) => void, abort: AbortSignal): Promise<Blob> {
+/** Downloads an etcd-compatible snapshot and reports progress along the way. */
+export async function snapshot(onProgress: (got: number, of: number) => void, abort: AbortSignal): Promise<Blob> {
   const pieces: BlobPart[] = [];
   let got = 0;
   for await (const piece of lines<{ blob?: string; remaining_bytes?: string }>("/v3/maintenance/snapshot", {}, abort)) {
     const bytes = toArray(fromBase64(piece.blob));
     pieces.push(bytes);
     got += bytes.length;
-    told(got, got + Number(piece.remaining_bytes ?? 0));
+    onProgress(got, got + Number(piece.remaining_bytes ?? 0));
   }
   return new Blob(pieces, { type: "application/octet-stream" });
 }

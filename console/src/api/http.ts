@@ -1,51 +1,51 @@
-/** Calls to the server, as JSON: one answer, or many lines of them. */
+/** Sends unary and streaming requests to the JSON gateway. */
 import { signal } from "@preact/signals";
 import { loginWanted, session } from "./session";
 
-/** Why the server did not do what it was asked. */
-export class Refused extends Error {
+/** The server rejected the request. */
+export class ApiError extends Error {
   constructor(
-    /** gRPC's code. */
+    /** The gRPC status code. */
     readonly code: number,
     message: string,
   ) {
     super(message.replace(/^etcdserver: /, ""));
   }
 
-  /** Users and roles are on, and nobody is logged in, or no longer. */
+  /** Whether the request failed because the token is missing or expired. */
   get isLogin(): boolean {
     return this.code === 16 || /user name is empty|invalid auth token/.test(this.message);
   }
 
-  /** The user's roles do not allow it. */
+  /** Whether the user lacks permission. */
   get isForbidden(): boolean {
     return this.code === 7;
   }
 }
 
-/** The server did not answer. */
-export class Lost extends Error {
+/** The server could not be reached. */
+export class ConnectionError extends Error {
   constructor() {
-    super("no answer");
+    super("cannot reach the server");
   }
 }
 
-/** Whether the server answered when it was asked last. */
+/** Whether the last request reached the server. */
 export const connected = signal(true);
-/** How often it answered again after it had not. */
+/** Counts reconnections, so that views can reload after one. */
 export const returns = signal(0);
 
-/** One request, one answer. */
-export async function call<Answer>(path: string, body: object, abort?: AbortSignal): Promise<Answer> {
+/** Sends a unary request and returns the response. */
+export async function call<Reply>(path: string, body: object, abort?: AbortSignal): Promise<Reply> {
   const response = await send(path, body, session.value?.token, abort);
-  const answer = (await response.json().catch(() => {
-    throw new Lost();
-  })) as Answer;
-  return answer;
+  const reply = (await response.json().catch(() => {
+    throw new ConnectionError();
+  })) as Reply;
+  return reply;
 }
 
-/** One request, answers as they come. Ends when the server ends it; `abort` ends it at the server too. */
-export async function* lines<Answer>(path: string, body: object, abort: AbortSignal): AsyncGenerator<Answer> {
+/** Yields the responses of a streaming request until the server ends it. `abort` also cancels it on the server. */
+export async function* lines<Reply>(path: string, body: object, abort: AbortSignal): AsyncGenerator<Reply> {
   const token = session.value?.token;
   const response = await send(path, body, token, abort);
   if (!response.body) return;
@@ -59,14 +59,14 @@ export async function* lines<Answer>(path: string, body: object, abort: AbortSig
       rest = whole.pop() ?? "";
       for (const line of whole) {
         if (line === "") continue;
-        const { result, error } = JSON.parse(line) as { result?: Answer; error?: { code: number; message: string } };
+        const { result, error } = JSON.parse(line) as { result?: Reply; error?: { code: number; message: string } };
         if (error) throw refused(error, token);
         if (result) yield result;
       }
     }
   } catch (error) {
-    if (error instanceof Refused || abort.aborted) throw error;
-    throw new Lost();
+    if (error instanceof ApiError || abort.aborted) throw error;
+    throw new ConnectionError();
   } finally {
     void reader.cancel().catch(() => undefined);
   }
@@ -86,7 +86,7 @@ async function send(path: string, body: object, token: string | undefined, abort
   } catch (error) {
     if (abort?.aborted) throw error;
     connected.value = false;
-    throw new Lost();
+    throw new ConnectionError();
   }
   if (!connected.value) returns.value++;
   connected.value = true;
@@ -97,8 +97,8 @@ async function send(path: string, body: object, token: string | undefined, abort
   throw refused({ code: said.code ?? 2, message: said.message ?? `HTTP ${response.status}` }, token);
 }
 
-function refused({ code, message }: { code: number; message: string }, token: string | undefined): Refused {
-  const error = new Refused(code, message);
+function refused({ code, message }: { code: number; message: string }, token: string | undefined): ApiError {
+  const error = new ApiError(code, message);
   // A late response to a request with an expired token says nothing about the token that replaced it.
   if (error.isLogin && token === session.value?.token) loginWanted.value = true;
   return error;

@@ -1,4 +1,4 @@
-/** Keys: read one by one, by folders, searched, and written if nobody else did meanwhile. */
+/** Reads, lists and searches keys, and writes them with compare-and-swap. */
 import { fromBase64, prefixEnd, toBase64, type Bytes } from "../bytes";
 import { call, lines } from "./http";
 import { hasLeader } from "./server";
@@ -7,14 +7,13 @@ export interface Header {
   revision?: string;
 }
 
-/** A key with its value. */
 export interface Pair {
   key: Bytes;
   value: Bytes;
   created: number;
   modified: number;
   version: number;
-  /** Its lease's id, `"0"` for none. */
+  /** The lease ID, or `"0"` for none. */
   lease: string;
 }
 
@@ -38,15 +37,15 @@ export function pair(json: PairJson): Pair {
   };
 }
 
-/** The key now, or as it was at a revision; `undefined` if it was not there. Without a leader, as this member knows it. */
+/** Reads a key at `revision` (0 for the latest). Without a leader, falls back to a serializable read. */
 export async function get(key: Bytes, revision = 0, abort?: AbortSignal): Promise<Pair | undefined> {
   const request = { key: toBase64(key), revision, serializable: !hasLeader.value };
-  const answer = await call<{ kvs?: PairJson[] }>("/v3/kv/range", request, abort);
-  const found = answer.kvs?.[0];
+  const reply = await call<{ kvs?: PairJson[] }>("/v3/kv/range", request, abort);
+  const found = reply.kvs?.[0];
   return found && pair(found);
 }
 
-/** A key, or all keys that begin with `name`. */
+/** A single key, or a folder of all the keys that start with `name`. */
 export interface Child {
   name: Bytes;
   isPrefix: boolean;
@@ -58,9 +57,9 @@ export interface Child {
 export interface Children {
   revision: number;
   children: Child[];
-  /** There are more behind the last of them. */
+  /** Whether another page follows. */
   more: boolean;
-  /** All keys with the prefix. */
+  /** Totals for the whole prefix. */
   keys: number;
   bytes: number;
 }
@@ -73,12 +72,12 @@ interface ChildrenJson {
   bytes?: string;
 }
 
-/** What stands below a prefix, one level deep. */
+/** Lists one level of keys and folders under a prefix. */
 export async function children(
   request: { prefix: Bytes; delimiter: Bytes; after?: Bytes; limit: number },
   abort?: AbortSignal,
 ): Promise<Children> {
-  const answer = await call<ChildrenJson>(
+  const reply = await call<ChildrenJson>(
     "/cetera/v1/keys/children",
     {
       prefix: toBase64(request.prefix),
@@ -89,28 +88,28 @@ export async function children(
     abort,
   );
   return {
-    revision: Number(answer.header?.revision ?? 0),
-    children: (answer.children ?? []).map((child) => ({
+    revision: Number(reply.header?.revision ?? 0),
+    children: (reply.children ?? []).map((child) => ({
       name: fromBase64(child.name),
       isPrefix: child.is_prefix ?? false,
       keys: Number(child.keys ?? 0),
       bytes: Number(child.bytes ?? 0),
       modified: Number(child.mod_revision ?? 0),
     })),
-    more: answer.more ?? false,
-    keys: Number(answer.keys ?? 0),
-    bytes: Number(answer.bytes ?? 0),
+    more: reply.more ?? false,
+    keys: Number(reply.keys ?? 0),
+    bytes: Number(reply.bytes ?? 0),
   };
 }
 
-/** Some keys that were found, and how far the search is. */
+/** A batch of matches and the progress of the search. */
 export interface Found {
   keys: Bytes[];
   looked: number;
   of: number;
 }
 
-/** Keys with the prefix that contain a text anywhere behind it. */
+/** Streams the keys under a prefix that contain a substring. */
 export async function* search(
   request: { prefix: Bytes; contains: Bytes; ignoreCase: boolean; limit: number },
   abort: AbortSignal,
@@ -121,27 +120,27 @@ export async function* search(
     ignore_case: request.ignoreCase,
     limit: request.limit,
   };
-  interface Answer {
+  interface Reply {
     keys?: string[];
     looked_at?: string;
     of?: string;
   }
-  for await (const answer of lines<Answer>("/cetera/v1/keys/search", body, abort)) {
+  for await (const reply of lines<Reply>("/cetera/v1/keys/search", body, abort)) {
     yield {
-      keys: (answer.keys ?? []).map(fromBase64),
-      looked: Number(answer.looked_at ?? 0),
-      of: Number(answer.of ?? 0),
+      keys: (reply.keys ?? []).map(fromBase64),
+      looked: Number(reply.looked_at ?? 0),
+      of: Number(reply.of ?? 0),
     };
   }
 }
 
-/** A change of a key that is still kept. */
+/** One uncompacted revision of a key. */
 export interface Change {
   modified: number;
   version: number;
   bytes: number;
   deleted: boolean;
-  /** Where its value can be read. */
+  /** The revision at which the value can be read. */
   revision: number;
 }
 
@@ -151,66 +150,69 @@ export async function history(
   abort?: AbortSignal,
 ): Promise<{ changes: Change[]; more: boolean }> {
   const request = { key: toBase64(key), before, limit: 100 };
-  interface Answer {
+  interface Reply {
     changes?: { mod_revision?: string; version?: string; bytes?: string; deleted?: boolean; revision?: string }[];
     more?: boolean;
   }
-  const answer = await call<Answer>("/cetera/v1/keys/history", request, abort);
-  const changes = (answer.changes ?? []).map((change) => ({
+  const reply = await call<Reply>("/cetera/v1/keys/history", request, abort);
+  const changes = (reply.changes ?? []).map((change) => ({
     modified: Number(change.mod_revision ?? 0),
     version: Number(change.version ?? 0),
     bytes: Number(change.bytes ?? 0),
     deleted: change.deleted ?? false,
     revision: Number(change.revision ?? 0),
   }));
-  return { changes, more: answer.more ?? false };
+  return { changes, more: reply.more ?? false };
 }
 
-/** What became of a write: done, or the key as somebody else left it (`undefined`: deleted). */
+/** The outcome of a write. On a conflict, `now` is the current key, or `undefined` if it was deleted. */
 export type Written = { done: true } | { done: false; now: Pair | undefined };
 
-/** Writes the value if the key is still at `modified`; 0: if there is no such key. */
+/** Writes the key if its mod revision is still `modified`. Pass 0 to require that it does not exist. */
 export function put(key: Bytes, value: Bytes, lease: string, modified: number): Promise<Written> {
   const request = { key: toBase64(key), value: toBase64(value), lease };
   return unlessChanged(key, modified, { request_put: request });
 }
 
-/** Deletes the key if it is still at `modified`. */
+/** Deletes the key if its mod revision is still `modified`. */
 export function remove(key: Bytes, modified: number): Promise<Written> {
   return unlessChanged(key, modified, { request_delete_range: { key: toBase64(key) } });
 }
 
-/** How many keys begin with a prefix, and their bytes, at a revision. */
+/** The number and size of the keys under a prefix at one revision. */
 export type Extent = Pick<Children, "revision" | "keys" | "bytes">;
 
 export const measure = (prefix: Bytes, abort?: AbortSignal): Promise<Extent> =>
   children({ prefix, delimiter: "", limit: 1 }, abort);
 
-/** Deletes all keys with the prefix and says how many; none (`undefined`) if one of them came after `revision`. */
+/**
+ * Deletes a prefix and returns the key count. If a key was created after `revision`, deletes nothing and returns
+ * `undefined`.
+ */
 export async function removeAll(prefix: Bytes, revision: number): Promise<number | undefined> {
-  interface Answer {
+  interface Reply {
     succeeded?: boolean;
     responses?: { response_delete_range?: { deleted?: string } }[];
   }
   const range = { key: toBase64(prefix), range_end: toBase64(prefixEnd(prefix)) };
-  const answer = await call<Answer>("/v3/kv/txn", {
+  const reply = await call<Reply>("/v3/kv/txn", {
     compare: [{ target: "CREATE", result: "LESS", ...range, create_revision: revision + 1 }],
     success: [{ request_delete_range: range }],
   });
-  return answer.succeeded ? Number(answer.responses?.[0]?.response_delete_range?.deleted ?? 0) : undefined;
+  return reply.succeeded ? Number(reply.responses?.[0]?.response_delete_range?.deleted ?? 0) : undefined;
 }
 
 async function unlessChanged(key: Bytes, modified: number, then: object): Promise<Written> {
-  interface Answer {
+  interface Reply {
     succeeded?: boolean;
     responses?: { response_range?: { kvs?: PairJson[] } }[];
   }
-  const answer = await call<Answer>("/v3/kv/txn", {
+  const reply = await call<Reply>("/v3/kv/txn", {
     compare: [{ target: "MOD", result: "EQUAL", key: toBase64(key), mod_revision: modified }],
     success: [then],
     failure: [{ request_range: { key: toBase64(key) } }],
   });
-  if (answer.succeeded) return { done: true };
-  const now = answer.responses?.[0]?.response_range?.kvs?.[0];
+  if (reply.succeeded) return { done: true };
+  const now = reply.responses?.[0]?.response_range?.kvs?.[0];
   return { done: false, now: now && pair(now) };
 }

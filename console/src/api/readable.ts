@@ -1,31 +1,31 @@
-/** What a user may read who may not read all keys. */
+/** Restricts whole-keyspace views to the keys that the user has permission to read. */
 import { encode, fromBase64, prefixEnd, type Bytes } from "../bytes";
-import { call, Refused } from "./http";
+import { call, ApiError } from "./http";
 import { children, type Child, type Children } from "./keys";
 import { session, type Session } from "./session";
 
 export interface Readable {
   prefixes: Bytes[];
-  /** Keys by themselves, outside of these. */
+  /** Individual keys outside those prefixes. */
   keys: Bytes[];
 }
 
-/** Who was refused all keys, so as not to ask for them again and again. */
+/** The session that was denied the whole keyspace, remembered to avoid repeating the request. */
 let refused: Session | undefined;
 
-/** Does something with all keys; for a user who may not read them, with those that they may. */
-export async function withReadable<Answer>(
-  all: () => Promise<Answer>,
-  part: (readable: Readable) => Promise<Answer>,
-): Promise<Answer> {
+/** Runs `all`, or falls back to `part` with the readable ranges if permission is denied. */
+export async function withReadable<Reply>(
+  all: () => Promise<Reply>,
+  part: (readable: Readable) => Promise<Reply>,
+): Promise<Reply> {
   const asks = session.value;
   if (!asks) return all();
-  let refusal = new Refused(7, "permission denied");
+  let refusal = new ApiError(7, "permission denied");
   if (refused !== asks) {
     try {
       return await all();
     } catch (error) {
-      if (!(error instanceof Refused && error.isForbidden)) throw error;
+      if (!(error instanceof ApiError && error.isForbidden)) throw error;
       refusal = error;
     }
   }
@@ -35,7 +35,7 @@ export async function withReadable<Answer>(
   return part(readable);
 }
 
-/** One level below a prefix. At the top stands what the user may read. */
+/** Lists one level under a prefix. For a restricted user, the top level lists the readable ranges. */
 export function level(
   request: { prefix: Bytes; delimiter: string; after?: Bytes; limit: number },
   abort?: AbortSignal,
@@ -71,7 +71,7 @@ async function ask({ user }: Session): Promise<Readable> {
   return { prefixes, keys: keys.filter((key) => !prefixes.some((prefix) => key.startsWith(prefix))) };
 }
 
-/** Those that are inside of no other: the others are shown there. */
+/** Drops prefixes that are nested in another prefix. */
 function outermost(prefixes: Bytes[]): Bytes[] {
   const sorted = [...new Set(prefixes)].sort();
   return sorted.filter((prefix, at) => !sorted.slice(0, at).some((before) => prefix.startsWith(before)));

@@ -1,4 +1,4 @@
-/** What the server says of itself, and who may use it. */
+/** Fetches the server's status and console settings, and logs in. */
 import { computed, signal } from "@preact/signals";
 import { call, returns } from "./http";
 import type { Header } from "./keys";
@@ -6,11 +6,11 @@ import { startSession } from "./session";
 
 export interface Status {
   version: string;
-  /** Of the member asked, and of the leader (`"0"`: there is none). */
+  /** The IDs of this member and of the leader (`"0"` if there is none). */
   member: string;
   leader: string;
   revision: number;
-  /** What is stored, and how much may be; 0: no limit is told. */
+  /** The database size and quota (0 if the server reports none). */
   bytes: number;
   bytesMax: number;
 }
@@ -23,38 +23,43 @@ interface StatusJson {
   dbSizeQuota?: string;
 }
 
-/** Renewed every two seconds while the page can be seen. */
+/** Refreshed every two seconds while the tab is visible. */
 export const status = signal<Status | undefined>(undefined);
 
-/** Without a leader nothing can be changed, and what is read may be old. */
+/** Without a leader, writes fail and reads may be stale. */
 export const hasLeader = computed(() => status.value?.leader !== "0");
 
-/** Another one whenever what was read may no longer be so, or can be read again. `undefined` until the server answers. */
+/**
+ * Changes whenever views should reload: on a new revision, on losing or regaining a leader, and on reconnection. It is
+ * `undefined` until the first status arrives.
+ */
 export const moment = computed(
   () => status.value && `${status.value.revision} ${hasLeader.value ? 1 : 0} ${returns.value}`,
 );
 
-export async function askStatus(abort?: AbortSignal): Promise<Status> {
-  const answer = await call<StatusJson>("/v3/maintenance/status", {}, abort);
+export async function fetchStatus(abort?: AbortSignal): Promise<Status> {
+  const reply = await call<StatusJson>("/v3/maintenance/status", {}, abort);
   const next = {
-    version: answer.version ?? "",
-    member: answer.header?.member_id ?? "0",
-    leader: answer.leader ?? "0",
-    revision: Number(answer.header?.revision ?? 0),
-    bytes: Number(answer.dbSize ?? 0),
-    bytesMax: Number(answer.dbSizeQuota ?? 0),
+    version: reply.version ?? "",
+    member: reply.header?.member_id ?? "0",
+    leader: reply.leader ?? "0",
+    revision: Number(reply.header?.revision ?? 0),
+    bytes: Number(reply.dbSize ?? 0),
+    bytesMax: Number(reply.dbSizeQuota ?? 0),
   };
   status.value = next;
   return next;
 }
 
-/** What `--console` allows: `read-only` offers no change. */
-export const mayEdit = signal(false);
+/** The server's `--console` mode; `undefined` until the settings have loaded. */
+const mode = signal<string | undefined>(undefined);
+export const mayEdit = computed(() => mode.value === "read-write");
+export const isReadOnly = computed(() => mode.value === "read-only");
 
-export async function askSettings(): Promise<void> {
+export async function fetchSettings(): Promise<void> {
   const response = await fetch("./settings.json");
   const settings = (await response.json()) as { mode?: string };
-  mayEdit.value = settings.mode === "read-write";
+  mode.value = settings.mode;
 }
 
 export async function logIn(user: string, password: string): Promise<void> {

@@ -4,16 +4,16 @@ import { status } from "../api/server";
 import { count } from "../text";
 import { reason } from "../ui/notice";
 import { words } from "../words";
-import { Care } from "./Care";
+import { Maintenance } from "./Maintenance";
 import { Members } from "./Members";
 import { Plot } from "./Plot";
 import { Space } from "./Space";
 
-const ASK_MS = 5000;
-/** Seconds that a plot may show: the fewest that hold all there is. */
+const POLL_MS = 5000;
+/** Chart time spans, in seconds. The shortest one that fits all samples is used. */
 const SPANS = [600, 1800, 3600];
 
-/** The cluster as a whole. */
+/** Shows members, maintenance controls, charts and storage usage. */
 export function ClusterView() {
   const { cluster } = words.value;
   const [all, setAll] = useState<Member[]>([]);
@@ -38,7 +38,7 @@ export function ClusterView() {
     void ask();
     const timer = setInterval(() => {
       if (!document.hidden) void ask();
-    }, ASK_MS);
+    }, POLL_MS);
     return () => {
       clearInterval(timer);
       abort.abort();
@@ -55,7 +55,7 @@ export function ClusterView() {
     <main class="cluster">
       {error !== undefined && <p class="message error">{reason(error)}</p>}
       <Members members={all} progress={progress} alarms={raised} onChange={() => setAsked(asked + 1)} />
-      <Care />
+      <Maintenance />
       <section class="card plots" aria-labelledby="plots-title">
         <header>
           <h2 id="plots-title">{cluster.hour}</h2>

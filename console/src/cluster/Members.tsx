@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { moveLeader, type Alarm, type Member, type Progress } from "../api/cluster";
 import { mayEdit, status } from "../api/server";
 import { count, hexId, size } from "../text";
-import { tell, tellError } from "../ui/notice";
+import { notify, notifyError } from "../ui/notice";
 import { words } from "../words";
 
 interface Props {
@@ -12,7 +12,7 @@ interface Props {
   onChange: () => void;
 }
 
-/** Who belongs to the cluster, who leads, and how far the others are. */
+/** Lists the members with their roles and replication lag. */
 export function Members({ members, progress, alarms, onChange }: Props) {
   const { cluster } = words.value;
   const [moving, setMoving] = useState<string | undefined>(undefined);
@@ -25,9 +25,9 @@ export function Members({ members, progress, alarms, onChange }: Props) {
     setMoving(to);
     moveLeader(to)
       .then(() => {
-        tell(cluster.moved);
+        notify(cluster.moved);
         onChange();
-      }, tellError)
+      }, notifyError)
       .finally(() => setMoving(undefined));
   };
   return (

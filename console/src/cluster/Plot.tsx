@@ -9,9 +9,9 @@ export interface Line {
 interface Props {
   title: string;
   lines: Line[];
-  /** Seconds between two values; the last one is now. */
+  /** The sampling interval, in seconds. The last value is the newest. */
   every: number;
-  /** Seconds that the whole width stands for. */
+  /** The time span of the x axis, in seconds. */
   span: number;
   format: (value: number) => string;
 }
@@ -19,7 +19,7 @@ interface Props {
 const WIDTH = 600;
 const HEIGHT = 100;
 
-/** Numbers over the last hour. What is under the pointer, or else the newest, is told in words. */
+/** Draws a time series chart. The legend shows the values under the pointer, or the latest ones. */
 export function Plot({ title, lines, every, span, format }: Props) {
   const { cluster } = words.value;
   const [under, setUnder] = useState<number | undefined>(undefined);
@@ -79,7 +79,7 @@ export function Plot({ title, lines, every, span, format }: Props) {
   );
 }
 
-/** The next of 1, 2 and 5 with zeros. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 export function ceiling(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

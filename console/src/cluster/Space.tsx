@@ -11,15 +11,15 @@ import { reason } from "../ui/notice";
 import { words } from "../words";
 import { layOut, type Box } from "./treemap";
 
-/** Boxes for so many; the rest shares one. */
+/** The maximum number of boxes. The remaining entries share one more. */
 const BOXES = 40;
-/** A folder with this part of all bytes is opened by itself. */
+/** A folder that holds more than this fraction of the bytes is opened automatically. */
 const MOST = 0.9;
-/** Smaller boxes have no room for a name. */
+/** Smaller boxes have no label. */
 const NAMED_WIDTH = 70;
 const NAMED_HEIGHT = 34;
 
-/** Where the bytes are: a box for each folder, as large as its part. */
+/** Shows storage usage as a treemap with one box per folder or key. */
 export function Space() {
   const { cluster, tree } = words.value;
   const [way, setWay] = useState<Bytes[]>([""]);
@@ -34,15 +34,15 @@ export function Space() {
   useEffect(() => {
     const abort = new AbortController();
     level({ prefix, delimiter: delimiter.value, limit: 1000 }, abort.signal).then(
-      (answer) => {
-        const most = answer.children.find((child) => child.isPrefix && child.bytes > MOST * answer.bytes);
-        // One box says nothing.
+      (reply) => {
+        const most = reply.children.find((child) => child.isPrefix && child.bytes > MOST * reply.bytes);
+        // Skip levels that one folder dominates.
         if (isFirst && most) {
           setWay([...way, most.name]);
           return;
         }
         setFirst(false);
-        setFound(answer);
+        setFound(reply);
         setError(undefined);
       },
       (caught: unknown) => {
@@ -128,7 +128,7 @@ const isNamed = (box: Box): boolean => box.width > NAMED_WIDTH && box.height > N
 
 type Part = Omit<Child, "name" | "modified"> & { name: Bytes | undefined };
 
-/** The largest children, and one part for all others. */
+/** Returns the largest children, plus one entry for the rest. */
 function largest(found: Children | undefined): Part[] {
   if (!found) return [];
   const shown: Part[] = [...found.children].sort((a, b) => b.bytes - a.bytes).slice(0, BOXES);

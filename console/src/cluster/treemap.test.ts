@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { layOut } from "./treemap";
 
-test("boxes fill the whole, and each has its part", () => {
+test("boxes fill the area in proportion to their sizes", () => {
   for (const sizes of [[1], [6, 6, 4, 3, 2, 2, 1], [1000, 1, 1, 1], Array.from({ length: 40 }, (_, at) => 40 - at)]) {
     const boxes = layOut(sizes, 600, 400);
     const total = sizes.reduce((sum, size) => sum + size, 0);
@@ -12,7 +12,7 @@ test("boxes fill the whole, and each has its part", () => {
       expect(box.y + box.height).toBeLessThanOrEqual(400.001);
     }
   }
-  // No box is longer than three times its width.
+  // Every aspect ratio is below 3.
   for (const { width, height } of layOut([6, 6, 4, 3, 2, 2, 1], 6, 4)) {
     expect(Math.max(width / height, height / width)).toBeLessThan(3);
   }

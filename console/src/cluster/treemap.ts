@@ -1,4 +1,4 @@
-/** Rectangles whose areas are to each other as given sizes, as near to squares as they can be. */
+/** Lays out a squarified treemap: near-square rectangles with areas proportional to the given sizes. */
 export interface Box {
   x: number;
   y: number;
@@ -6,7 +6,7 @@ export interface Box {
   height: number;
 }
 
-/** One box for each size, which are to fall. Rows are filled as long as that makes their boxes squarer. */
+/** Returns one box per size; `sizes` must be in descending order. A row grows while its aspect ratios improve. */
 export function layOut(sizes: number[], width: number, height: number): Box[] {
   const total = sizes.reduce((sum, size) => sum + size, 0);
   if (total === 0) return [];
@@ -36,12 +36,12 @@ export function layOut(sizes: number[], width: number, height: number): Box[] {
   return boxes;
 }
 
-/** How far the boxes of a row are from squares: the longest of their ratios. */
+/** Returns the worst aspect ratio in a row. */
 function worst(largest: number, smallest: number, area: number, side: number): number {
   return Math.max((side * side * largest) / (area * area), (area * area) / (side * side * smallest));
 }
 
-/** Puts a row at the shorter side of what is free; what is left of that. */
+/** Places a row along the shorter side of `free` and returns the remaining area. */
 function fill(free: Box, row: number[], area: number, scale: number, boxes: Box[]): Box {
   const isColumn = free.width >= free.height;
   const depth = area / (isColumn ? free.height : free.width) || 0;

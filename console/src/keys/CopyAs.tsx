@@ -5,7 +5,7 @@ import { copy } from "../ui/notice";
 import { toRead, toWrite, type Snippet } from "../value/copy";
 import { words } from "../words";
 
-/** The key as commands and code. */
+/** Shows commands and code snippets that read or write a key. */
 export function CopyAs({ pair, onClose }: { pair: Pair; onClose: () => void }) {
   const { copyAs, key } = words.value;
   const part = (title: string, snippets: Snippet[]) =>

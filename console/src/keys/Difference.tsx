@@ -3,7 +3,7 @@ import type { Bytes } from "../bytes";
 import { compare } from "../value/compare";
 import { words } from "../words";
 
-/** What changed between two values, line by line; JSON is set out first. */
+/** Shows a line diff of two values. JSON is pretty-printed first. */
 export function Difference({ before, after }: { before: Bytes; after: Bytes }) {
   const { history } = words.value;
   const lines = useMemo(() => compare(before, after), [before, after]);

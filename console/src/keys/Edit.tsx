@@ -1,32 +1,32 @@
 import { useId, useMemo, useState } from "preact/hooks";
 import { put, type Pair } from "../api/keys";
 import { grant } from "../api/leases";
-import { askStatus } from "../api/server";
+import { fetchStatus } from "../api/server";
 import { decode, encode, fromArray } from "../bytes";
 import { go } from "../route";
 import { hexId, size } from "../text";
 import { Dialog } from "../ui/Dialog";
 import { KeyText } from "../ui/KeyText";
-import { reason, tell } from "../ui/notice";
-import { isStructured, setOut } from "../value/json";
-import { Trouble } from "../ui/Trouble";
+import { reason, notify } from "../ui/notice";
+import { isStructured, prettyPrint } from "../value/json";
+import { FormError } from "../ui/FormError";
 import { words } from "../words";
 import { Difference } from "./Difference";
 import { change, editing, formOf, from, valueOf, type Draft, type Lifetime } from "./editing";
 
-/** What somebody else made of the key meanwhile. */
+/** The key as another client left it; `now` is `undefined` if it was deleted. */
 interface Conflict {
   now: Pair | undefined;
 }
 
 const close = (): void => void (editing.value = undefined);
 
-/** The key that is being written, if one is. */
+/** Shows the edit dialog while there is a draft. */
 export function Edit() {
   return editing.value && <Form draft={editing.value} />;
 }
 
-/** Writes a key, unless somebody else did since it was read. */
+/** Edits a key. Saving reports a conflict if the key changed after it was read. */
 function Form({ draft }: { draft: Draft }) {
   const { edit, cancel, key: keyWords } = words.value;
   const { pair, base, name, text, file, lifetime, seconds } = draft;
@@ -39,7 +39,7 @@ function Form({ draft }: { draft: Draft }) {
   const was = base?.value ?? "";
   const form = useMemo(() => formOf(was), [was]);
   const value = valueOf(draft);
-  const lines = useMemo(() => (isStructured(text) ? setOut(text) : undefined), [text]);
+  const lines = useMemo(() => (isStructured(text) ? prettyPrint(text) : undefined), [text]);
   const wasJson = useMemo(() => isStructured(decode(was) ?? ""), [was]);
 
   const save = async (over: Pair | undefined) => {
@@ -50,11 +50,11 @@ function Form({ draft }: { draft: Draft }) {
       const lease = lifetime === "new" ? await grant(seconds) : lifetime === "keep" ? (pair?.lease ?? "0") : "0";
       const written = await put(key, value, lease, over?.modified ?? 0);
       if (written.done) {
-        tell(edit.saved);
+        notify(edit.saved);
         close();
         if (!pair) go({ view: "keys", key });
-        // All that is shown follows the revision.
-        void askStatus().catch(() => undefined);
+        // A new revision makes every view reload.
+        void fetchStatus().catch(() => undefined);
         return;
       }
       if (pair) setConflict({ now: written.now });
@@ -118,7 +118,7 @@ function Form({ draft }: { draft: Draft }) {
               </label>
               {lines !== undefined && lines !== text && (
                 <button type="button" class="quiet" onClick={() => change({ text: lines })}>
-                  {edit.setOut}
+                  {edit.prettyPrint}
                 </button>
               )}
             </div>
@@ -188,7 +188,7 @@ function Form({ draft }: { draft: Draft }) {
             </div>
           </div>
         )}
-        <Trouble text={error} />
+        <FormError text={error} />
         <footer>
           <button type="button" onClick={close}>
             {cancel}

@@ -5,7 +5,7 @@ import { mayEdit } from "../api/server";
 import type { Bytes } from "../bytes";
 import { count } from "../text";
 import { Icon } from "../ui/Icon";
-import { reason, tell, tellError } from "../ui/notice";
+import { reason, notify, notifyError } from "../ui/notice";
 import { words } from "../words";
 import { Difference } from "./Difference";
 
@@ -15,7 +15,7 @@ interface Props {
   onWritten: () => void;
 }
 
-/** All changes of a key that are kept, each compared with the one before, and a way back. */
+/** Lists a key's uncompacted revisions, with a diff and a restore button. */
 export function History({ name, now, onWritten }: Props) {
   const { history: text, retry } = words.value;
   const [known, setChanges] = useState<Change[] | undefined>(undefined);
@@ -45,7 +45,7 @@ export function History({ name, now, onWritten }: Props) {
     history(name, changes.at(-1)?.modified ?? 0).then((found) => {
       setChanges([...changes, ...found.changes]);
       setMore(found.more);
-    }, tellError);
+    }, notifyError);
   };
   const revert = async (change: Change) => {
     try {
@@ -53,14 +53,14 @@ export function History({ name, now, onWritten }: Props) {
       if (!then) return;
       const written = await put(name, then.value, now?.lease ?? "0", newest);
       if (!written.done) {
-        tell(words.value.edit.conflict, true);
+        notify(words.value.edit.conflict, true);
         return;
       }
-      tell(words.value.edit.saved);
+      notify(words.value.edit.saved);
       choose(undefined);
       onWritten();
     } catch (caught) {
-      tellError(caught);
+      notifyError(caught);
     }
   };
 
@@ -109,7 +109,7 @@ export function History({ name, now, onWritten }: Props) {
   );
 }
 
-/** What one change made of the value. */
+/** Shows the diff for one revision. */
 function Step({ name, change, before }: { name: Bytes; change: Change; before: Change | undefined }) {
   const [values, setValues] = useState<[Bytes, Bytes] | undefined>(undefined);
   const [error, setError] = useState<unknown>(undefined);

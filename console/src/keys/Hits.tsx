@@ -8,7 +8,7 @@ import { ROW_HEIGHT, VirtualList } from "../ui/VirtualList";
 import { words } from "../words";
 import { HITS_MAX, stop, type Search } from "./search";
 
-/** What a search has found so far. */
+/** Lists the search results received so far. */
 export function Hits({ search }: { search: Search }) {
   const { tree } = words.value;
   const { keys, looked, of, isOver } = search;

@@ -19,7 +19,7 @@ import { cursor } from "./tree";
 type Asking = "remove" | "copy";
 type Found = { key: Bytes; pair: Pair | undefined } | { key: Bytes; error: unknown };
 
-/** One key: what it is, its value, its past. Follows the store. */
+/** Shows a key's metadata, value and history, and reloads them when the store changes. */
 export function KeyPane({ name }: { name: Bytes }) {
   const { key: text, back, copy: copyWord } = words.value;
   const [found, setFound] = useState<Found | undefined>(undefined);
@@ -40,7 +40,7 @@ export function KeyPane({ name }: { name: Bytes }) {
   }, [name, now, written]);
 
   const pair = found?.key === name && "pair" in found ? found.pair : undefined;
-  // At once, so that a key is heard as soon as the page shows what it is for.
+  // A layout effect, so that the shortcuts work as soon as the key is displayed.
   useLayoutEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (!pair || !mayEdit.value || event.ctrlKey || event.metaKey) return;
@@ -49,7 +49,7 @@ export function KeyPane({ name }: { name: Bytes }) {
         event.preventDefault();
         edit(pair);
       }
-      // In the tree it may be another row's.
+      // The tree cursor may be on a different row.
       if (event.key === "Delete" && cursor.value === pair.key) setAsking("remove");
     };
     addEventListener("keydown", onKeyDown);
@@ -171,7 +171,7 @@ function Facts({ pair }: { pair: Pair }) {
   );
 }
 
-/** A lease and the seconds that it has left, counted down. */
+/** Shows a lease ID and its remaining TTL. */
 function LeaseLeft({ id }: { id: string }) {
   const { key: text } = words.value;
   const [left, setLeft] = useState<number | undefined>(undefined);
@@ -180,7 +180,7 @@ function LeaseLeft({ id }: { id: string }) {
     const ask = () => {
       timeToLive(id, false, abort.signal).then(
         (lease) => setLeft(lease?.left),
-        // Without it the id alone is shown.
+        // On failure, only the ID is shown.
         () => undefined,
       );
     };

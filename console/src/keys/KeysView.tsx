@@ -1,5 +1,6 @@
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import { mayEdit } from "../api/server";
+import { isReadOnly, mayEdit } from "../api/server";
+import { ReadOnlyHelp } from "../ReadOnly";
 import { go, route } from "../route";
 import { size } from "../text";
 import { Icon } from "../ui/Icon";
@@ -15,7 +16,7 @@ import { cursor, delimiter, failure, follow, here, loadTop, reveal, separate, to
 
 const DELIMITERS = ["/", ":", ".", "-"];
 
-/** All keys on one side, one of them on the other. */
+/** Shows the key tree next to the selected key. */
 export function KeysView() {
   const { tree, empty, retry } = words.value;
   const input = useRef<HTMLInputElement>(null);
@@ -125,11 +126,13 @@ export function KeysView() {
               {empty.create}
             </button>
           )}
+          {isReadOnly.value && <ReadOnlyHelp />}
         </article>
       ) : (
         <article class="pane welcome">
           <h1>{empty.pick}</h1>
           <p>{empty.pickText}</p>
+          {isReadOnly.value && <ReadOnlyHelp />}
         </article>
       )}
       <Edit />

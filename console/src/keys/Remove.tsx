@@ -2,11 +2,11 @@ import { useState } from "preact/hooks";
 import { remove, type Pair } from "../api/keys";
 import { Dialog } from "../ui/Dialog";
 import { KeyText } from "../ui/KeyText";
-import { reason, tell } from "../ui/notice";
-import { Trouble } from "../ui/Trouble";
+import { reason, notify } from "../ui/notice";
+import { FormError } from "../ui/FormError";
 import { words } from "../words";
 
-/** Deletes a key once more is said than a click, and only as it was shown. */
+/** Asks for confirmation, then deletes a key if it is unchanged. */
 export function Remove({ pair, onClose, onWritten }: { pair: Pair; onClose: () => void; onWritten: () => void }) {
   const { remove: text, key, cancel, edit } = words.value;
   const [error, setError] = useState<string | undefined>(undefined);
@@ -17,7 +17,7 @@ export function Remove({ pair, onClose, onWritten }: { pair: Pair; onClose: () =
         setError(written.now ? edit.conflict : edit.conflictGone);
         return;
       }
-      tell(text.done);
+      notify(text.done);
       onWritten();
     } catch (caught) {
       setError(reason(caught));
@@ -29,7 +29,7 @@ export function Remove({ pair, onClose, onWritten }: { pair: Pair; onClose: () =
         <KeyText bytes={pair.key} />
       </p>
       <p>{text.text}</p>
-      <Trouble text={error} />
+      <FormError text={error} />
       <footer>
         <button type="button" onClick={onClose}>
           {cancel}

@@ -1,18 +1,18 @@
 import { useEffect, useState } from "preact/hooks";
 import { measure, removeAll, type Extent } from "../api/keys";
-import { askStatus } from "../api/server";
+import { fetchStatus } from "../api/server";
 import type { Bytes } from "../bytes";
 import { plain, size } from "../text";
 import { Dialog } from "../ui/Dialog";
 import { KeyText } from "../ui/KeyText";
-import { reason, tell, tellError } from "../ui/notice";
-import { Trouble } from "../ui/Trouble";
+import { reason, notify, notifyError } from "../ui/notice";
+import { FormError } from "../ui/FormError";
 import { words } from "../words";
 
-/** Up to so many keys go by a click. For more the folder's name is to be typed. */
+/** Deleting more keys than this requires typing the folder name. */
 const FEW = 3;
 
-/** Deletes all keys with a prefix, and none that came after they were counted. */
+/** Deletes all keys under a prefix, unless keys were added after they were counted. */
 export function RemoveFolder({ prefix, onClose }: { prefix: Bytes; onClose: () => void }) {
   const { removeFolder: text, cancel } = words.value;
   const [extent, setExtent] = useState<Extent | undefined>(undefined);
@@ -24,14 +24,14 @@ export function RemoveFolder({ prefix, onClose }: { prefix: Bytes; onClose: () =
     const abort = new AbortController();
     measure(prefix, abort.signal).then(setExtent, (caught: unknown) => {
       if (abort.signal.aborted) return;
-      tellError(caught);
+      notifyError(caught);
       onClose();
     });
     return () => abort.abort();
-    // eslint-disable-next-line react-hooks/exhaustive-deps -- another way to close is no reason to count again
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- a new onClose must not trigger a recount
   }, [prefix]);
 
-  // The dialog comes with its numbers.
+  // Open the dialog only once the count is known.
   if (!extent) return undefined;
   const name = plain(prefix);
   const isSure = extent.keys <= FEW || typed === name;
@@ -45,9 +45,9 @@ export function RemoveFolder({ prefix, onClose }: { prefix: Bytes; onClose: () =
         setError(text.grown);
         return;
       }
-      tell(text.done(deleted));
+      notify(text.done(deleted));
       onClose();
-      void askStatus().catch(() => undefined);
+      void fetchStatus().catch(() => undefined);
     } catch (caught) {
       setError(reason(caught));
     } finally {
@@ -83,7 +83,7 @@ export function RemoveFolder({ prefix, onClose }: { prefix: Bytes; onClose: () =
             />
           </label>
         )}
-        <Trouble text={error} />
+        <FormError text={error} />
         <footer>
           <button type="button" onClick={onClose}>
             {cancel}

@@ -12,13 +12,13 @@ import { cursor, delimiter, isOpen, loadMore, rows, toggle, type Row } from "./t
 
 const marked = (): Bytes | undefined => cursor.value ?? route.value.key;
 
-/** The place of the row that the keyboard is at. */
+/** Returns the index of the row under the keyboard cursor. */
 const place = (all: Row[]): number => {
   const name = marked();
   return all.findIndex((row) => row.kind === "child" && row.child.name === name);
 };
 
-/** Folders and keys, one row each. */
+/** Shows folders and keys as a tree. */
 export function Tree() {
   const { tree } = words.value;
   const [removing, remove] = useState<Bytes | undefined>(undefined);
@@ -30,7 +30,7 @@ export function Tree() {
     if (row?.kind === "child") cursor.value = row.child.name;
   };
   const onKeyDown = (event: KeyboardEvent) => {
-    // Keys may follow each other faster than the page is drawn.
+    // Read the current rows, because key presses can arrive faster than renders.
     const all = rows.value;
     const at = place(all);
     const row = all[at];
@@ -106,7 +106,7 @@ export function Tree() {
                 <button
                   type="button"
                   class="quiet square remove"
-                  // By keyboard it is the Delete key.
+                  // Keyboard users press Delete instead.
                   tabIndex={-1}
                   aria-label={tree.removeFolder}
                   title={tree.removeFolder}
@@ -132,7 +132,7 @@ export function Tree() {
   );
 }
 
-/** The end of what is loaded of a folder. Who sees it wants the next keys. */
+/** A placeholder row that loads the folder's next page when it is rendered. */
 function More({ prefix, depth }: { prefix: string; depth: number }) {
   return (
     <div

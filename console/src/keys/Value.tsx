@@ -8,10 +8,10 @@ import { formats, show, type Format } from "../value/format";
 import { line, lineCount } from "../value/hex";
 import { words } from "../words";
 
-/** The format chosen last, for as long as the page is open. */
+/** The last format selected, remembered until the page reloads. */
 let preferred: Format | undefined;
 
-/** A value in the way that suits it best, or as the reader wants it. */
+/** Shows a value in the detected format, or in the one the user selects. */
 export function Value({ value }: { value: Bytes }) {
   const { key: text, copy: copyWord } = words.value;
   const possible = useMemo(() => formats(value), [value]);

@@ -5,21 +5,21 @@ import { decode, encode, type Bytes } from "../bytes";
 import * as hex from "../value/hex";
 import { endLinesAs } from "../value/lines";
 
-/** Nobody types more bytes than these as digits, and browsers take seconds to set them out. */
+/** Larger binary values are replaced by upload, because browsers take seconds to lay out that much hex. */
 const HEX_MAX = 16 << 10;
 
 export type Lifetime = "keep" | "none" | "new";
 
 export interface Draft {
-  /** The key that is changed; `undefined`: a new one. */
+  /** The key being edited, or `undefined` for a new key. */
   pair: Pair | undefined;
-  /** What the new value is to replace: the key as the writer saw it last. */
+  /** The version that the edit is based on, used to detect conflicts. */
   base: Pair | undefined;
-  /** Of a new key. */
+  /** The name of a new key. */
   name: string;
-  /** As typed: the value's text or its digits. */
+  /** The editor's content: text or hex digits. */
   text: string;
-  /** What stands in place of typing. */
+  /** The value, if it is edited by file upload. */
   file: Bytes | undefined;
   lifetime: Lifetime;
   seconds: number;
@@ -42,20 +42,20 @@ export function change(part: Partial<Draft>): void {
   if (editing.value) editing.value = { ...editing.value, ...part };
 }
 
-/** Begins with what is there. */
+/** Returns the draft fields for editing `base`. */
 export function from(base: Pair): Pick<Draft, "base" | "text" | "file"> {
   const form = formOf(base.value);
   const text = form === "text" ? (decode(base.value) ?? "") : form === "hex" ? hex.write(base.value) : "";
   return { base, text, file: form === "file" ? base.value : undefined };
 }
 
-/** How a value is written: what is not text as digits, and if it is long as a file. */
+/** Chooses the editor for a value: text, hex for binary, or file upload for large binary. */
 export function formOf(value: Bytes): "text" | "hex" | "file" {
   if (decode(value) !== undefined) return "text";
   return value.length > HEX_MAX ? "file" : "hex";
 }
 
-/** The value that is written; `undefined` if it cannot be read. */
+/** Returns the value to write, or `undefined` if the hex input is invalid. */
 export function valueOf({ base, text, file }: Draft): Bytes | undefined {
   if (file !== undefined) return file;
   const was = decode(base?.value ?? "");

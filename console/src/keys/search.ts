@@ -1,11 +1,11 @@
-/** A search on its way: what it has found, and how far it is. */
+/** Runs a key search and tracks its results and progress. */
 import { signal } from "@preact/signals";
 import { search } from "../api/keys";
 import { withReadable } from "../api/readable";
 import { encode, type Bytes } from "../bytes";
 
 export const HITS_MAX = 2000;
-/** While somebody types nothing is asked. */
+/** The debounce delay for typing. */
 const PAUSE_MS = 150;
 
 export interface Search {
@@ -21,7 +21,7 @@ export const current = signal<Search | undefined>(undefined);
 let abort = new AbortController();
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-/** Ends the search at the server as well. What was found stays. */
+/** Cancels the search, also on the server, and keeps the results so far. */
 export function stop(): void {
   clearTimeout(timer);
   abort.abort();
@@ -35,7 +35,7 @@ export function begin(text: string): void {
     return;
   }
   const before = current.value;
-  // What was found last stays until there is something new.
+  // Keep the previous results until new ones arrive.
   current.value = { text, keys: before?.keys ?? [], looked: 0, of: before?.of ?? 0, isOver: false };
   abort = new AbortController();
   const { signal: aborted } = abort;

@@ -1,6 +1,6 @@
 /**
- * Folders of keys: what is known of them, and the rows that they make. A folder is a prefix that ends with the delimiter;
- * the server lists one level at a time, however many keys there are below.
+ * Loads and caches the folders of the key tree and flattens them into rows. A folder is a prefix that ends with the
+ * delimiter. The server lists one level at a time, regardless of how many keys are under it.
  */
 import { computed, effect, signal } from "@preact/signals";
 import type { Child } from "../api/keys";
@@ -9,7 +9,7 @@ import { moment } from "../api/server";
 import { encode, type Bytes } from "../bytes";
 import { route } from "../route";
 
-/** What is known of an open folder. */
+/** The loaded part of a folder. */
 export interface Folder {
   children: Child[];
   more: boolean;
@@ -22,19 +22,19 @@ export type Row = { depth: number } & (
 );
 
 const PAGE = 500;
-/** A folder of which more was loaded is not loaded anew by itself. */
+/** Folders with more loaded children than this are not refreshed automatically. */
 const RENEWED_MAX = 2000;
 const DELIMITER = "cetera.delimiter";
 
 export const delimiter = signal(localStorage.getItem(DELIMITER) ?? "/");
 const folders = signal<ReadonlyMap<Bytes, Folder>>(new Map());
 const open = signal<ReadonlySet<Bytes>>(new Set());
-/** The row that the keyboard is at; the key that is shown, until the reader goes elsewhere. */
+/** The row under the keyboard cursor. It starts at the open key. */
 export const cursor = signal<Bytes | undefined>(undefined);
 export const failure = signal<unknown>(undefined);
-/** All keys that the reader can see; `undefined` until they are loaded. */
+/** The root folder; `undefined` until it has loaded. */
 export const top = computed(() => folders.value.get(""));
-/** The folder that the reader is in. */
+/** The folder that contains the cursor. */
 export const here = computed(() => {
   const [name, end] = [cursor.value ?? route.value.key ?? "", encode(delimiter.value)];
   const at = name.lastIndexOf(end);
@@ -68,7 +68,7 @@ function load(prefix: Bytes, next: boolean): Promise<void> {
   const after = next ? known?.children.at(-1) : undefined;
   const limit = next ? PAGE : Math.max(PAGE, Math.min(known?.children.length ?? 0, RENEWED_MAX));
   const separator = delimiter.value;
-  const answer = level({ prefix, delimiter: separator, after: after?.name ?? "", limit }).then((page) => {
+  const reply = level({ prefix, delimiter: separator, after: after?.name ?? "", limit }).then((page) => {
     if (delimiter.value !== separator) return;
     const before = next ? (known?.children ?? []) : [];
     const folder = { ...page, children: [...before, ...page.children] };
@@ -76,10 +76,10 @@ function load(prefix: Bytes, next: boolean): Promise<void> {
     folders.value = new Map(folders.value).set(prefix, folder);
     failure.value = undefined;
     const inside = folder.children.filter((child) => child.isPrefix);
-    // Where there is one way only, the reader need not be asked.
+    // Expand the only top-level folder automatically.
     if (isFirst && inside.length === 1 && inside[0] && prefix === "") toggle(inside[0].name, true);
   });
-  const settled = answer.finally(() => loading.delete(prefix));
+  const settled = reply.finally(() => loading.delete(prefix));
   loading.set(prefix, settled);
   return settled;
 }
@@ -98,7 +98,7 @@ export function toggle(prefix: Bytes, to = !open.value.has(prefix)): void {
   if (to) void load(prefix, false).catch(failed);
 }
 
-/** Opens the folders above a key, so that it has a row. */
+/** Expands a key's ancestors so that its row is visible. */
 export async function reveal(key: Bytes): Promise<void> {
   let prefix: Bytes | undefined = "";
   while (prefix !== undefined) {
@@ -113,7 +113,7 @@ export async function reveal(key: Bytes): Promise<void> {
 
 export const loadTop = (): Promise<void> => load("", false).catch(failed);
 
-/** Brings all that is shown up to date. */
+/** Reloads the visible folders. */
 export async function renew(): Promise<void> {
   const shown = [...open.value].filter((prefix) => {
     const folder = folders.value.get(prefix);

@@ -8,7 +8,7 @@ import { contests, failure, type Contest } from "./leases";
 
 const WAITING_SHOWN = 8;
 
-/** Locks and elections: who has them, and who is next. */
+/** Lists locks and elections with their holders and waiters. */
 export function Contests() {
   const { live } = words.value;
   const all = contests.value;

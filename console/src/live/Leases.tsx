@@ -8,10 +8,10 @@ import { useNow } from "./clock";
 import { count, failure, leases, type Known } from "./leases";
 
 const KEYS_SHOWN = 3;
-/** Below this part of its time a lease is about to end. */
+/** A lease with less than this fraction of its TTL left is highlighted. */
 const SOON = 0.25;
 
-/** Leases, each with a bar that gets shorter, and the keys that go with it. */
+/** Lists leases with a countdown bar and their attached keys. */
 export function Leases() {
   const { live } = words.value;
   const now = useNow();

@@ -4,7 +4,7 @@ import { Leases } from "./Leases";
 import { follow } from "./leases";
 import { Watch } from "./Watch";
 
-/** What happens now: changes of keys, leases running out, and who holds what. */
+/** Shows watch events, leases, locks and elections in real time. */
 export function LiveView() {
   useEffect(follow, []);
   return (

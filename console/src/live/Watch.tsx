@@ -12,10 +12,10 @@ import { begin, clear, end, failure, filter, isPaused, pause, prefix, shown, wai
 
 const ROW_HEIGHT = 46;
 const TIME = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
-/** Of a value as much as fits on a line. */
+/** Values are truncated to roughly one line. */
 const VALUE_SHOWN = 200;
 
-/** Changes of keys as they come. */
+/** Lists watch events as they arrive. */
 export function Watch() {
   const { live, retry, lost } = words.value;
   const [text, setText] = useState(prefix.value);

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** The time, for what runs out while it is shown. */
+/** Returns the current time and re-renders periodically, for countdowns. */
 export function useNow(everyMs = 250): number {
   const [now, setNow] = useState(Date.now);
   useEffect(() => {

@@ -1,22 +1,22 @@
-/** What the reader watches, and what has happened since. Goes on while other views are shown. */
+/** Holds the Live view's watch and its events. The events are kept while other views are open. */
 import { computed, signal } from "@preact/signals";
 import { withReadable } from "../api/readable";
 import { watch, type Event } from "../api/watch";
 import { encode, prefixEnd, type Bytes } from "../bytes";
 import { plain } from "../text";
 
-/** Older events are let go of. */
+/** The maximum number of events kept. */
 const KEPT = 2000;
 
 export const prefix = signal("");
 export const filter = signal("");
 export const failure = signal<unknown>(undefined);
 const events = signal<Event[]>([]);
-/** What was there when the reader said stop; it goes on behind that. */
+/** The events displayed while paused. New events continue to accumulate in `events`. */
 const held = signal<Event[] | undefined>(undefined);
 
 export const isPaused = computed(() => held.value !== undefined);
-/** Events that came since. */
+/** The number of events received since the pause. */
 export const waiting = computed(() => {
   const newest = held.value?.[0]?.id ?? -1;
   return held.value ? events.value.filter((event) => event.id > newest).length : 0;

@@ -1,4 +1,4 @@
-/** Leases with the time they have left, and the locks and elections that hang on them. */
+/** Polls leases and detects the locks and elections that use them. */
 import { signal } from "@preact/signals";
 import { call } from "../api/http";
 import { pair, type Pair } from "../api/keys";
@@ -7,26 +7,26 @@ import { prefixEnd, toBase64, type Bytes } from "../bytes";
 import { hexId } from "../text";
 
 export interface Known extends Lease {
-  /** When it was asked for. */
+  /** When the lease was fetched. */
   at: number;
-  /** When it was found gone. */
+  /** When the lease was first found to have expired. */
   endedAt?: number;
 }
 
-/** What several want and one has: etcd's recipes make a key for each of them, which ends with the id of its lease. */
+/** A lock or election. etcd's recipes create one key per contender, ending in its lease ID. */
 export interface Contest {
   name: Bytes;
   isElection: boolean;
-  /** In the order in which they came; the first one has it. */
+  /** In creation order. The first entry is the holder. */
   queue: Pair[];
 }
 
-/** More are not looked at. */
+/** The maximum number of leases fetched. */
 const LEASES_MAX = 300;
-/** Each costs a question. */
+/** Each lease costs a request, so each adds this much to the polling interval. */
 const PER_LEASE_MS = 20;
-const ASK_MS = 1000;
-/** How long one that ended is still shown. */
+const POLL_MS = 1000;
+/** How long an expired lease stays visible. */
 export const ENDED_MS = 4000;
 const AT_ONCE = 6;
 
@@ -35,7 +35,7 @@ export const count = signal(0);
 export const contests = signal<Contest[]>([]);
 export const failure = signal<unknown>(undefined);
 
-/** Asks again and again, the less often the more there are. */
+/** Polls until the returned function is called. */
 export function follow(): () => void {
   const abort = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -47,7 +47,7 @@ export function follow(): () => void {
       if (abort.signal.aborted) return;
       failure.value = error;
     }
-    timer = setTimeout(() => void ask(), ASK_MS + leases.value.length * PER_LEASE_MS);
+    timer = setTimeout(() => void ask(), POLL_MS + leases.value.length * PER_LEASE_MS);
   };
   void ask();
   return () => {
@@ -57,8 +57,8 @@ export function follow(): () => void {
 }
 
 async function renew(abort: AbortSignal): Promise<void> {
-  const answer = await call<{ leases?: { ID?: string }[] }>("/v3/lease/leases", {}, abort);
-  const ids = (answer.leases ?? []).map((lease) => lease.ID ?? "0");
+  const reply = await call<{ leases?: { ID?: string }[] }>("/v3/lease/leases", {}, abort);
+  const ids = (reply.leases ?? []).map((lease) => lease.ID ?? "0");
   const asked = ids.slice(0, LEASES_MAX);
   const found: Known[] = [];
   while (asked.length > 0) {
@@ -66,19 +66,19 @@ async function renew(abort: AbortSignal): Promise<void> {
     for (const lease of some) if (lease) found.push({ ...lease, at: Date.now() });
   }
   const now = Date.now();
-  // One may have ended after the list was made.
+  // A lease may have expired after it was listed.
   const living = new Set([...found.map((lease) => lease.id), ...ids.slice(LEASES_MAX)]);
   const ended = leases.value
     .filter((lease) => !living.has(lease.id) && now - (lease.endedAt ?? now) < ENDED_MS)
     .map((lease) => ({ ...lease, endedAt: lease.endedAt ?? now }));
-  // New ones come on top, and no other line jumps.
+  // New leases go on top; existing rows keep their order.
   const place = new Map(leases.value.map((lease, at) => [lease.id, at]));
   leases.value = [...found, ...ended].sort((a, b) => (place.get(a.id) ?? -1) - (place.get(b.id) ?? -1));
   count.value = ids.length;
   contests.value = await contend(found, abort);
 }
 
-/** Finds what the leases' keys contend for. */
+/** Finds the locks and elections that the leases' keys belong to. */
 async function contend(found: Lease[], abort: AbortSignal): Promise<Contest[]> {
   const names = new Set<Bytes>();
   for (const lease of found) {
@@ -93,8 +93,8 @@ async function contend(found: Lease[], abort: AbortSignal): Promise<Contest[]> {
         sort_target: "CREATE",
         sort_order: "ASCEND",
       };
-      const answer = await call<{ kvs?: Parameters<typeof pair>[0][] }>("/v3/kv/range", request, abort);
-      const queue = (answer.kvs ?? []).map(pair).filter(({ key, lease }) => key === name + hexId(lease));
+      const reply = await call<{ kvs?: Parameters<typeof pair>[0][] }>("/v3/kv/range", request, abort);
+      const queue = (reply.kvs ?? []).map(pair).filter(({ key, lease }) => key === name + hexId(lease));
       return { name: name.slice(0, -1), isElection: queue.some(({ value }) => value !== ""), queue };
     }),
   );

@@ -2,13 +2,13 @@ import { useMemo } from "preact/hooks";
 import { VirtualList } from "./VirtualList";
 
 const LINE_HEIGHT = 20;
-/** Up to here all lines exist, wrap, and can be selected at once. */
+/** Text within these limits is rendered in full, so it wraps and can be selected at once. */
 const WHOLE_LINES = 2000;
 const WHOLE_LENGTH = 100_000;
-/** Browsers are slow with longer lines. */
+/** Longer lines are split, because browsers render them slowly. */
 const PIECE_LENGTH = 2000;
 
-/** A text of any length, its parts in colours if it is JSON or YAML. */
+/** Shows text of any length, with optional JSON and YAML highlighting. */
 export function Code({ text, colours = false, label }: { text: string; colours?: boolean; label: string }) {
   const lines = useMemo(() => text.split("\n").flatMap(cut), [text]);
   const render = (line: string) => (colours ? coloured(line) : line);
@@ -22,7 +22,7 @@ export function Code({ text, colours = false, label }: { text: string; colours?:
   return <Lines count={lines.length} label={label} line={(at) => render(lines[at] ?? "")} />;
 }
 
-/** Lines that are made when they are seen. */
+/** Renders only the visible lines. */
 export function Lines(props: {
   count: number;
   label: string;

@@ -3,7 +3,7 @@ import { useId, useLayoutEffect, useRef } from "preact/hooks";
 import { words } from "../words";
 import { Icon } from "./Icon";
 
-/** A question or a form in front of the page. The browser keeps the focus in it; Escape closes it. */
+/** Shows a modal dialog. The browser traps focus in it, and Escape closes it. */
 export function Dialog(props: { title: string; onClose: () => void; wide?: boolean; children: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const title = useId();

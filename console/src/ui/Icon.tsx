@@ -1,4 +1,4 @@
-/** Small pictures, drawn with the colour of the text beside them. They say nothing to a screen reader. */
+/** Draws icons in the current text color. They are hidden from screen readers. */
 const PATHS = {
   chevron: "M6 4l4 4-4 4",
   back: "M10 4L6 8l4 4",

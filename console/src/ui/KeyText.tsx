@@ -1,7 +1,7 @@
 import type { Bytes } from "../bytes";
 import { pieces } from "../text";
 
-/** Bytes on one line. What cannot be seen is shown as an escape, in another colour. `mark` is what was searched for. */
+/** Shows bytes on one line, with escapes in a different color. Highlights the search text `mark`. */
 export function KeyText({ bytes, mark }: { bytes: Bytes; mark?: string | undefined }) {
   return (
     <bdi class="key-text">

@@ -1,23 +1,23 @@
 import type { ComponentChildren, HTMLAttributes } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-/** Browsers draw no taller element reliably. */
+/** Browsers do not render taller elements reliably. */
 const HEIGHT_MAX = 15_000_000;
-/** Rows made above and below what can be seen. */
+/** The number of extra rows rendered above and below the viewport. */
 const AROUND = 12;
 
-/** Of a row of class `row`: fingers need more room than a mouse. */
+/** The height of a `.row` element. Touch screens need larger targets. */
 export const ROW_HEIGHT = matchMedia("(pointer: coarse)").matches ? 40 : 28;
 
 interface Props extends Omit<HTMLAttributes<HTMLDivElement>, "children"> {
   rows: number;
   rowHeight: number;
-  /** The row that is to be in sight when it changes. */
+  /** The row to scroll into view whenever this value changes. */
   reveal?: number | undefined;
   children: (row: number) => ComponentChildren;
 }
 
-/** Rows of one height, of which only those exist that can be seen. */
+/** Renders only the visible part of a list of fixed-height rows. */
 export function VirtualList({ rows, rowHeight, reveal, children, ...rest }: Props) {
   const list = useRef<HTMLDivElement>(null);
   const [{ top, height }, setView] = useState({ top: 0, height: 800 });

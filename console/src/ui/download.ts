@@ -1,4 +1,4 @@
-/** Gives the reader a file. `name` is ours: what is stored never names a file. */
+/** Saves a file through the browser. `name` must never come from stored data. */
 export function download(file: Blob, name: string): void {
   const link = document.createElement("a");
   link.href = URL.createObjectURL(file);

@@ -1,6 +1,6 @@
-/** A word on what was just done, or why it was not. */
+/** Shows brief success and error notifications. */
 import { signal } from "@preact/signals";
-import { Lost, Refused } from "../api/http";
+import { ConnectionError, ApiError } from "../api/http";
 import { words } from "../words";
 
 interface Notice {
@@ -12,26 +12,26 @@ const SHOWN_MS = 4000;
 const notice = signal<Notice | undefined>(undefined);
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-export function tell(text: string, isError = false): void {
+export function notify(text: string, isError = false): void {
   notice.value = { text, isError };
   clearTimeout(timer);
   timer = setTimeout(() => (notice.value = undefined), SHOWN_MS);
 }
 
-/** What to tell of an error; nothing of what was given up on purpose. */
+/** Returns the message to display for an error. */
 export function reason(error: unknown): string {
   const { forbidden, failed, lost } = words.value;
-  if (error instanceof Refused) return error.isForbidden ? forbidden : failed(error.message);
-  return error instanceof Lost ? lost : failed(String(error));
+  if (error instanceof ApiError) return error.isForbidden ? forbidden : failed(error.message);
+  return error instanceof ConnectionError ? lost : failed(String(error));
 }
 
-export const tellError = (error: unknown): void => tell(reason(error), true);
+export const notifyError = (error: unknown): void => notify(reason(error), true);
 
 export async function copy(text: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // Pages that came over plain HTTP from another machine have no clipboard but this.
+    // The Clipboard API is unavailable over plain HTTP, except on localhost.
     const area = document.createElement("textarea");
     area.value = text;
     (document.querySelector("dialog[open]") ?? document.body).append(area);
@@ -40,7 +40,7 @@ export async function copy(text: string): Promise<void> {
     document.execCommand("copy");
     area.remove();
   }
-  tell(words.value.copied);
+  notify(words.value.copied);
 }
 
 export function Notices() {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { compare } from "./compare";
 
-test("JSON is compared line by line, however it was written", () => {
+test("JSON is pretty-printed before it is compared", () => {
   const lines = compare('{"a":1,"b":2}', '{"a": 1, "b": 3}');
   expect(lines).toEqual([
     { kind: "same", text: "{" },
@@ -12,7 +12,7 @@ test("JSON is compared line by line, however it was written", () => {
   ]);
 });
 
-test("what stayed the same is left out, and what cannot be compared is named", () => {
+test("unchanged lines are collapsed, and binary or large values are reported", () => {
   const text = Array.from({ length: 50 }, (_, line) => `line ${line}`).join("\n");
   const lines = compare(text, text.replace("line 25", "other"));
   if (typeof lines === "string") throw new Error(lines);

@@ -1,13 +1,13 @@
-/** Two values line by line. */
+/** Computes a line diff of two values. */
 import { diffLines } from "diff";
 import { decode, type Bytes } from "../bytes";
-import { setOut } from "./json";
+import { prettyPrint } from "./json";
 
-/** Longer texts take too long to compare. */
+/** Larger values take too long to compare. */
 const LENGTH_MAX = 200_000;
-/** Edits after which two texts have little in common: then all of one and all of the other is shown. */
+/** Beyond this many edits, the whole value is shown as replaced. */
 const EDITS_MAX = 2000;
-/** Lines that stayed the same, shown around those that did not. */
+/** The number of context lines around each change. */
 const AROUND = 3;
 
 interface Line {
@@ -15,11 +15,11 @@ interface Line {
   text: string;
 }
 
-/** JSON is set out first. What cannot be compared says why. */
+/** Returns the diff, or the reason why there is none. JSON is pretty-printed first. */
 export function compare(before: Bytes, after: Bytes): Line[] | "long" | "binary" {
   if (before.length + after.length > LENGTH_MAX) return "long";
   const texts = [decode(before), decode(after)];
-  const [old, now] = texts.map((text) => (text === undefined ? undefined : (setOut(text) ?? text)));
+  const [old, now] = texts.map((text) => (text === undefined ? undefined : (prettyPrint(text) ?? text)));
   if (old === undefined || now === undefined) return "binary";
   const ended = (text: string) => (text === "" || text.endsWith("\n") ? text : `${text}\n`);
   const changes = diffLines(ended(old), ended(now), { maxEditLength: EDITS_MAX }) ?? [

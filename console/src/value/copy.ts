@@ -1,4 +1,4 @@
-/** Commands and code that read or write a key, to be pasted elsewhere. Keys are hostile: each is quoted as its place wants. */
+/** Generates commands and code that read or write a key. Keys and values are untrusted and always quoted. */
 import { decode, toBase64, type Bytes } from "../bytes";
 
 export interface Snippet {
@@ -6,10 +6,10 @@ export interface Snippet {
   text: string;
 }
 
-/** Longer values are left to files. */
+/** Larger values get no write snippets. */
 const VALUE_MAX = 2048;
 
-/** Text that every reader of code takes for what it is. */
+/** Returns whether the bytes are printable UTF-8. */
 const isPlain = (bytes: Bytes): boolean => {
   const text = decode(bytes);
   return text !== undefined && !/[\p{C}\p{Zl}\p{Zp}]/u.test(text);
@@ -18,7 +18,7 @@ const isPlain = (bytes: Bytes): boolean => {
 const escaped = (bytes: Bytes): string =>
   bytes.replace(/[^ -~]|["'\\$`!]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
 
-/** One word for a POSIX shell; with bytes that are no plain text, for bash. `undefined` if no argument can hold it. */
+/** Quotes one shell argument, using bash syntax for unprintable bytes. Returns `undefined` if it contains NUL. */
 export function shellWord(bytes: Bytes): string | undefined {
   if (bytes.includes("\0")) return undefined;
   if (!isPlain(bytes)) return `$'${escaped(bytes)}'`;
@@ -26,11 +26,11 @@ export function shellWord(bytes: Bytes): string | undefined {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** A literal of Rust: a text, or bytes. */
+/** Returns a Rust string or byte string literal. */
 export const rustLiteral = (bytes: Bytes): string =>
   isPlain(bytes) ? `"${(decode(bytes) ?? "").replace(/["\\]/g, "\\$&")}"` : `b"${escaped(bytes)}"`;
 
-/** A literal of Go. */
+/** Returns a Go string literal. */
 export const goLiteral = (bytes: Bytes): string =>
   isPlain(bytes) ? `"${(decode(bytes) ?? "").replace(/["\\]/g, "\\$&")}"` : `"${escaped(bytes)}"`;
 
@@ -61,6 +61,6 @@ export function toWrite(key: Bytes, value: Bytes, origin: string): Snippet[] {
   ];
 }
 
-/** A word that begins with a dash is no flag. */
+/** Inserts `--` if an argument would otherwise be parsed as a flag. */
 const guarded = (word: string, next = ""): string =>
   /^('|\$')?-/.test(word) || /^('|\$')?-/.test(next) ? `-- ${word}` : word;

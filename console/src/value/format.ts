@@ -1,12 +1,12 @@
-/** The ways in which a value can be shown, and which of them suits it. */
+/** Detects the format of a value and renders it. */
 import { decode, type Bytes } from "../bytes";
-import { setOut, isStructured } from "./json";
+import { prettyPrint, isStructured } from "./json";
 import { isKubernetes, manifest } from "./kubernetes";
 import { fromJson, isYaml } from "./yaml";
 
 export type Format = "text" | "json" | "yaml" | "kubernetes" | "hex";
 
-/** Those that make sense, the best one first. */
+/** Returns the applicable formats, best first. */
 export function formats(value: Bytes): Format[] {
   const text = decode(value);
   if (isKubernetes(value)) return manifest(value) === undefined ? ["hex"] : ["kubernetes", "hex"];
@@ -16,12 +16,12 @@ export function formats(value: Bytes): Format[] {
   return ["text", "hex"];
 }
 
-/** The value as text in one of its formats; of hex nothing, which is made line by line. */
+/** Renders a value as text. Returns "" for hex, which is rendered line by line. */
 export function show(value: Bytes, format: Format): string {
   const text = decode(value) ?? "";
   switch (format) {
     case "json":
-      return setOut(text) ?? text;
+      return prettyPrint(text) ?? text;
     case "yaml":
       return isStructured(text) ? (fromJson(text) ?? text) : text;
     case "kubernetes":

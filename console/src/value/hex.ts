@@ -4,10 +4,10 @@ const WIDTH = 16;
 
 const digits = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, "0");
 
-/** How many lines `line` has. */
+/** Returns the number of lines in the hex dump. */
 export const lineCount = (bytes: Bytes): number => Math.ceil(bytes.length / WIDTH);
 
-/** Line `at` of a dump: place, bytes, and what of them is text. */
+/** Returns line `at` of the hex dump: offset, bytes and printable characters. */
 export function line(bytes: Bytes, at: number): string {
   const part = Array.from(bytes.slice(at * WIDTH, (at + 1) * WIDTH));
   const place = (at * WIDTH).toString(16).padStart(6, "0");
@@ -17,10 +17,10 @@ export function line(bytes: Bytes, at: number): string {
   return `${place}  ${halves.join("  ").padEnd(WIDTH * 3)}  ${text}`;
 }
 
-/** Two digits for each byte, to be edited. */
+/** Encodes bytes as hex digits for editing. */
 export const write = (bytes: Bytes): string => Array.from(bytes, digits).join(" ");
 
-/** What `write` wrote; `undefined` if it is not that. */
+/** Decodes hex digits, or returns `undefined` if they are invalid. */
 export function read(text: string): Bytes | undefined {
   const compact = text.replace(/\s/g, "");
   if (compact.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(compact)) return undefined;

@@ -1,8 +1,8 @@
 /**
- * JSON set out in lines. Numbers, strings and their order stay as they were written: to read and write them again would
- * change large numbers and drop repeated names.
+ * Pretty-prints JSON, or returns `undefined` if it is invalid. It works on tokens, because parsing and serializing
+ * would round large numbers and drop duplicate names.
  */
-export function setOut(text: string): string | undefined {
+export function prettyPrint(text: string): string | undefined {
   try {
     JSON.parse(text);
   } catch {
@@ -29,5 +29,5 @@ export function setOut(text: string): string | undefined {
   return out.join("");
 }
 
-/** Whether it is an object or a list: a lone number or word is better shown as text. */
-export const isStructured = (text: string): boolean => /^\s*[[{]/.test(text) && setOut(text) !== undefined;
+/** Returns whether the text is a JSON object or array. Scalars read better as plain text. */
+export const isStructured = (text: string): boolean => /^\s*[[{]/.test(text) && prettyPrint(text) !== undefined;

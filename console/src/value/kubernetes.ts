@@ -1,6 +1,6 @@
 /**
- * What Kubernetes writes: an envelope that names the kind, and in it a protobuf message. All kinds have the same metadata;
- * the rest is shown by the numbers of its fields.
+ * Decodes Kubernetes objects, which are protobuf messages in an envelope that names their kind. The metadata, common to
+ * all kinds, is shown by name and the other fields by number.
  */
 import { decode, type Bytes } from "../bytes";
 import { allOf, bytesOf, fields, numberOf, outline, type Field } from "./protobuf";
@@ -9,7 +9,7 @@ const MAGIC = "k8s\0";
 
 export const isKubernetes = (value: Bytes): boolean => value.startsWith(MAGIC);
 
-/** The object in the manner of a manifest; `undefined` if it is none. */
+/** Renders the object like a manifest, or returns `undefined` if it cannot be decoded. */
 export function manifest(value: Bytes): string | undefined {
   if (!isKubernetes(value)) return undefined;
   const envelope = fields(value.slice(MAGIC.length));
@@ -22,11 +22,11 @@ export function manifest(value: Bytes): string | undefined {
     ...entry("apiVersion", text(type, 1)),
     ...entry("kind", text(type, 2)),
     ...(metadata ? ["metadata:", ...about(metadata)] : []),
-    ...(rest.length > 0 ? ["# by the numbers of their fields:", ...outline(rest, "")] : []),
+    ...(rest.length > 0 ? ["# Remaining fields, by protobuf field number:", ...outline(rest, "")] : []),
   ].join("\n");
 }
 
-/** ObjectMeta. */
+/** Renders an ObjectMeta message. */
 function about(metadata: Field[]): string[] {
   const time = (number: number) => {
     const seconds = numberOf(fields(bytesOf(metadata, number) ?? "") ?? [], 1);

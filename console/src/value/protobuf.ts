@@ -1,9 +1,9 @@
-/** The fields of a protobuf message whose declaration is not known. */
+/** Decodes protobuf messages without a schema. */
 import { decode, type Bytes } from "../bytes";
 
 export type Field = { number: number } & ({ kind: "number"; value: bigint } | { kind: "bytes"; value: Bytes });
 
-/** `undefined` if these bytes are no message. */
+/** Returns the fields, or `undefined` if the bytes are not a valid message. */
 export function fields(bytes: Bytes): Field[] | undefined {
   const found: Field[] = [];
   let at = 0;
@@ -58,7 +58,7 @@ export function numberOf(message: Field[], number: number): bigint | undefined {
 
 const DEPTH_MAX = 16;
 
-/** The message as indented lines, each field by its number. */
+/** Renders a message as indented lines, labeled by field number. */
 export function outline(message: Field[], indent: string, depth = 0): string[] {
   return message.flatMap((field) => {
     const name = `${indent}${field.number}:`;

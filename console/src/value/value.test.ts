@@ -3,7 +3,7 @@ import { encode } from "../bytes";
 import { goLiteral, rustLiteral, shellWord, toRead, toWrite } from "./copy";
 import { formats, show } from "./format";
 import * as hex from "./hex";
-import { setOut } from "./json";
+import { prettyPrint } from "./json";
 import { endLinesAs } from "./lines";
 
 test("JSON keeps its numbers and its order", () => {
@@ -19,11 +19,11 @@ test("JSON keeps its numbers and its order", () => {
     '  "b": []',
     "}",
   ];
-  expect(setOut(text)).toBe(lines.join("\n"));
-  expect(setOut("{broken")).toBeUndefined();
+  expect(prettyPrint(text)).toBe(lines.join("\n"));
+  expect(prettyPrint("{broken")).toBeUndefined();
 });
 
-test("values are shown in what suits them", () => {
+test("the format of a value is detected", () => {
   expect(formats(encode('{"a":1}'))).toEqual(["json", "yaml", "text", "hex"]);
   expect(formats(encode("a: 1\nb:\n  - c\n"))).toEqual(["yaml", "text", "hex"]);
   expect(formats(encode("Dear reader,\nhello: there"))).toEqual(["text", "hex"]);
@@ -34,17 +34,17 @@ test("values are shown in what suits them", () => {
   );
 });
 
-test("bytes as digits, and back", () => {
+test("hex encoding round-trips", () => {
   expect(hex.line("\x00\x01etcd\xff", 0)).toMatch(/^000000 {2}00 01 65 74 63 64 ff +··etcd·$/);
   expect(hex.lineCount("x".repeat(17))).toBe(2);
   expect(hex.read(hex.write("\x00\xffa"))).toBe("\x00\xffa");
   expect([hex.read("0"), hex.read("zz"), hex.read("")]).toEqual([undefined, undefined, ""]);
 });
 
-/** A protobuf field with bytes. */
+/** Encodes a length-delimited protobuf field. */
 const field = (number: number, bytes: string) => String.fromCharCode((number << 3) | 2, bytes.length) + bytes;
 
-test("Kubernetes' objects are recognised", () => {
+test("Kubernetes objects are recognized", () => {
   const label = field(11, field(1, "app") + field(2, "web"));
   const metadata = field(1, "web-1") + field(3, "default") + field(8, "\x08\x80\x92\xb8\xc3\x06") + label;
   const object = field(1, metadata) + field(2, "\x08\x03" + field(2, "nginx"));
@@ -59,7 +59,7 @@ test("Kubernetes' objects are recognised", () => {
     "  creationTimestamp: 2025-07-09T06:15:28Z",
     "  labels:",
     "    app: web",
-    "# by the numbers of their fields:",
+    "# Remaining fields, by protobuf field number:",
     "2:",
     "  1: 3",
     '  2: "nginx"',
@@ -67,7 +67,7 @@ test("Kubernetes' objects are recognised", () => {
   expect(formats("k8s\0garbage\xff")).toEqual(["hex"]);
 });
 
-test("what is copied is one word wherever it goes", () => {
+test("copied snippets quote keys and values", () => {
   expect(["/a/b-1", "a b", "it's", "$(rm -rf ~)", "two\nlines", "\xff", "a\0"].map(shellWord)).toEqual([
     "/a/b-1",
     "'a b'",
@@ -88,7 +88,7 @@ test("what is copied is one word wherever it goes", () => {
   expect(toRead("a\0", "http://a").map(({ name }) => name)).toEqual(["curl", "Rust", "Go"]);
 });
 
-test("lines end as they did before somebody typed", () => {
+test("an edit preserves CRLF line endings", () => {
   expect(endLinesAs("a\r\nb\r\n", "a\nb\nc\n")).toBe("a\r\nb\r\nc\r\n");
   expect(endLinesAs("a\r\nb\r\n", "a\r\nb\r\n")).toBe("a\r\nb\r\n");
   for (const before of ["", "a\nb\n", "a\nb\r\n", "\n\r\n"]) expect(endLinesAs(before, "a\nb")).toBe("a\nb");

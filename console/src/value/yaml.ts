@@ -1,9 +1,9 @@
 import { isCollection, parseDocument, visit } from "yaml";
 
-/** Longer texts are not looked at: that would take a while. */
+/** Longer texts take too long to parse. */
 const LENGTH_MAX = 256 << 10;
 
-/** A text in JSON, written as YAML. */
+/** Converts JSON to YAML. */
 export function fromJson(text: string): string | undefined {
   if (text.length > LENGTH_MAX) return undefined;
   const document = parseDocument(text, { intAsBigInt: true, uniqueKeys: false, logLevel: "silent" });
@@ -19,7 +19,7 @@ export function fromJson(text: string): string | undefined {
   return document.toString({ lineWidth: 0 });
 }
 
-/** Whether a text is meant as YAML: several lines that make a list or an object. */
+/** Returns whether the text looks like YAML: multiple lines that form a list or a map. */
 export function isYaml(text: string): boolean {
   if (text.length > LENGTH_MAX || !/\n\s*\S/.test(text) || !/^(---|[\w"'./-]+\s*:(\s|$)|-\s)/m.test(text)) return false;
   const document = parseDocument(text, { logLevel: "silent" });

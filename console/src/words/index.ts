@@ -1,4 +1,4 @@
-/** What the page says, in the reader's language. */
+/** Selects the language of the console's labels. */
 import { computed, effect, signal } from "@preact/signals";
 import { en, type Words } from "./en";
 import { zh } from "./zh";

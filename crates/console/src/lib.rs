@@ -1,36 +1,36 @@
-//! The console: the files of the page at `/ui/`, as `cargo xtask console --write` built them from `console/`, and who may
-//! have them.
+//! Embeds the web console that the server serves at `/ui/`, and defines its access modes.
 //!
-//! The files are compressed already, so that the server only hands them out. Never holds a socket or a library of HTTP.
+//! `cargo xtask console --write` builds the files from `console/` and compresses them, so the server sends them as they
+//! are. This crate does no I/O and does not depend on an HTTP library.
 
 use std::sync::LazyLock;
 
-/// What `--console` says.
+/// The console's access mode, set by `--console`.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Mode {
-    /// There is no page.
+    /// The console is not served.
     #[default]
     Off,
-    /// The page offers no change.
+    /// The console hides its editing controls.
     ReadOnly,
-    /// The page offers all that the user's roles allow.
+    /// The console allows every change that the user's roles permit.
     ReadWrite,
 }
 
-/// A file of the page.
+/// An embedded console file.
 #[derive(Debug)]
 pub struct File {
-    /// Its name below `/ui/`.
+    /// The path relative to `/ui/`.
     pub name: &'static str,
-    /// What it is.
+    /// The `Content-Type` header.
     pub content_type: &'static str,
-    /// In gzip, which every browser reads.
+    /// The gzip-compressed content. Every browser accepts gzip.
     pub gzip: &'static [u8],
-    /// Tells a browser whether what it has is current.
+    /// The `ETag` header, for cache validation.
     pub etag: String,
 }
 
-/// What the page may do in a browser: load its own files, ask its own server, and nothing else. No text becomes code.
+/// The Content Security Policy. It allows only same-origin files and requests, and forbids evaluating strings as code.
 pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                           form-action 'none'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
                           trusted-types 'none'";
@@ -55,14 +55,14 @@ fn file(name: &'static str, content_type: &'static str, gzip: &'static [u8]) -> 
     File { name, content_type, gzip, etag }
 }
 
-/// The file at a path below `/ui/`; none is the page itself.
+/// Returns the file at a path relative to `/ui/`. The empty path is `index.html`.
 pub fn find(name: &str) -> Option<&'static File> {
     let name = if name.is_empty() { "index.html" } else { name };
     FILES.iter().find(|file| file.name == name)
 }
 
 impl Mode {
-    /// The value of `--console`; `None` if it is none.
+    /// Parses a `--console` value. Returns `None` for anything else, including `auto`.
     pub fn parse(text: &str) -> Option<Mode> {
         match text {
             "off" => Some(Mode::Off),
@@ -72,7 +72,7 @@ impl Mode {
         }
     }
 
-    /// What `/ui/settings.json` tells the page.
+    /// Returns the body of `/ui/settings.json`.
     pub fn settings(self) -> &'static str {
         match self {
             Mode::ReadWrite => "{\"mode\":\"read-write\"}",
@@ -81,8 +81,8 @@ impl Mode {
     }
 }
 
-/// Whether a request comes from a page of another origin than the one that it is sent to. Browsers tell the origin of whatever
-/// may change something; other clients do not.
+/// Returns whether a request is cross-origin. Browsers send `Origin` with every request that can modify data; other
+/// clients do not send it.
 pub fn is_foreign(origin: Option<&str>, host: &str) -> bool {
     origin.is_some_and(|origin| origin.split_once("://").is_none_or(|(_, from)| !from.eq_ignore_ascii_case(host)))
 }
@@ -93,11 +93,11 @@ mod tests {
 
     use super::*;
 
-    /// Most that the page may weigh on its way.
+    /// The size limit for the compressed bundle.
     const BYTES_MAX: usize = 300_000;
 
     #[test]
-    fn the_page_finds_its_files_and_is_light() {
+    fn the_bundle_is_complete_and_small() {
         let page = find("").expect("the page");
         assert!(std::ptr::eq(page, find("index.html").expect("by its name")));
         let mut text = String::new();
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn other_origins() {
+    fn detects_cross_origin_requests() {
         for (origin, host, foreign) in [
             (None, "a:1", false),
             (Some("http://a:1"), "a:1", false),

@@ -4,12 +4,12 @@ import { mayEdit, status } from "../api/server";
 import { count, size } from "../text";
 import { Dialog } from "../ui/Dialog";
 import { download } from "../ui/download";
-import { reason, tell } from "../ui/notice";
-import { Trouble } from "../ui/Trouble";
+import { reason, notify } from "../ui/notice";
+import { FormError } from "../ui/FormError";
 import { words } from "../words";
 
-/** What is done with the whole store: a copy of it, and letting go of its past. */
-export function Care() {
+/** Shows the snapshot and compaction controls. */
+export function Maintenance() {
   const { cluster, cancel, close } = words.value;
   const [asking, setAsking] = useState(false);
   const [error, setError] = useState<string | undefined>(undefined);
@@ -23,9 +23,9 @@ export function Care() {
     try {
       const file = await snapshot((got, of) => setDone({ got, of }), abort.current.signal);
       download(file, `cetera-${revision}.db`);
-      tell(cluster.saved(size(file.size)));
+      notify(cluster.saved(size(file.size)));
     } catch (caught) {
-      if (!abort.current.signal.aborted) tell(reason(caught), true);
+      if (!abort.current.signal.aborted) notify(reason(caught), true);
     } finally {
       setDone(undefined);
     }
@@ -34,7 +34,7 @@ export function Care() {
     try {
       await compact(revision);
       setAsking(false);
-      tell(cluster.compacted);
+      notify(cluster.compacted);
     } catch (caught) {
       setError(reason(caught));
     }
@@ -74,7 +74,7 @@ export function Care() {
       {asking && (
         <Dialog title={cluster.compactAsk} onClose={() => setAsking(false)}>
           <p>{cluster.compactText(count(revision))}</p>
-          <Trouble text={error} />
+          <FormError text={error} />
           <footer>
             <button type="button" onClick={() => setAsking(false)}>
               {error ? close : cancel}
