@@ -1,4 +1,4 @@
-// A lease that is renewed, and a key that lives as long as the lease.
+// Attaches a key to a lease and keeps the lease alive.
 package main
 
 import (
@@ -31,8 +31,8 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	var renewing sync.WaitGroup
-	renewing.Go(func() {
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
 		for renewal := range renewals {
 			fmt.Printf("renewed %x\n", renewal.ID)
 		}
@@ -53,9 +53,9 @@ func main() {
 		if found.Count == 0 {
 			break
 		}
-		fmt.Printf("still there: %s\n", found.Kvs[0].Key)
+		fmt.Printf("key exists: %s\n", found.Kvs[0].Key)
 		time.Sleep(2 * time.Second)
 	}
-	fmt.Println("the key has expired")
-	renewing.Wait()
+	fmt.Println("the key was deleted")
+	reporter.Wait()
 }

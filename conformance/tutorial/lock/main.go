@@ -1,4 +1,4 @@
-// A transaction and a lease as a lock among processes.
+// Implements a distributed lock with a transaction and a lease.
 package main
 
 import (
@@ -27,13 +27,13 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	untilStopped, stop := context.WithCancel(ctx)
-	renewals, err := client.KeepAlive(untilStopped, lease.ID)
+	keepAliveCtx, stop := context.WithCancel(ctx)
+	renewals, err := client.KeepAlive(keepAliveCtx, lease.ID)
 	if err != nil {
 		log.Fatal(err)
 	}
-	var renewing sync.WaitGroup
-	renewing.Go(func() {
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
 		for renewal := range renewals {
 			fmt.Printf("renewed %x\n", renewal.ID)
 		}
@@ -41,7 +41,7 @@ func main() {
 	})
 
 	key := "/cron/lock/job9"
-	answer, err := client.Txn(ctx).
+	response, err := client.Txn(ctx).
 		If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
 		Then(clientv3.OpPut(key, "xxx", clientv3.WithLease(lease.ID))).
 		Else(clientv3.OpGet(key)).
@@ -49,15 +49,15 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if answer.Succeeded {
+	if response.Succeeded {
 		fmt.Println("working")
 		time.Sleep(5 * time.Second)
 	} else {
-		fmt.Printf("taken by %s\n", answer.Responses[0].GetResponseRange().Kvs[0].Value)
+		fmt.Printf("taken by %s\n", response.Responses[0].GetResponseRange().Kvs[0].Value)
 	}
 
 	stop()
-	renewing.Wait()
+	reporter.Wait()
 	if _, err := client.Revoke(ctx, lease.ID); err != nil {
 		log.Fatal(err)
 	}

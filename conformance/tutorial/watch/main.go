@@ -1,4 +1,4 @@
-// A watch that begins where a read ended.
+// Reads a key, then watches it from the next revision.
 package main
 
 import (
@@ -48,11 +48,11 @@ func main() {
 
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for answer := range client.Watch(ctx, key, clientv3.WithRev(start)) {
-		if err := answer.Err(); err != nil {
+	for response := range client.Watch(ctx, key, clientv3.WithRev(start)) {
+		if err := response.Err(); err != nil {
 			log.Fatal(err)
 		}
-		for _, event := range answer.Events {
+		for _, event := range response.Events {
 			switch event.Type {
 			case clientv3.EventTypePut:
 				fmt.Printf("put %s, created %d, modified %d\n", event.Kv.Value, event.Kv.CreateRevision, event.Kv.ModRevision)

@@ -1,4 +1,4 @@
-//! A lease that renews itself, and a key that lives as long as the lease.
+//! Attaches a key to a lease and keeps the lease alive.
 
 use cetera_etcd::Client;
 use std::time::Duration;
@@ -11,7 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let lease = client.lease(Duration::from_secs(10)).await?;
     let mut renewals = lease.renewals();
-    let renewing = tokio::spawn(async move {
+    let reporter = tokio::spawn(async move {
         while let Some(renewal) = renewals.next().await {
             println!("renewed {}", renewal.id);
         }
@@ -22,9 +22,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("written at revision {}", put.revision());
 
     while let Some(kv) = client.get("/cron/lock/job1").await?.first() {
-        println!("still there: {}", kv.key_str());
+        println!("key exists: {}", kv.key_str());
         sleep(Duration::from_secs(2)).await;
     }
-    println!("the key has expired");
-    Ok(renewing.await?)
+    println!("the key was deleted");
+    Ok(reporter.await?)
 }

@@ -1,4 +1,4 @@
-//! A transaction and a lease as a lock among processes.
+//! Implements a distributed lock with a transaction and a lease.
 
 use cetera_etcd::{Client, Compare, Get, Put};
 use std::time::Duration;
@@ -11,7 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let lease = client.lease(Duration::from_secs(5)).await?;
     let mut renewals = lease.renewals();
-    let renewing = tokio::spawn(async move {
+    let reporter = tokio::spawn(async move {
         while let Some(renewal) = renewals.next().await {
             println!("renewed {}", renewal.id);
         }
@@ -19,19 +19,19 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
 
     let key = "/cron/lock/job9";
-    let answer = client
+    let response = client
         .txn()
         .when(Compare::create_revision(key).eq(0))
         .then(Put::new(key, "xxx").lease(&lease))
         .or_else(Get::new(key))
         .await?;
-    if answer.succeeded {
+    if response.succeeded {
         println!("working");
         sleep(Duration::from_secs(5)).await;
     } else {
-        answer.kvs().for_each(|kv| println!("taken by {}", kv.value_str()));
+        response.kvs().for_each(|kv| println!("taken by {}", kv.value_str()));
     }
 
     lease.revoke().await?;
-    Ok(renewing.await?)
+    Ok(reporter.await?)
 }

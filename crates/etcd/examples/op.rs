@@ -1,4 +1,4 @@
-//! Operations as values, and one method that carries out any of them.
+//! Builds operations as values and executes them later.
 
 use cetera_etcd::{Client, Error, Get, Put};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A watch that begins where a read ended.
+//! Reads a key, then watches it from the next revision.
 
 use cetera_etcd::{Client, Error, Event, Watcher};
 use std::time::Duration;
@@ -11,7 +11,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoint = std::env::args().nth(1).unwrap_or("127.0.0.1:2379".into());
     let client = Client::builder(endpoint).dial_timeout(Duration::from_secs(5)).build()?;
 
-    let writing = tokio::spawn(write(client.clone()));
+    let writer = tokio::spawn(write_loop(client.clone()));
 
     let found = client.get(KEY).await?;
     if let Some(kv) = found.first() {
@@ -22,14 +22,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let events = client.watch(KEY).from_revision(start).await?;
     tokio::select! {
-        failed = writing => failed??,
-        failed = tell(events) => failed?,
+        result = writer => result??,
+        result = print_events(events) => result?,
         () = sleep(Duration::from_secs(5)) => {}
     }
     Ok(())
 }
 
-async fn write(client: Client) -> Result<(), Error> {
+async fn write_loop(client: Client) -> Result<(), Error> {
     loop {
         client.put(KEY, "i am job7").await?;
         client.delete(KEY).await?;
@@ -37,7 +37,7 @@ async fn write(client: Client) -> Result<(), Error> {
     }
 }
 
-async fn tell(mut events: Watcher) -> Result<(), Error> {
+async fn print_events(mut events: Watcher) -> Result<(), Error> {
     while let Some(event) = events.try_next().await? {
         match event {
             Event::Put(kv) => {

@@ -1,24 +1,24 @@
-//! The lock of the tutorial, on a server of the test's own.
+//! Tests the tutorial's lock against an in-process server.
 
 use cetera_etcd::{Client, Compare, Put};
 use cetera_testing::Server;
 use std::time::Duration;
 
 #[tokio::test]
-async fn a_lock_is_free_when_its_lease_ends() -> Result<(), Box<dyn std::error::Error>> {
+async fn revoking_the_lease_releases_the_lock() -> Result<(), Box<dyn std::error::Error>> {
     let server = Server::start()?;
     let client = Client::new(server.endpoint())?;
 
     let key = "/cron/lock/job9";
     let lease = client.lease(Duration::from_secs(5)).await?;
-    let take = || client.txn().when(Compare::create_revision(key).eq(0)).then(Put::new(key, "xxx").lease(&lease));
-    assert!(take().await?.succeeded);
-    assert!(!take().await?.succeeded, "it is taken already");
+    let acquire = || client.txn().when(Compare::create_revision(key).eq(0)).then(Put::new(key, "xxx").lease(&lease));
+    assert!(acquire().await?.succeeded);
+    assert!(!acquire().await?.succeeded, "the lock is already held");
 
-    // The server is away for a moment.
+    // The lock survives a server restart.
     server.stop();
     server.restart()?;
-    assert!(!take().await?.succeeded, "it is still taken");
+    assert!(!acquire().await?.succeeded, "the lock is still held");
 
     lease.revoke().await?;
     assert!(client.get(key).await?.is_empty());
