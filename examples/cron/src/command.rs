@@ -1,4 +1,4 @@
-//! The command of a job, and how it ends.
+//! Runs a job's command and kills it on request.
 
 use crate::Result;
 use crate::job::Job;
@@ -8,11 +8,11 @@ use std::process::Stdio;
 use tokio::process::{Child, Command};
 use tokio::select;
 
-/// Runs the job's command until it ends, or until somebody writes `/cron/kill/NAME`. Dropping the future kills it too.
+/// Runs the job's command and describes how it ended. Writing `/cron/kill/NAME` or dropping the future kills it.
 pub(crate) async fn run(client: &Client, job: &Job) -> Result<String> {
     let mut kills = client.watch(format!("/cron/kill/{}", job.name)).only_puts().await?;
     let mut shell = Command::new("sh");
-    // In a group of its own, so that what it starts can be killed with it.
+    // Use a new process group, so that the shell's children can be killed with it.
     let mut group = Group(shell.arg("-c").arg(&job.command).stdin(Stdio::null()).process_group(0).spawn()?);
     select! {
         status = group.0.wait() => Ok(status?.to_string()),
@@ -20,12 +20,12 @@ pub(crate) async fn run(client: &Client, job: &Job) -> Result<String> {
     }
 }
 
-/// A shell and all that it has started.
+/// A shell whose process group is killed on drop.
 struct Group(Child);
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // None if it has ended.
+        // `id` returns `None` once the shell has exited.
         if let Some(group) = self.0.id().and_then(|id| Pid::from_raw(id as i32)) {
             let _ = kill_process_group(group, Signal::KILL);
         }

@@ -1,4 +1,4 @@
-//! What people write under `/cron/jobs/`.
+//! Parses the job definitions stored under `/cron/jobs/`.
 
 use crate::Result;
 use cetera_etcd::KeyValue;
@@ -6,14 +6,14 @@ use chrono::{DateTime, Utc};
 use croner::Cron;
 use croner::parser::{CronParser, Seconds};
 
-/// A command and when to run it.
+/// A command and its schedule.
 pub(crate) struct Job {
     pub(crate) name: String,
     pub(crate) command: String,
     schedule: Cron,
-    /// The key it was read from.
+    /// The key that defines the job.
     pub(crate) key: String,
-    /// When it was written.
+    /// The mod revision of that key.
     pub(crate) revision: i64,
 }
 
@@ -25,17 +25,19 @@ impl Job {
         Ok(Job { name, command, schedule, key, revision: kv.mod_revision })
     }
 
-    /// The first tick after this time.
+    /// Returns the first scheduled time after `time`.
     pub(crate) fn tick_after(&self, time: DateTime<Utc>) -> Result<DateTime<Utc>> {
         Ok(self.schedule.find_next_occurrence(&time, false)?)
     }
 }
 
-/// Reads a line like those of a crontab, but with seconds in front: `*/5 * * * * * echo hello`. Times are UTC.
+/// Parses a crontab line with a leading seconds field: `*/5 * * * * * echo hello`. Times are UTC.
 fn parse(line: &str) -> Result<(Cron, String)> {
     let mut command = line.trim_start();
     for _field in 0..6 {
-        let (_, rest) = command.split_once(char::is_whitespace).ok_or("a job is six fields and a command")?;
+        let (_, rest) = command
+            .split_once(char::is_whitespace)
+            .ok_or("invalid job: expected six schedule fields, then a command")?;
         command = rest.trim_start();
     }
     let fields = &line[..line.len() - command.len()];
@@ -48,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_a_schedule_and_a_command() {
+    fn parses_a_schedule_and_a_command() {
         let (schedule, command) = parse("0 30  4 * * MON-FRI  tar -c  /home | gzip").unwrap();
         assert_eq!(command, "tar -c  /home | gzip");
         let friday: DateTime<Utc> = "2026-12-25T04:30:00Z".parse().unwrap();
@@ -57,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn rejects_invalid_lines() {
         for line in ["", "every day", "* * * * * echo hello", "* * * * * *", "99 * * * * * true"] {
             assert!(parse(line).is_err(), "{line:?}");
         }

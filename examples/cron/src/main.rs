@@ -1,4 +1,4 @@
-//! A worker of a cron for several machines. Start as many as you like: `cetera-cron [ENDPOINTS]`.
+//! Runs one worker of a distributed cron. Start any number of them with `cetera-cron [ENDPOINTS]`.
 
 mod command;
 mod job;
@@ -7,19 +7,19 @@ mod tick;
 use cetera_etcd::concurrency::Session;
 use cetera_etcd::{Change, Client};
 use std::time::Duration;
-use tick::work_at;
+use tick::run_job;
 use tokio::select;
 use tokio::signal::ctrl_c;
 use tokio::time::sleep;
 use tokio_util::task::JoinMap;
 
-/// Any error, also from another task.
+/// A result whose error can be sent between tasks.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// So long after a worker has died, others take over its work.
+/// How long a dead worker keeps its locks before other workers take over.
 const SESSION_TTL: Duration = Duration::from_secs(5);
-/// Pause after an error.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The delay before retrying after an error.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -28,7 +28,7 @@ async fn main() -> Result<()> {
     let working = async {
         while let Err(error) = work(&client).await {
             println!("{error}");
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     };
     select! {
@@ -37,23 +37,23 @@ async fn main() -> Result<()> {
     }
 }
 
-/// Works at all jobs, as long as the session lives.
+/// Watches the job definitions and runs every job until the session is lost.
 async fn work(client: &Client) -> Result<()> {
     let session = Session::with_ttl(client, SESSION_TTL).await?;
-    // A task for each job, by its key. It ends when another takes its place, and with this map.
+    // One task per job key. A task is aborted when it is replaced or the map is dropped.
     let mut tasks = JoinMap::new();
     let mut changes = client.list_watch("/cron/jobs/");
     loop {
         let change = select! {
             change = changes.try_next() => change?,
-            why = session.lost() => return Err(why.to_string().into()),
+            reason = session.lost() => return Err(reason.to_string().into()),
         };
         match change {
             Some(Change::All(jobs)) => {
                 tasks = JoinMap::new();
-                jobs.into_iter().for_each(|job| tasks.spawn(job.key.clone(), work_at(session.clone(), job)));
+                jobs.into_iter().for_each(|job| tasks.spawn(job.key.clone(), run_job(session.clone(), job)));
             }
-            Some(Change::Put(job)) => tasks.spawn(job.key.clone(), work_at(session.clone(), job)),
+            Some(Change::Put(job)) => tasks.spawn(job.key.clone(), run_job(session.clone(), job)),
             Some(Change::Delete(job)) => drop(tasks.abort(&job.key)),
             None => return Ok(()),
         }
