@@ -12,7 +12,7 @@ pub mod wire;
 /// Cetera's peer protocol, and the RPCs that Cetera adds to etcd's.
 #[allow(clippy::large_enum_variant)] // nearly all messages use the large variant
 pub mod ceterapb {
-    include!(concat!(env!("OUT_DIR"), "/ceterapb.rs"));
+    include!("../generated/ceterapb.rs");
 
     impl PeerMessage {
         /// Wraps a Raft message that came with this stamp.
@@ -31,47 +31,47 @@ pub mod ceterapb {
 
 /// Users and roles, as replicated.
 pub mod authpb {
-    include!(concat!(env!("OUT_DIR"), "/authpb.rs"));
+    include!("../generated/authpb.rs");
 }
 
 /// Client RPC messages and Raft log entry payloads.
 pub mod etcdserverpb {
-    include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
+    include!("../generated/etcdserverpb.rs");
 }
 
 /// The standard gRPC health check (`grpc.health.v1`).
 pub mod health {
-    include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
+    include!("../generated/grpc.health.v1.rs");
 }
 
 /// Stored leases and etcd's internal lease requests.
 pub mod leasepb {
-    include!(concat!(env!("OUT_DIR"), "/leasepb.rs"));
+    include!("../generated/leasepb.rs");
 }
 
 /// Membership and version requests in the Raft log.
 pub mod membershippb {
-    include!(concat!(env!("OUT_DIR"), "/membershippb.rs"));
+    include!("../generated/membershippb.rs");
 }
 
 /// Key-value pairs and watch events.
 pub mod mvccpb {
-    include!(concat!(env!("OUT_DIR"), "/mvccpb.rs"));
+    include!("../generated/mvccpb.rs");
 }
 
 /// Raft messages.
 pub mod raftpb {
-    include!(concat!(env!("OUT_DIR"), "/raftpb.rs"));
+    include!("../generated/raftpb.rs");
 }
 
 /// The Election service.
 pub mod v3electionpb {
-    include!(concat!(env!("OUT_DIR"), "/v3electionpb.rs"));
+    include!("../generated/v3electionpb.rs");
 }
 
 /// The Lock service.
 pub mod v3lockpb {
-    include!(concat!(env!("OUT_DIR"), "/v3lockpb.rs"));
+    include!("../generated/v3lockpb.rs");
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
-//! Compiles `proto/*.proto` to Rust, without protoc.
+//! Checks that `generated/` matches `proto/*.proto`. The code is checked in to keep the protobuf compiler out of users'
+//! builds. To regenerate it, run `UPDATE=1 cargo test -p cetera-proto --test generated`.
 
 use std::error::Error;
+use std::path::Path;
+use std::{env, fs};
 
 const FILES: &[&str] = &[
     "proto/authpb.proto",
@@ -48,14 +51,23 @@ const BOXED: &[&str] = &[
     "downgrade_version_test",
 ];
 
-fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=proto");
+#[test]
+fn the_generated_code_is_current() -> Result<(), Box<dyn Error>> {
+    let fresh = tempfile::tempdir()?;
     let descriptors = protox::compile(FILES, ["proto"])?;
     let mut config = prost_build::Config::new();
-    config.bytes(["."]);
+    config.out_dir(fresh.path()).bytes(["."]);
     for field in BOXED {
         config.boxed(format!(".etcdserverpb.InternalRaftRequest.{field}"));
     }
     config.compile_fds(descriptors)?;
+    for file in fs::read_dir(fresh.path())? {
+        let file = file?;
+        let (expected, path) = (fs::read_to_string(file.path())?, Path::new("generated").join(file.file_name()));
+        if env::var_os("UPDATE").is_some() {
+            fs::write(&path, &expected)?;
+        }
+        assert!(fs::read_to_string(&path)? == expected, "{} is stale; run this test with UPDATE=1", path.display());
+    }
     Ok(())
 }
