@@ -1,9 +1,9 @@
-//! What parses bytes from outside, as functions of bytes: fuzz targets.
+//! Defines the fuzz targets for code that handles untrusted input.
 //!
-//! A target takes any bytes and returns, or panics: a panic is a finding. Each is a plain function, so that the corpus
-//! and every past finding are an ordinary test (`tests/replay.rs`), and an engine needs to know nothing but
-//! [`TARGETS`]. Most read their input as a script of decisions ([`input::Input`]) over something valid, because random
-//! bytes alone stop at the first checksum; and most know more than "no panic": what must come back, or must be refused.
+//! A target is a plain function that takes arbitrary bytes and panics on a finding. The corpus and past findings
+//! therefore run as ordinary tests (`tests/replay.rs`), and a fuzzing engine needs only [`TARGETS`]. Random bytes would
+//! fail the first checksum, so most targets interpret their input as edits to valid data ([`input::Input`]). Most also
+//! check that the result is correct or that the input is rejected.
 
 pub mod allocation;
 mod apply;

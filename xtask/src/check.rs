@@ -41,6 +41,6 @@ fn purity() -> Result {
             }
         }
     }
-    shell::say("the pure crates are pure\n");
+    shell::say("the pure crates have no runtime or network dependencies\n");
     Ok(())
 }

@@ -1,7 +1,7 @@
-//! That the top modules of a crate stand in a line: whoever reads one of them is never led back to it.
+//! Checks that the top-level modules of each crate have no dependency cycles.
 //!
-//! A top module is what the root of a crate declares, with all that is below it. It names another one by `crate::`, by
-//! `super::` where that is the root, or by what the root takes over from there with `use`. Tests may name anything.
+//! A top-level module includes its submodules. It depends on another through a `crate::` path, a `super::` path that
+//! reaches the crate root, or a name that the root imports with `use`. Test code is exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,20 +12,20 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 use crate::shell::{self, Result};
 
-/// An error that shows the lines by which top modules name each other in a circle.
+/// Returns an error that lists the references in each cycle.
 pub(crate) fn check() -> Result {
     let mut closing = Vec::new();
     for root in roots()? {
         closing.extend(Names::read(&root, &|file| fs::read_to_string(file))?.closing());
     }
     if closing.is_empty() {
-        shell::say("no top modules name each other in a circle\n");
+        shell::say("no cycles between top-level modules\n");
         return Ok(());
     }
-    Err(format!("top modules name each other in a circle:\n  {}", closing.join("\n  ")))
+    Err(format!("top-level modules form a cycle:\n  {}", closing.join("\n  ")))
 }
 
-/// The first file of each library and program of the workspace.
+/// Returns the root file of each library and binary in the workspace.
 fn roots() -> Result<Vec<PathBuf>> {
     const METADATA: [&str; 4] = ["metadata", "--locked", "--no-deps", "--format-version=1"];
     let metadata = shell::output(Command::new(env!("CARGO")).current_dir(shell::root()).args(METADATA))?;
@@ -33,15 +33,15 @@ fn roots() -> Result<Vec<PathBuf>> {
     Ok(files.filter(|file| file.contains("/src/")).map(PathBuf::from).collect())
 }
 
-/// Who names whom in a crate.
+/// The references between a crate's modules.
 struct Names<'a> {
-    /// Where the root's modules are.
+    /// The directory of the crate root.
     dir: &'a Path,
     text: &'a dyn Fn(&Path) -> io::Result<String>,
     tops: BTreeSet<String>,
-    /// What the root takes over from its modules and from other crates, by its name there.
+    /// Maps each name that the root imports to the module or crate that provides it.
     taken_over: BTreeMap<String, String>,
-    /// A top module, what it names at the root, and where.
+    /// Each reference: the referring top-level module, the root-level name and the source location.
     named: Vec<(String, String, String)>,
 }
 
@@ -54,7 +54,7 @@ impl<'a> Names<'a> {
         Ok(names)
     }
 
-    /// Reads the file of the module that the path `module` leads to from the root.
+    /// Scans a file. `module` is its module path from the crate root.
     fn file(&mut self, file: &Path, module: &[String]) -> Result {
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
         let text = (self.text)(file).map_err(|error| failed(&error))?;
@@ -100,7 +100,8 @@ impl<'a> Names<'a> {
         self.file(&self.dir.join(module.join("/")).with_extension("rs"), module)
     }
 
-    /// Notes what a path names at the root, or each path of a list in braces. It goes on from `depth` below the root.
+    /// Records the root-level name that a path refers to, or each one for a list in braces. The path starts `depth`
+    /// levels below the root.
     fn path(&mut self, path: &[TokenTree], file: &Path, module: &[String], depth: usize) {
         match path {
             [TokenTree::Group(list), ..] if list.delimiter() == Delimiter::Brace => {
@@ -131,7 +132,8 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// Notes what a `use` of the root gives a name there. `from`: what the list is of that these are in.
+    /// Records the names that a `use` in the root imports. Inside braces, `from` is the first segment of the enclosing
+    /// path.
     fn take_over(&mut self, paths: &[TokenTree], from: Option<&str>) {
         for path in paths.split(|token| is(token, ',')) {
             let (mut from, mut name) = (from.map(str::to_owned), String::new());
@@ -151,7 +153,7 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// The first line of each module by which it names another that leads back to it.
+    /// Returns the first reference for each dependency that is part of a cycle.
     fn closing(&self) -> Vec<String> {
         let mut lines = BTreeMap::new();
         for (module, name, place) in &self.named {
@@ -170,7 +172,7 @@ impl<'a> Names<'a> {
             seen.contains(to)
         };
         let closing = lines.iter().filter(|((module, other), _)| leads(other, module));
-        closing.map(|((module, other), place)| format!("{place}: {module} names {other}")).collect()
+        closing.map(|((module, other), place)| format!("{place}: {module} uses {other}")).collect()
     }
 }
 
@@ -178,13 +180,13 @@ fn is(token: &TokenTree, sign: char) -> bool {
     matches!(token, TokenTree::Punct(punct) if punct.as_char() == sign)
 }
 
-/// Whether an attribute leaves out what follows but in tests.
+/// Returns whether an attribute restricts its item to test builds.
 fn is_for_tests(attribute: &TokenStream) -> bool {
     let text = attribute.to_string().replace(' ', "");
     text == "cfg(test)" || text.starts_with("cfg(all(test,")
 }
 
-/// Tokens up to the end of an item: a semicolon, or braces that are no list of a `use`.
+/// Counts the tokens in an item, which ends at a semicolon or at braces other than a `use` list.
 fn item(tokens: &[TokenTree]) -> usize {
     let braces = |token: &TokenTree| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace);
     let ends = |at: &usize| is(&tokens[*at], ';') || braces(&tokens[*at]) && !(*at > 0 && is(&tokens[*at - 1], ':'));
@@ -195,17 +197,17 @@ fn item(tokens: &[TokenTree]) -> usize {
 mod tests {
     use super::*;
 
-    /// What closes circles in a crate of these files.
+    /// Returns the references that form cycles in a crate with these files.
     fn closing(files: &[(&str, &str)]) -> Vec<String> {
         let text = |file: &Path| {
             let found = files.iter().find(|(name, _)| Path::new(name) == file);
             found.map(|(_, text)| (*text).to_owned()).ok_or_else(|| io::ErrorKind::NotFound.into())
         };
-        Names::read(Path::new("lib.rs"), &text).expect("it is all there").closing()
+        Names::read(Path::new("lib.rs"), &text).expect("all files exist").closing()
     }
 
     #[test]
-    fn a_circle_is_found_however_its_modules_are_named() {
+    fn a_cycle_is_found_through_every_kind_of_path() {
         let files = [
             ("lib.rs", "mod above; mod one; mod two; mod three;\npub use crate::{two::{self, deep::Deep as Renamed}};"),
             ("above.rs", "use crate::one;"),
@@ -214,12 +216,12 @@ mod tests {
             ("three.rs", "mod inner { use super::super::one; }"),
             ("two/deep.rs", "fn f() {\n    println!(\"{}\", super::super::three::Three);\n}"),
         ];
-        let lines = ["one.rs:3: one names two", "three.rs:1: three names one", "two/deep.rs:2: two names three"];
+        let lines = ["one.rs:3: one uses two", "three.rs:1: three uses one", "two/deep.rs:2: two uses three"];
         assert_eq!(closing(&files), lines);
     }
 
     #[test]
-    fn a_line_passes() {
+    fn acyclic_modules_pass() {
         let files = [
             ("lib.rs", "mod one;\nmod two;\n#[cfg(test)]\nmod tests;\npub use one::One;\nfn own() {}"),
             ("one.rs", "use crate::two::Two;\npub(crate) fn f(two: Two) { super::own(); self::g(); }"),

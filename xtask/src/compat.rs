@@ -1,8 +1,8 @@
-//! The tests and examples of the package `etcd-client`, run with `cetera-compat` in its place.
+//! Runs the tests and examples of `etcd-client` with `cetera-compat` substituted for it.
 //!
-//! Cargo fetches the package. Its tests and examples are copied into a crate made for them in `target/compat`, and nowhere
-//! else. Each program gets a new server, for some leave behind one that serves nobody any more. What may fail stands in the
-//! README of `cetera-compat`, and must fail.
+//! Cargo fetches the package, and its tests and examples are copied into a generated crate in `target/compat`. Each
+//! program gets a new server, because some leave the server unusable. The README of `cetera-compat` lists the expected
+//! failures, and exactly those must fail.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,24 +16,23 @@ use crate::shell::{self, Result, say};
 
 const PACKAGE: &str = "etcd-client";
 const VERSION: &str = "0.21.1";
-/// Where its programs look for a server.
+/// The server address that the package's programs use.
 const SERVER: &str = "localhost:2379";
-/// The member that [`JOINING`] adds, and wants to see started then.
+/// The member that [`JOINING`] adds and then expects to start.
 const NEWCOMER: &str = "node4:2380";
 const JOINING: &str = "test_cluster";
-/// Ports that are taken if they are free, so that a second run compiles nothing anew.
+/// The preferred ports. They are compiled into the programs, so reusing them avoids a rebuild.
 const PORTS: [u16; 4] = [2379, 2380, 2389, 2390];
-/// As the package's own tests start their server: tokens that soon run out, and streams in small pieces. And one member may
-/// become two.
+/// The package's tests expect short-lived tokens and small stream chunks. The last flag lets one member grow to two.
 const FLAGS: [&str; 3] = ["--auth-token-ttl=2", "--max-request-bytes=10204", "--strict-reconfig-check=false"];
-/// Where the README lists what may fail.
+/// The README heading above the expected failures.
 const EXCEPTIONS: &str = "## Exceptions";
-/// How long a program may take. The longest waits for tokens to run out, again and again.
+/// The timeout for one program. The slowest waits repeatedly for tokens to expire.
 const LIMIT: Duration = Duration::from_secs(180);
-/// How often something that runs is looked at.
+/// The interval for polling a running process.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// An example of ours: waits for the server, and adds the user that the tests log in as, if it has users.
+/// A setup program that waits for the server and adds the tests' user, if the server supports auth.
 const PREPARE: &str = "examples/prepare";
 const PREPARE_SOURCE: &str = r#"
 use etcd_client::{Client, Error};
@@ -53,13 +52,13 @@ async fn main() -> Result<(), Error> {
 }
 "#;
 
-/// What came of each test and example: whether it passed.
+/// Whether each test and example passed.
 type Outcomes = BTreeMap<String, bool>;
 
 pub(crate) fn run(args: &[String]) -> Result {
     let server = match args {
         [flag, path] if flag == "--server" => fs::canonicalize(path).map_err(|error| format!("{path}: {error}"))?,
-        _ => return Err("compat wants --server PATH: any program with etcd's flags".to_owned()),
+        _ => return Err("usage: cargo xtask compat --server PATH".to_owned()),
     };
     let target = shell::target_dir();
     let target = fs::canonicalize(&target).map_err(|error| format!("{}: {error}", target.display()))?;
@@ -73,12 +72,12 @@ pub(crate) fn run(args: &[String]) -> Result {
             outcomes.insert(name.clone(), bench.run(&programs, name, &[])?.0);
             continue;
         }
-        // The rest of the tests would be lost with the cluster if the one that changes it fails.
+        // The membership test runs separately, because its failure would break the cluster for the other tests.
         for which in ["--skip", "--exact"] {
             let (succeeded, said) = bench.run(&programs, name, &["--include-ignored", which, JOINING])?;
             let tests = tests(name, &said);
             if !succeeded && tests.values().all(|passed| *passed) {
-                // It came to no end.
+                // The program crashed or timed out.
                 outcomes.insert(name.clone(), false);
             }
             outcomes.extend(tests);
@@ -87,15 +86,15 @@ pub(crate) fn run(args: &[String]) -> Result {
     compare(&outcomes, &exceptions(&bench.server)?)
 }
 
-/// Where programs are built and run.
+/// The directories and ports for building and running the programs.
 struct Bench {
     server: PathBuf,
-    /// Where cargo puts what it builds.
+    /// Cargo's target directory.
     target: PathBuf,
     dir: PathBuf,
-    /// The crate made for them.
+    /// The generated crate.
     programs: PathBuf,
-    /// Of the server and of the newcomer, for clients and members each.
+    /// The client and peer ports of the first member, then those of the joining member.
     ports: [u16; 4],
 }
 
@@ -104,7 +103,7 @@ fn free_port(wanted: u16) -> u16 {
     bound.and_then(|listener| listener.local_addr()).map_or(wanted, |address| address.port())
 }
 
-/// Has cargo fetch the package, and tells where its source is.
+/// Fetches the package with cargo and returns its source directory.
 fn package(dir: &Path) -> Result<PathBuf> {
     let manifest = format!(
         "[package]\nname = \"fetch\"\nedition = \"2024\"\n[workspace]\n[dependencies]\n{PACKAGE} = \"={VERSION}\"\n"
@@ -116,15 +115,17 @@ fn package(dir: &Path) -> Result<PathBuf> {
     let text = String::from_utf8_lossy(&metadata.stdout);
     let manifest = format!("/{PACKAGE}-{VERSION}/Cargo.toml");
     let found = text.split('"').find(|text| text.ends_with(&manifest)).and_then(|path| Path::new(path).parent());
-    found.map(Path::to_owned).ok_or_else(|| format!("no {PACKAGE}: {}", String::from_utf8_lossy(&metadata.stderr)))
+    found
+        .map(Path::to_owned)
+        .ok_or_else(|| format!("cannot fetch {PACKAGE}: {}", String::from_utf8_lossy(&metadata.stderr)))
 }
 
-/// Writes a file, unless it is as it should be: cargo compiles what is newer.
+/// Writes a file only if its contents differ, because a new modification time triggers a rebuild.
 fn write(path: &Path, text: &str) -> Result {
     if fs::read_to_string(path).is_ok_and(|there| there == text) {
         return Ok(());
     }
-    let parent = path.parent().ok_or("a file lies in a folder")?;
+    let parent = path.parent().ok_or("the path has no parent directory")?;
     fs::create_dir_all(parent).and_then(|()| fs::write(path, text)).map_err(|e| format!("{}: {e}", path.display()))
 }
 
@@ -133,7 +134,7 @@ fn read(path: &Path) -> Result<String> {
 }
 
 impl Bench {
-    /// Makes a crate of the package's tests and examples. Nothing in them is changed but the addresses.
+    /// Generates a crate from the package's tests and examples, changing only their addresses.
     fn copy(&self, package: &Path) -> Result {
         let compat = shell::root().join("crates/compat");
         let manifest = format!(
@@ -142,7 +143,7 @@ impl Bench {
              tokio = {{ version = \"1\", features = [\"full\"] }}\n[dev-dependencies]\nserial_test = \"3\"\n"
         );
         write(&self.programs.join("Cargo.toml"), &manifest)?;
-        // The versions that the project is tested with.
+        // Start from the dependency versions that the workspace is tested with.
         if !self.programs.join("Cargo.lock").exists() {
             write(&self.programs.join("Cargo.lock"), &read(&shell::root().join("Cargo.lock"))?)?;
         }
@@ -158,7 +159,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Compiles all programs. Where they are, by name: `tests/client`, `examples/kv`.
+    /// Compiles all programs and returns their paths, keyed by names such as `tests/client` and `examples/kv`.
     fn compile(&self) -> Result<BTreeMap<String, PathBuf>> {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.current_dir(&self.programs).env("CARGO_TARGET_DIR", &self.target);
@@ -175,19 +176,19 @@ impl Bench {
         Ok(built.lines().filter_map(program).collect())
     }
 
-    /// Runs a program beside a new server. Whether it succeeded, and what it said.
+    /// Runs a program against a new server. Returns whether it succeeded, and its output.
     fn run(&self, programs: &BTreeMap<String, PathBuf>, name: &str, args: &[&str]) -> Result<(bool, String)> {
         let [client, peer, newcomer_client, newcomer_peer] = self.ports;
         let founder = format!("founder=http://127.0.0.1:{peer}");
         let mut server = self.serve("founder", [client, peer], &founder, "new")?;
-        let no_server = || format!("no server to test with: see {}", self.log_path("founder").display());
+        let no_server = || format!("the server did not start; see {}", self.log_path("founder").display());
         let mut look = || if server.has_ended() { Err(no_server()) } else { Ok(()) };
         if !self.finish(&programs[PREPARE], &[], &mut look)?.0 {
             return Err(no_server());
         }
         let both = format!("{founder},newcomer=http://127.0.0.1:{newcomer_peer}");
         let mut newcomer = None;
-        // A member that nobody has added ends at once: it is started until it stays.
+        // The second member exits until the test has added it, so keep restarting it.
         let mut join = || {
             if args.contains(&"--exact") && newcomer.as_mut().is_none_or(Running::has_ended) {
                 newcomer = Some(self.serve("newcomer", [newcomer_client, newcomer_peer], &both, "existing")?);
@@ -201,7 +202,7 @@ impl Bench {
     /// Starts a member with an empty data directory.
     fn serve(&self, name: &str, [client, peer]: [u16; 2], cluster: &str, state: &str) -> Result<Running> {
         let data = self.dir.join(name);
-        // There is none the first time.
+        // The directory does not exist on the first run.
         let _ = fs::remove_dir_all(&data);
         let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
         let log = self.log(name)?;
@@ -226,7 +227,7 @@ impl Bench {
         self.dir.join(format!("{name}.log"))
     }
 
-    /// Runs a program to its end, or until its time is up. Whether it succeeded, and what it said.
+    /// Runs a program until it exits or times out. Returns whether it succeeded, and its output.
     fn finish(&self, program: &Path, args: &[&str], meanwhile: &mut dyn FnMut() -> Result) -> Result<(bool, String)> {
         let name = program.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
         let log = self.log(&name)?;
@@ -243,7 +244,7 @@ impl Bench {
     }
 }
 
-/// A process that ends with this value.
+/// A process that is killed on drop.
 struct Running(Child);
 
 impl Running {
@@ -254,29 +255,29 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// What came of each test, from what their program said.
+/// Parses the result of each test from a test program's output.
 fn tests(program: &str, said: &str) -> Outcomes {
     let outcome = |line: &str| {
         let (test, outcome) = line.strip_prefix("test ")?.rsplit_once(" ... ")?;
-        // `test name - should panic ... ok`; one that is not run has no outcome.
+        // The line may read `test name - should panic ... ok`.
         let name = test.split(' ').next()?;
         Some((format!("{program} {name}"), outcome == "ok"))
     };
     said.lines().filter_map(outcome).collect()
 }
 
-/// What is known to fail at this server, as the README of `cetera-compat` lists it.
+/// Reads the expected failures for this server from the README of `cetera-compat`.
 fn exceptions(server: &Path) -> Result<Vec<String>> {
     let version = shell::output(Command::new(server).arg("--version"))?;
     let is_cetera = version.contains("cetera");
     let readme = read(&shell::root().join("crates/compat/README.md"))?;
-    let (_, section) = readme.split_once(EXCEPTIONS).ok_or("the README lists no exceptions")?;
+    let (_, section) = readme.split_once(EXCEPTIONS).ok_or("crates/compat/README.md has no Exceptions section")?;
     let section = section.split("\n## ").next().unwrap_or_default();
     let row = |line: &str| {
         let mut cells = line.strip_prefix("| `")?.split(" | ");
@@ -286,18 +287,18 @@ fn exceptions(server: &Path) -> Result<Vec<String>> {
     Ok(section.lines().filter_map(row).collect())
 }
 
-/// Finds nothing to say only if exactly the exceptions failed.
+/// Succeeds only if the failures are exactly the expected ones.
 fn compare(outcomes: &Outcomes, exceptions: &[String]) -> Result {
     let failed = outcomes.iter().filter(|(_, passed)| !**passed).map(|(name, _)| name);
     let unexpected: Vec<_> = failed.filter(|name| !exceptions.contains(name)).cloned().collect();
     let outdated: Vec<_> = exceptions.iter().filter(|name| outcomes.get(*name) != Some(&false)).cloned().collect();
     let (passed, all) = (outcomes.values().filter(|passed| **passed).count(), outcomes.len());
-    say(&format!("{passed} of {all} passed, {} are exceptions\n", exceptions.len()));
+    say(&format!("{passed} of {all} passed, {} expected to fail\n", exceptions.len()));
     if all == 0 {
-        return Err("nothing was run".to_owned());
+        return Err("no tests ran".to_owned());
     }
     if unexpected.is_empty() && outdated.is_empty() {
         return Ok(());
     }
-    Err(format!("failed: {unexpected:?}; exceptions that do not fail: {outdated:?}"))
+    Err(format!("unexpected failures: {unexpected:?}; expected failures that did not occur: {outdated:?}"))
 }

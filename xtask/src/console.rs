@@ -1,11 +1,11 @@
-//! The console's page: that the server's copy of it is what `console/` builds, and that it works in a browser.
+//! Builds the console, checks that the server's embedded copy is current, and runs the browser tests.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::shell::{self, Result};
 
-/// Written by npm when it has put the packages there.
+/// The file that npm writes after installing the packages.
 const INSTALLED: &str = "node_modules/.package-lock.json";
 
 pub(crate) fn command(args: &[String]) -> Result {
@@ -15,11 +15,11 @@ pub(crate) fn command(args: &[String]) -> Result {
         ["browser", "--server", server] => browser(server, None),
         ["browser", "--server", server, "--screenshots"] => browser(server, Some(["screenshots", "SCREENSHOTS", "1"])),
         ["browser", "--server", server, "--keys", count] => browser(server, Some(["millions", "KEYS", count])),
-        _ => Err("console takes nothing, `--write`, or `browser --server PATH [--screenshots | --keys N]`".to_owned()),
+        _ => Err("usage: cargo xtask console [--write | browser --server PATH [--screenshots | --keys N]]".to_owned()),
     }
 }
 
-/// Checks and builds the page, and compares it with the server's copy, or puts it there.
+/// Lints, tests and builds the console, then compares it with the embedded copy or overwrites that copy.
 pub(crate) fn page(write: bool) -> Result {
     install()?;
     for script in ["check", "test"] {
@@ -28,8 +28,8 @@ pub(crate) fn page(write: bool) -> Result {
     build(write)
 }
 
-/// Runs the tests that use the page, on servers of this program. `only`: those of one file, and the variable with its value
-/// that the file wants to be set.
+/// Runs the browser tests against `server`. `only` selects one test file, with the name and value of the environment
+/// variable that it needs.
 pub(crate) fn browser(server: &str, only: Option<[&str; 3]>) -> Result {
     if !shell::has("chromium", "--version") {
         return Err("the browser tests need `chromium` on PATH".to_owned());

@@ -1,7 +1,7 @@
-//! The contract with etcd (`docs/contract`): that every id cited in the project is a row there, and which tests show a row.
+//! Checks that every cited row ID is defined in `docs/contract`, and finds the tests for each row.
 //!
-//! A row is a line of a table whose first cell is an id. A test or a recorded script shows the rows that it cites. Its last
-//! cell may name a test that does not cite it, as `crates/state/src/id.rs::a_test`, or say "No test: " and why.
+//! A row is a table line whose first cell is an ID. A test or recorded script covers the rows that it cites. A row's
+//! last cell may also name a test, as in `crates/state/src/id.rs::a_test`, or give a reason after "No test: ".
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -10,29 +10,29 @@ use std::{fs, io};
 
 use crate::shell::{self, Result, say};
 
-/// Where the rows are.
+/// The directory that defines the rows.
 const PAGES: &str = "docs/contract/";
-/// Where ids are cited, beside the pages at the root.
+/// The directories to search for citations, in addition to the Markdown files in the repository root.
 const PLACES: [&str; 8] = ["conformance", "crates", "docs", "fuzz", "scripts", "testscripts", "tools", "xtask"];
-/// Not ours, or no text.
+/// Directories of generated or binary files.
 const NOT_READ: [&str; 3] = ["corpus", "findings", "target"];
-/// What looks like an id and is a name.
+/// Names that look like row IDs.
 const NAMES: [&str; 4] = ["SHA-1", "SSH-2", "UTF-8", "UTF-16"];
-/// The tests of the script runner cite rows to show how that is done, and show none.
+/// The script runner's tests cite rows only as sample input, so they cover none.
 const RUNNER: &str = "tools/parity/";
-/// The tests of this file cite what is not there.
+/// This file's tests cite undefined rows.
 const MYSELF: &str = "xtask/src/contract.rs";
 
-/// Prints each row with what shows it, and then does as [`check`].
+/// Prints each row with its tests, then runs [`check`].
 pub(crate) fn command(args: &[String]) -> Result {
     if !args.is_empty() {
-        return Err("contract takes nothing".to_owned());
+        return Err("usage: cargo xtask contract".to_owned());
     }
     say(&read()?.shown());
     check()
 }
 
-/// An error if an id is cited that no row defines, or if a row has neither a test nor the reason why not.
+/// Fails if a cited ID is undefined, or if a row has neither a test nor a reason for lacking one.
 pub(crate) fn check() -> Result {
     read()?.judge()
 }
@@ -41,7 +41,7 @@ fn read() -> Result<Contract> {
     Ok(Contract::read(&files().map_err(|error| error.to_string())?))
 }
 
-/// The texts of the project by their path from its root.
+/// The contents of text files, keyed by their path from the repository root.
 type Files = BTreeMap<String, String>;
 
 pub(crate) fn files() -> io::Result<Files> {
@@ -65,7 +65,7 @@ fn collect(root: &Path, folder: &str, files: &mut Files) -> io::Result<()> {
         let path = format!("{folder}/{name}");
         let kind = entry.file_type()?;
         if kind.is_symlink() {
-            // What it leads to is read where it is.
+            // The link's target is read at its own path.
             continue;
         }
         if kind.is_dir() {
@@ -74,14 +74,14 @@ fn collect(root: &Path, folder: &str, files: &mut Files) -> io::Result<()> {
             }
         } else if matches!(name.rsplit_once('.').map_or("", |(_, kind)| kind), "" | "go" | "md" | "rs" | "toml" | "txt")
         {
-            // What is no text cites nothing.
+            // Skip binary files.
             files.extend(String::from_utf8(fs::read(entry.path())?).ok().map(|text| (path, text)));
         }
     }
     Ok(())
 }
 
-/// The name of a row: `KV-12`.
+/// A row ID, such as `KV-12`.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 struct Id {
     letters: String,
@@ -95,7 +95,7 @@ impl fmt::Display for Id {
 }
 
 impl Id {
-    /// One to three capitals, and a number of one or two digits.
+    /// Parses one to three capital letters, a hyphen and one or two digits.
     fn read(word: &str) -> Option<Id> {
         let (letters, digits) = word.split_once('-')?;
         let good = (1..=3).contains(&letters.len())
@@ -105,7 +105,7 @@ impl Id {
         Some(Id { letters: letters.to_owned(), number: digits.parse().ok()? }).filter(|_| good)
     }
 
-    /// The ids that a line cites, with those between the ends of `KV-1 to KV-7` and `KV-1..KV-7`.
+    /// Returns the IDs that a line cites, expanding ranges such as `KV-1 to KV-7` and `KV-1..KV-7`.
     fn all(line: &str) -> Vec<Id> {
         let of_word = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         let (mut found, mut last, mut at) = (Vec::new(), None::<(Id, usize)>, 0);
@@ -124,13 +124,13 @@ impl Id {
     }
 }
 
-/// What is known of a row.
+/// A row's location and test coverage.
 #[derive(Default)]
 struct Row {
     page: String,
-    /// Tests and scripts that show it.
+    /// The tests and scripts that cover the row.
     shown_by: BTreeSet<String>,
-    /// Why there are none; empty if that is not said.
+    /// The stated reason for having no test, or empty.
     reason: String,
 }
 
@@ -152,7 +152,7 @@ impl Contract {
         for (id, row) in &contract.rows {
             let wrong = match (row.shown_by.is_empty(), row.reason.is_empty()) {
                 (true, true) => format!("{id} has no test, and {} does not say why", row.page),
-                (false, false) => format!("{id} has a test, and {} says that it has none", row.page),
+                (false, false) => format!("{id} has a test, and {} says it has none", row.page),
                 _ => continue,
             };
             contract.wrong.push(wrong);
@@ -160,7 +160,7 @@ impl Contract {
         contract
     }
 
-    /// Takes a row from a line of a page, if it is one.
+    /// Adds the row that a line defines, if any.
     fn define(&mut self, page: &str, line: &str, files: &Files) {
         let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
         let (Some(id), true) = (Id::read(cells[0]), line.starts_with('|')) else { return };
@@ -173,7 +173,7 @@ impl Contract {
             if files.get(file).is_some_and(|text| heads.iter().any(|head| text.contains(head))) {
                 row.shown_by.insert(format!("{file} {test}"));
             } else {
-                self.wrong.push(format!("{page}: {id} names {file}::{test}, which is not there"));
+                self.wrong.push(format!("{page}: {id} names {file}::{test}, which does not exist"));
             }
         }
         if let Some(before) = self.rows.insert(id.clone(), row) {
@@ -181,7 +181,7 @@ impl Contract {
         }
     }
 
-    /// Takes note of the ids that a file cites.
+    /// Records the IDs that a file cites.
     fn cite(&mut self, path: &str, text: &str) {
         let lines: Vec<&str> = text.lines().collect();
         let tests_begin = first_line_of_tests(path, &lines);
@@ -214,15 +214,15 @@ impl Contract {
 
     fn judge(&self) -> Result {
         if !self.wrong.is_empty() {
-            return Err(format!("the contract is not whole:\n  {}", self.wrong.join("\n  ")));
+            return Err(format!("the contract check failed:\n  {}", self.wrong.join("\n  ")));
         }
         let tested = self.rows.values().filter(|row| !row.shown_by.is_empty()).count();
-        say(&format!("every id is a row of the contract; {tested} of {} rows have a test\n", self.rows.len()));
+        say(&format!("all cited contract rows exist; {tested} of {} rows have a test\n", self.rows.len()));
         Ok(())
     }
 }
 
-/// The line from which on a file is made of tests; behind its end if there are none.
+/// Returns the index of the first line of test code, or the line count if there is none.
 fn first_line_of_tests(path: &str, lines: &[&str]) -> usize {
     let whole = path.contains("/tests/") || path.ends_with("/tests.rs");
     if path.starts_with("testscripts/") || path.starts_with("conformance/go/") || whole && !path.starts_with(RUNNER) {
@@ -232,8 +232,8 @@ fn first_line_of_tests(path: &str, lines: &[&str]) -> usize {
     lines.windows(2).position(module).filter(|_| !path.starts_with(RUNNER)).unwrap_or(lines.len())
 }
 
-/// The function that a line belongs to, behind a space: the next one for a comment above it, else the last one. Empty if
-/// the line speaks of the whole file.
+/// Returns a space and the name of the function that a line belongs to: the next function for a doc comment, otherwise
+/// the preceding one. Returns an empty string for a module comment.
 fn test_at(lines: &[&str], at: usize) -> String {
     let name = |line: &&str| {
         let (before, rest) = line.split_once("fn ").or_else(|| line.split_once("func "))?;
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_stand_alone_in_lists_and_in_ranges() {
+    fn ids_are_parsed_from_lists_and_ranges() {
         assert_eq!(cited("# rows: KV-13, TX-2"), "KV-13 TX-2");
         assert_eq!(cited("(KV-1 to KV-3; etcd `x`), Q-3..Q-5."), "KV-1 KV-2 KV-3 Q-3 Q-4 Q-5");
         assert_eq!(cited("W-1 to L-3"), "W-1 L-3");
@@ -306,13 +306,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_is_told() {
+    fn inconsistencies_are_reported() {
         let contract =
             made_of(&PAGE.replace("No test: a gap", ""), &CODE.replace("KV-3", "KV-4").replace("other", "gone"));
         assert_eq!(
             contract.wrong,
             [
-                "docs/contract/kv.md: KV-2 names crates/a/src/lib.rs::other, which is not there",
+                "docs/contract/kv.md: KV-2 names crates/a/src/lib.rs::other, which does not exist",
                 "crates/a/src/lib.rs:1: no row of docs/contract/ defines KV-4",
                 "KV-2 has no test, and docs/contract/kv.md does not say why",
                 "KV-3 has no test, and docs/contract/kv.md does not say why",

@@ -11,28 +11,28 @@ use std::time::SystemTime;
 
 use crate::shell::{self, Result, output, say, target_dir};
 
-/// Loads that the first build is counted under: a program of the benchmarks, and its cells.
+/// The training workloads: a benchmark program and the cases to run.
 const LOADS: [(&str, &str); 2] = [
     ("compare", "put-1,put-16,put,txn,get,range,keepalive,watch"),
     ("cluster", "put-1,put-1-follower,put,put-followers,get-1-follower,get"),
 ];
 
-/// A server that is killed must leave its counts, so they are kept in the file itself.
+/// Instrumentation flags. The counters are mapped to the profile file, so they survive when the server is killed.
 const COUNTING: [&str; 3] = ["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUES];
 
-/// Kinds of values cannot be kept there. Both builds are told, or the second one warns that it misses them.
+/// Value profiling does not work with mapped counters. Both builds disable it, or the second warns about missing data.
 const NO_VALUES: &str = "-Cllvm-args=-disable-vp";
 
-/// The command.
+/// Implements `cargo xtask dist`.
 pub(crate) fn run(args: &[String]) -> Result {
     if !args.is_empty() {
-        return Err("dist takes no argument".to_owned());
+        return Err("usage: cargo xtask dist".to_owned());
     }
     say(&format!("{}\n", server()?));
     Ok(())
 }
 
-/// Builds the server, unless it is there and nothing has changed, and tells where it is.
+/// Builds the server, unless it is up to date, and returns its path.
 pub(crate) fn server() -> Result<String> {
     let dir = target_dir().join("dist");
     let server = dir.join("cetera");
@@ -41,7 +41,7 @@ pub(crate) fn server() -> Result<String> {
         let profile = dir.join("profile");
         train(&counting, &profile)?;
         let build_dir = dir.join("build");
-        // Cargo does not look into the profile, and would keep what was built with the last one.
+        // Cargo does not track the profile's contents, and would reuse artifacts built with the previous one.
         remove(&build_dir)?;
         let counted = format!("-Cprofile-use={}", profile.join("merged").display());
         let built = build(&build_dir, &[counted, NO_VALUES.to_owned()])?;
@@ -50,7 +50,7 @@ pub(crate) fn server() -> Result<String> {
     Ok(server.to_string_lossy().into_owned())
 }
 
-/// Compiles the server into a target directory of its own. The flags are not for build scripts, so the target is named.
+/// Compiles the server in a separate target directory. An explicit `--target` keeps the flags away from build scripts.
 fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
     let target = host()?;
     let args =
@@ -62,7 +62,7 @@ fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
     Ok(target_dir.join(target).join("dist/cetera"))
 }
 
-/// Loads the server, and merges what it counted into `profile/merged`.
+/// Runs the training workloads and merges their counters into `profile/merged`.
 fn train(server: &Path, profile: &Path) -> Result {
     let merge = merger()?;
     remove(profile)?;
@@ -71,7 +71,8 @@ fn train(server: &Path, profile: &Path) -> Result {
         let bench = ["run", "--release", "--locked", "--quiet", "-p", "cetera-bench", "--bin", program, "--"];
         let mut load = Command::new(env!("CARGO"));
         load.current_dir(shell::root()).args(bench).args(["--runs", "1", "--seconds", "1", "--only", cells]);
-        // Both sides are the same server, so that both teach. Nothing is written when only some cells are run.
+        // Use the instrumented server on both sides, so that both contribute. `--only` leaves the benchmark pages
+        // unchanged.
         load.arg("--server").arg(server).arg("--peer").arg(server);
         shell::run(load.env("LLVM_PROFILE_FILE", counts.join("%p%c")).stdout(Stdio::null()))?;
     }
@@ -79,7 +80,7 @@ fn train(server: &Path, profile: &Path) -> Result {
     remove(&counts)
 }
 
-/// LLVM's program that merges profiles, in the version of this rustc.
+/// Returns the path of the `llvm-profdata` that matches this rustc, installing it if necessary.
 fn merger() -> Result<PathBuf> {
     let path = libraries(&host()?)?.join("bin/llvm-profdata");
     if !path.is_file() {
@@ -88,20 +89,20 @@ fn merger() -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Where this rustc has what belongs to a target.
+/// Returns the sysroot directory for a target.
 pub(crate) fn libraries(target: &str) -> Result<PathBuf> {
     let root = output(Command::new("rustc").args(["--print", "sysroot"]))?;
     Ok(Path::new(root.trim()).join("lib/rustlib").join(target))
 }
 
-/// The machine that this is compiled on, as rustc names it.
+/// Returns the host's target triple.
 fn host() -> Result<String> {
     let said = output(Command::new("rustc").arg("-vV"))?;
     let host = said.lines().find_map(|line| line.strip_prefix("host: "));
-    host.map(str::to_owned).ok_or_else(|| format!("rustc names no host: {said:?}"))
+    host.map(str::to_owned).ok_or_else(|| format!("`rustc -vV` printed no host triple: {said:?}"))
 }
 
-/// When a file was written; a missing one never was.
+/// Returns a file's modification time, or `None` if the file is missing.
 fn changed(path: &Path) -> Option<SystemTime> {
     path.metadata().ok()?.modified().ok()
 }

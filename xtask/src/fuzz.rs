@@ -1,9 +1,8 @@
-//! `cargo xtask fuzz`: libFuzzer on stable Rust.
+//! Implements `cargo xtask fuzz`, which runs libFuzzer on stable Rust.
 //!
-//! Coverage comes from LLVM's own instrumentation, which rustc passes on ([`FLAGS`]); libFuzzer itself is C++, compiled
-//! by `libfuzzer-sys`. Only the crates of the workspace are instrumented: cargo calls this very program in rustc's place
-//! for them (`RUSTC_WORKSPACE_WRAPPER`), and everything they depend on is what the tests have built already. With
-//! `--deep` the dependencies are instrumented too, in a build of their own.
+//! [`FLAGS`] enables LLVM's coverage instrumentation, and `libfuzzer-sys` compiles libFuzzer's C++ source. By default,
+//! xtask acts as `RUSTC_WORKSPACE_WRAPPER` to instrument only the workspace's crates, so the dependencies from the test
+//! build are reused. `--deep` also instruments the dependencies, in a separate build.
 
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -12,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::shell::{self, Result, root, say, target_dir};
 
-/// What makes rustc count edges and show comparisons to libFuzzer.
+/// The rustc flags that report edge coverage and comparisons to libFuzzer.
 const FLAGS: &[&str] = &[
     "-Cpasses=sancov-module",
     "-Cllvm-args=-sanitizer-coverage-level=4",
@@ -20,16 +19,16 @@ const FLAGS: &[&str] = &[
     "-Cllvm-args=-sanitizer-coverage-pc-table",
     "-Cllvm-args=-sanitizer-coverage-trace-compares",
 ];
-/// Set when cargo calls this program in rustc's place.
+/// The environment variable that is set when cargo runs xtask as a rustc wrapper.
 const AS_RUSTC: &str = "CETERA_FUZZ_RUSTC";
-/// Seconds for each target unless told otherwise.
+/// The default duration for each target, in seconds.
 const SECONDS: u64 = 60;
-/// An input that takes longer hangs, in seconds.
+/// An input that takes longer than this counts as a hang.
 const INPUT_SECONDS_MAX: u64 = 10;
-/// Resident memory of a run, in MiB.
+/// The resident memory limit of a run, in MiB.
 const MEMORY_MIB_MAX: u64 = 1_500;
 
-/// What is asked for.
+/// The command-line options.
 struct Options {
     targets: Vec<String>,
     seconds: u64,
@@ -38,22 +37,22 @@ struct Options {
     jobs: usize,
 }
 
-/// Runs as rustc, if cargo called this program as that.
+/// Acts as the rustc wrapper if cargo invoked xtask as one.
 pub(crate) fn as_rustc() -> Option<ExitCode> {
     std::env::var_os(AS_RUSTC)?;
     let mut args = std::env::args_os().skip(1);
     let rustc = args.next()?;
     let args: Vec<_> = args.collect();
     let krate = args.iter().position(|arg| arg == "--crate-name").and_then(|at| args.get(at + 1));
-    // Build scripts run here and now, without an engine.
+    // Build scripts do not link libFuzzer, so they must not be instrumented.
     let ours = krate.is_some_and(|name| name != "___" && !name.to_string_lossy().starts_with("build_script_"));
     let mut command = Command::new(rustc);
     command.args(args).args(if ours { FLAGS } else { &[] });
-    say(&format!("xtask: rustc does not start: {}\n", command.exec()));
+    say(&format!("xtask: cannot run rustc: {}\n", command.exec()));
     Some(ExitCode::FAILURE)
 }
 
-/// The command.
+/// Implements `cargo xtask fuzz`.
 pub(crate) fn run(args: &[String]) -> Result {
     let options = parse(args)?;
     let program = build(options.deep)?;
@@ -67,7 +66,7 @@ fn parse(args: &[String]) -> Result<Options> {
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let number = |text: Option<&String>| {
-            text.and_then(|text| text.parse().ok()).ok_or_else(|| format!("{arg} wants a number"))
+            text.and_then(|text| text.parse().ok()).ok_or_else(|| format!("{arg} requires a number"))
         };
         match arg.as_str() {
             "--seconds" => options.seconds = number(args.next())?,
@@ -75,7 +74,7 @@ fn parse(args: &[String]) -> Result<Options> {
             "--deep" => options.deep = true,
             "--keep" => options.keep = true,
             name if known.iter().any(|known| known == name) => options.targets.push(name.to_owned()),
-            other => return Err(format!("no target is called {other:?}; there are {}", known.join(", "))),
+            other => return Err(format!("unknown target {other:?}; the targets are {}", known.join(", "))),
         }
     }
     if options.targets.is_empty() {
@@ -84,7 +83,7 @@ fn parse(args: &[String]) -> Result<Options> {
     Ok(options)
 }
 
-/// The targets are the folders of the corpus.
+/// Returns the target names, which are the subdirectories of the corpus.
 fn names() -> Result<Vec<String>> {
     let corpus = root().join("fuzz/corpus");
     let entries = std::fs::read_dir(&corpus).map_err(|error| format!("{}: {error}", corpus.display()))?;
@@ -94,21 +93,21 @@ fn names() -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Whether libFuzzer can be compiled here.
+/// Returns whether a C++ compiler is available.
 fn has_compiler() -> bool {
     std::env::var_os("CXX").is_some() || ["c++", "g++", "clang++"].iter().any(|name| shell::has(name, "--version"))
 }
 
-/// Builds the fuzz program; where it is.
+/// Builds the fuzz binary and returns its path.
 fn build(deep: bool) -> Result<PathBuf> {
     if !has_compiler() {
-        return Err("libFuzzer is C++: install a C++ compiler (g++ or clang++), or name one in CXX".to_owned());
+        return Err("libFuzzer needs a C++ compiler; install g++ or clang++, or set CXX".to_owned());
     }
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root()).args(["build", "--locked", "--quiet", "--bin", "fuzz"]);
     if deep {
         let dir = target_dir().join("fuzz-deep");
-        // A triple of its own keeps the flags off build scripts.
+        // An explicit `--target` keeps the flags away from build scripts.
         let host = host()?;
         cargo.args(["-p", "cetera-fuzz", "--features", "libfuzzer", "--target", &host, "--target-dir"]).arg(&dir);
         cargo.env("RUSTFLAGS", FLAGS.join(" "));
@@ -116,7 +115,7 @@ fn build(deep: bool) -> Result<PathBuf> {
         return Ok(dir.join(host).join("debug/fuzz"));
     }
     let wrapper = std::env::current_exe().map_err(|error| error.to_string())?;
-    // The whole workspace, so that dependencies have the features that the tests built them with.
+    // Build the whole workspace, so that dependencies have the same features as in the test build.
     cargo.args(["--workspace", "--features", "cetera-fuzz/libfuzzer"]);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env(AS_RUSTC, "1");
     shell::run(&mut cargo)?;
@@ -126,10 +125,10 @@ fn build(deep: bool) -> Result<PathBuf> {
 fn host() -> Result<String> {
     let text = shell::output(Command::new("rustc").arg("-vV"))?;
     let host = text.lines().find_map(|line| line.strip_prefix("host: "));
-    host.map(str::to_owned).ok_or_else(|| "rustc does not tell its host".to_owned())
+    host.map(str::to_owned).ok_or_else(|| "`rustc -vV` printed no host triple".to_owned())
 }
 
-/// What one run came to.
+/// The statistics and finding of one run.
 #[derive(Default)]
 struct Outcome {
     executions: u64,
@@ -159,12 +158,12 @@ fn report(program: &Path, options: &Options) -> Result {
     let took: Duration = begun.elapsed();
     say(&format!("fuzz: {} targets, {} s, {} findings\n", options.targets.len(), took.as_secs(), findings.len()));
     if options.keep && findings.is_empty() {
-        options.targets.iter().try_for_each(|name| minimise(program, name))?;
+        options.targets.iter().try_for_each(|name| minimize(program, name))?;
     }
     if findings.is_empty() { Ok(()) } else { Err(findings.join("\n")) }
 }
 
-/// Where a run works: its own corpus, grown from the committed one, and what it finds.
+/// Returns the directory for a target's working corpus, log and findings.
 fn work_dir(name: &str) -> PathBuf {
     target_dir().join("fuzz").join(name)
 }
@@ -199,7 +198,8 @@ fn wait(name: &str, mut child: std::process::Child) -> Result<Outcome> {
     let text = String::from_utf8_lossy(&text);
     let mut outcome = Outcome::default();
     for line in text.lines() {
-        // `#123 NEW cov: 45 ft: 67 corp: 8/9b ...`, and at the end `stat::number_of_executed_units: 123`.
+        // Progress lines read `#123 NEW cov: 45 ft: 67 corp: 8/9b ...`, and final ones `stat::number_of_executed_units:
+        // 123`.
         let mut words = line.split_ascii_whitespace();
         while let Some(word) = words.next() {
             let slot = match word {
@@ -219,16 +219,16 @@ fn wait(name: &str, mut child: std::process::Child) -> Result<Outcome> {
         let lines: Vec<&str> = text.lines().collect();
         let what = match panicked {
             Some(at) => lines[at..(at + 3).min(lines.len())].join(" "),
-            None => lines.iter().rev().find(|line| line.starts_with("SUMMARY")).unwrap_or(&"it ended").to_string(),
+            None => lines.iter().rev().find(|line| line.starts_with("SUMMARY")).unwrap_or(&"run failed").to_string(),
         };
-        let input = lines.iter().find_map(|line| line.split("Test unit written to ").nth(1)).unwrap_or("no input");
-        outcome.finding = Some(format!("{what}\n  input {input}, all of it in {}", log.display()));
+        let input = lines.iter().find_map(|line| line.split("Test unit written to ").nth(1)).unwrap_or("not saved");
+        outcome.finding = Some(format!("{what}\n  input: {input}\n  log: {}", log.display()));
     }
     Ok(outcome)
 }
 
-/// Takes the smallest inputs that reach all that the run reached into the committed corpus.
-fn minimise(program: &Path, name: &str) -> Result {
+/// Merges the smallest inputs that add coverage into the committed corpus.
+fn minimize(program: &Path, name: &str) -> Result {
     let (from, to) = (work_dir(name).join("corpus"), root().join("fuzz/corpus").join(name));
     let status = Command::new(program)
         .env("CETERA_FUZZ_TARGET", name)
@@ -239,5 +239,5 @@ fn minimise(program: &Path, name: &str) -> Result {
         .stderr(Stdio::null())
         .status()
         .map_err(|error| error.to_string())?;
-    if status.success() { Ok(()) } else { Err(format!("{name}: the corpus was not minimised: {status}")) }
+    if status.success() { Ok(()) } else { Err(format!("{name}: cannot minimize the corpus: {status}")) }
 }

@@ -133,27 +133,27 @@ fn soak(rest: &[String]) -> Result {
     if rest.iter().any(|arg| arg == "--minutes") {
         return sim(rest);
     }
-    Err("soak wants --minutes M".to_owned())
+    Err("usage: cargo xtask soak --minutes M".to_owned())
 }
 
-/// A build of its own kind: as fast as a release, with assertions, and a panic is a finding.
+/// Runs the simulator in the `sim` profile, which is optimized but keeps assertions and unwinds on panic.
 fn sim(rest: &[String]) -> Result {
-    // One runbook plants a bug temporarily, to reproduce the damage that an older release did.
+    // One runbook injects a bug temporarily, to reproduce the corruption that an older release caused.
     if rest.iter().any(|arg| arg == "--runbooks") {
         return shell::cargo(&test::simulator("sim"), rest);
     }
     shell::cargo(&SIM, rest)
 }
 
-/// The simulator's program.
+/// The cargo arguments that run the simulator without injected bugs.
 const SIM: [&str; 10] = ["run", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--bin", "sim", "--"];
 
-/// Runs a program that starts whole servers: the one built beside it, unless `rest` names another.
+/// Runs a benchmark program. It uses the release build of the server, unless `rest` names another.
 fn measure(program: &str, rest: &[String]) -> Result {
     shell::cargo(&["run", "--release", "--quiet", "-p", "cetera-bench", "--bin", program, "--"], rest)
 }
 
-/// What is compared with others is what is installed.
+/// Runs a comparison on the dist build, which is what users install, unless `rest` names another server.
 fn bench(program: &str, rest: &[String]) -> Result {
     if rest.iter().any(|arg| arg == "--server") {
         return measure(program, rest);

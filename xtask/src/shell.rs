@@ -1,11 +1,11 @@
-//! Running other programs.
+//! Runs other programs and locates the workspace's directories.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-/// What a chore comes to; the text is for a person.
+/// The result of a task, with a human-readable error.
 pub(crate) type Result<T = ()> = std::result::Result<T, String>;
 
 /// The cargo arguments of every debug build in a test run. Other packages or features would recompile dependencies.
@@ -13,18 +13,18 @@ pub(crate) type Result<T = ()> = std::result::Result<T, String>;
 pub(crate) const WORKSPACE: [&str; 4] =
     ["--locked", "--workspace", "--exclude=cetera-sim", "--features=cetera/fault-hooks"];
 
-/// The project's root.
+/// Returns the repository root.
 pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask lies in the project").to_owned()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is inside the repository").to_owned()
 }
 
 /// Prints to standard output.
 pub(crate) fn say(text: &str) {
-    // A closed pipe is the reader's choice.
+    // Ignore errors, because the reader may have closed the pipe.
     let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
-/// Announces and runs a program, and says how long it took; an error if it fails.
+/// Prints a command, runs it and prints its duration. Returns an error if it fails.
 pub(crate) fn run(command: &mut Command) -> Result {
     let shown: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy().into_owned()).collect();
     say(&format!("$ {} {}\n", command.get_program().to_string_lossy(), shown.join(" ")));
@@ -36,8 +36,8 @@ pub(crate) fn run(command: &mut Command) -> Result {
     if status.success() { Ok(()) } else { Err(format!("`{}` failed: {status}", shown.join(" "))) }
 }
 
-/// Without what cargo tells this program about itself. Build scripts of some dependencies read such variables, and cargo would
-/// compile them, and all that needs them, anew whenever somebody changes between `cargo test` and a chore.
+/// Removes the variables that cargo sets for xtask itself. Some dependencies' build scripts read them, so alternating
+/// between `cargo test` and a task would otherwise rebuild those crates and their dependents.
 fn as_from_a_shell(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|own| name.to_string_lossy().starts_with(own)) {
@@ -47,12 +47,12 @@ fn as_from_a_shell(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Runs cargo at the root.
+/// Runs cargo in the repository root.
 pub(crate) fn cargo(args: &[&str], rest: &[String]) -> Result {
     run(Command::new(env!("CARGO")).current_dir(root()).args(args).args(rest))
 }
 
-/// A program's standard output.
+/// Runs a command and returns its standard output.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
     let out = as_from_a_shell(command).stderr(Stdio::inherit()).output().map_err(|error| error.to_string())?;
     if !out.status.success() {
@@ -61,18 +61,18 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     String::from_utf8(out.stdout).map_err(|error| error.to_string())
 }
 
-/// Where cargo puts what it builds.
+/// Returns cargo's target directory.
 pub(crate) fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// Builds the server as users run it and tells where it is.
+/// Builds the server in the release profile and returns its path.
 pub(crate) fn server() -> Result<String> {
     cargo(&["build", "--locked", "--quiet", "-p", "cetera", "--release"], &[])?;
     Ok(target_dir().join("release/cetera").to_string_lossy().into_owned())
 }
 
-/// Whether a program can be started here.
+/// Returns whether a program is installed and succeeds with this argument.
 pub(crate) fn has(program: &str, argument: &str) -> bool {
     let quiet = Command::new(program).arg(argument).stdout(Stdio::null()).stderr(Stdio::null()).status();
     quiet.is_ok_and(|status| status.success())

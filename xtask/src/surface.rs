@@ -1,7 +1,7 @@
-//! The table of clientv3's surface against ours: `docs/reference/clientv3.md`, made of `conformance/surface/map.txt`.
+//! Generates `docs/reference/clientv3.md`, which compares the Go and Rust clients, from `conformance/surface/map.txt`.
 //!
-//! Go says what its client offers; each of it must stand in the map once, with what does the same here and a test that shows
-//! it, or with the reason why there is nothing. A line of the map:
+//! A Go program lists the API of clientv3. Each name must appear in the map exactly once, either with its Rust
+//! equivalent and a test, or with the reason that it has no equivalent:
 //!
 //! ```text
 //! clientv3 KV.Get, OpGet = `Client::get`, `Get` @ reads::a_key
@@ -16,7 +16,7 @@ use crate::shell::{self, Result, say};
 
 const MAP: &str = "conformance/surface/map.txt";
 const PAGE: &str = "docs/reference/clientv3.md";
-/// Where the tests of the client are.
+/// The directory of the client's tests.
 const TESTS: &str = "crates/etcd/tests";
 
 const HEAD: &str = "\
@@ -32,13 +32,13 @@ pub(crate) fn command(args: &[String]) -> Result {
     let write = match args {
         [] => false,
         [flag] if flag == "--write" => true,
-        _ => return Err("surface takes nothing or `--write`".to_owned()),
+        _ => return Err("usage: cargo xtask surface [--write]".to_owned()),
     };
     let map = fs::read_to_string(shell::root().join(MAP)).map_err(|error| format!("{MAP}: {error}"))?;
     let go = Command::new("go").args(["run", "."]).current_dir(shell::root().join("conformance/surface")).output();
     let go = go.map_err(|error| format!("go: {error}"))?;
     if !go.status.success() {
-        return Err(format!("what clientv3 offers cannot be listed: {}", String::from_utf8_lossy(&go.stderr)));
+        return Err(format!("cannot list the API of clientv3: {}", String::from_utf8_lossy(&go.stderr)));
     }
     let offered: BTreeSet<String> = String::from_utf8_lossy(&go.stdout).lines().map(str::to_owned).collect();
     let right = page(&map, &offered, &mut has_test)?;
@@ -47,13 +47,13 @@ pub(crate) fn command(args: &[String]) -> Result {
         return fs::write(path, right).map_err(|error| format!("{PAGE}: {error}"));
     }
     if fs::read_to_string(path).map_err(|error| format!("{PAGE}: {error}"))? != right {
-        return Err(format!("{PAGE} is behind {MAP}: `cargo xtask surface --write`"));
+        return Err(format!("{PAGE} is out of date; run `cargo xtask surface --write`"));
     }
-    say(&format!("all {} names of clientv3 are accounted for\n", offered.len()));
+    say(&format!("all {} clientv3 names are mapped\n", offered.len()));
     Ok(())
 }
 
-/// True if there is such a test: `file::name`.
+/// Returns whether the test `file::name` exists.
 fn has_test(test: &str) -> bool {
     let Some((file, name)) = test.split_once("::") else { return false };
     let text = fs::read_to_string(shell::root().join(TESTS).join(format!("{file}.rs"))).unwrap_or_default();
@@ -61,7 +61,7 @@ fn has_test(test: &str) -> bool {
     text.match_indices(&format!("fn {name}(")).any(|(at, _)| is_test(&text[..at]))
 }
 
-/// The page that the map makes.
+/// Validates the map and renders the page.
 fn page(map: &str, offered: &BTreeSet<String>, has_test: &mut impl FnMut(&str) -> bool) -> Result<String> {
     let mut page = HEAD.to_owned();
     let mut seen = BTreeMap::new();
@@ -71,10 +71,10 @@ fn page(map: &str, offered: &BTreeSet<String>, has_test: &mut impl FnMut(&str) -
             page += &format!("\n## {title}\n\n| Go | Rust | test |\n| --- | --- | --- |\n");
             continue;
         }
-        let row = Row::read(line).ok_or_else(|| format!("{MAP}:{number}: no row: {line}"))?;
+        let row = Row::read(line).ok_or_else(|| format!("{MAP}:{number}: invalid row: {line}"))?;
         for name in &row.go {
             if let Some(before) = seen.insert(name.clone(), number) {
-                wrong.push(format!("{name} stands in lines {before} and {number}"));
+                wrong.push(format!("{name} appears on lines {before} and {number}"));
             }
         }
         if !row.test.is_empty() && !has_test(row.test) {
@@ -83,15 +83,16 @@ fn page(map: &str, offered: &BTreeSet<String>, has_test: &mut impl FnMut(&str) -
         page += &row.shown();
     }
     wrong.extend(offered.iter().filter(|name| !seen.contains_key(*name)).map(|name| format!("{name} is missing")));
-    wrong.extend(seen.keys().filter(|name| !offered.contains(*name)).map(|name| format!("{name} is not Go's")));
+    wrong
+        .extend(seen.keys().filter(|name| !offered.contains(*name)).map(|name| format!("{name} is not in the Go API")));
     if wrong.is_empty() { Ok(page) } else { Err(format!("{MAP}:\n  {}", wrong.join("\n  "))) }
 }
 
 struct Row<'a> {
-    /// `package name`, each.
+    /// The Go names, each in the form `package name`.
     go: Vec<String>,
     rust: &'a str,
-    /// Empty: there is nothing to test.
+    /// Empty if there is no Rust equivalent to test.
     test: &'a str,
 }
 
@@ -133,7 +134,7 @@ mod tests {
     #[test]
     fn a_map_becomes_a_page() {
         let map = "# Keys\nclientv3 KV.Get = `Client::get` @ reads::a_key\nclientv3 SetLogger - logs are `tracing`'s\n";
-        let page = page(map, &offered(), &mut |test| test == "reads::a_key").expect("a whole map");
+        let page = page(map, &offered(), &mut |test| test == "reads::a_key").expect("a valid map");
         assert!(page.ends_with(
             "## Keys\n\n| Go | Rust | test |\n| --- | --- | --- |\n| `KV.Get` | `Client::get` | `reads::a_key` |\n\
              | `SetLogger` | logs are `tracing`'s | none |\n"
@@ -141,12 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_twice_or_untested_is_told() {
+    fn missing_duplicate_and_untested_names_are_reported() {
         let map = "clientv3 KV.Get, KV.Get, KV.Gone = x @ no::test\n";
-        let wrong = page(map, &offered(), &mut |_| false).expect_err("a wrong map");
-        for part in
-            ["KV.Get stands in lines 1 and 1", "no test no::test", "SetLogger is missing", "KV.Gone is not Go's"]
-        {
+        let wrong = page(map, &offered(), &mut |_| false).expect_err("an invalid map");
+        for part in [
+            "KV.Get appears on lines 1 and 1",
+            "no test no::test",
+            "SetLogger is missing",
+            "KV.Gone is not in the Go API",
+        ] {
             assert!(wrong.contains(part), "{part}: {wrong}");
         }
     }

@@ -1,7 +1,7 @@
-//! The tutorial: that its pages show the programs as they are, and that the programs print what the pages say.
+//! Checks that the tutorial's listings match its programs, and that the programs print the documented output.
 //!
-//! In a page, a block with a program names its file: `rust crates/etcd/examples/op.rs`. A block with what a program prints
-//! names the program: `console op`. A row of the table of line counts begins with the program's name.
+//! A listing's code fence names its file (`rust crates/etcd/examples/op.rs`), and an output block names its program
+//! (`console op`). Each row in the table of line counts starts with the program's name.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -15,9 +15,9 @@ use crate::shell::{self, Result, WORKSPACE, say};
 const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
 const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
 
-/// A server that takes longer to start does not start.
+/// The timeout for server startup.
 const START_LIMIT: Duration = Duration::from_secs(20);
-/// A program that runs longer hangs.
+/// The timeout for one program.
 const RUN_LIMIT_SECONDS: &str = "20";
 
 pub(crate) fn command(args: &[String]) -> Result {
@@ -25,11 +25,11 @@ pub(crate) fn command(args: &[String]) -> Result {
         [] => pages(false),
         ["--write"] => pages(true),
         ["run", "--server", server] => programs(server),
-        _ => Err("tutorial takes nothing, `--write`, or `run --server PATH`".to_owned()),
+        _ => Err("usage: cargo xtask tutorial [--write | run --server PATH]".to_owned()),
     }
 }
 
-/// Compares the pages with the files of the programs, or brings them up to date.
+/// Compares the pages with the programs' source files, or updates the pages.
 pub(crate) fn pages(write: bool) -> Result {
     for page in PAGES {
         let text = read(page)?;
@@ -37,14 +37,14 @@ pub(crate) fn pages(write: bool) -> Result {
         if write {
             fs::write(shell::root().join(page), right).map_err(|error| format!("{page}: {error}"))?;
         } else if text != right {
-            return Err(format!("{page} is behind the programs: `cargo xtask tutorial --write`"));
+            return Err(format!("{page} has outdated listings; run `cargo xtask tutorial --write`"));
         }
     }
-    say("the tutorial shows the programs as they are\n");
+    say("the tutorial's listings are up to date\n");
     Ok(())
 }
 
-/// Runs every program, Go's on one server and Rust's on another, and compares what they print with the pages.
+/// Runs the Go and Rust programs on separate servers, and compares their output with the pages.
 pub(crate) fn programs(server: &str) -> Result {
     let target = shell::target_dir();
     let (go, rust) = (target.join("tutorial-go"), target.join("debug/examples"));
@@ -69,7 +69,7 @@ pub(crate) fn programs(server: &str) -> Result {
             }
         }
     }
-    say("the programs of the tutorial print what it shows\n");
+    say("the tutorial's programs print the documented output\n");
     Ok(())
 }
 
@@ -77,12 +77,12 @@ fn read(path: &str) -> Result<String> {
     fs::read_to_string(shell::root().join(path)).map_err(|error| format!("{path}: {error}"))
 }
 
-/// A program in Rust and in Go.
+/// Returns the paths of a program's Rust and Go versions.
 fn files(program: &str) -> [String; 2] {
     [format!("crates/etcd/examples/{program}.rs"), format!("conformance/tutorial/{program}/main.go")]
 }
 
-/// The page with the programs and their line counts as they are. It must have all of them.
+/// Returns the page with current listings and line counts. Fails if the page omits any of them.
 fn with_files(page: &str, read: impl Fn(&str) -> Result<String>) -> Result<String> {
     let mut missing = Vec::new();
     for program in PROGRAMS {
@@ -103,29 +103,29 @@ fn with_files(page: &str, read: impl Fn(&str) -> Result<String>) -> Result<Strin
         } else if let Some(file) = line.strip_prefix("```").and_then(|info| info.split(' ').find(|s| s.contains('/'))) {
             missing.retain(|missing| missing != file);
             right += &format!("{line}\n{}```", read(file)?);
-            lines.find(|line| *line == "```").ok_or_else(|| format!("the block with {file} has no end"))?;
+            lines.find(|line| *line == "```").ok_or_else(|| format!("the block with {file} is not closed"))?;
         } else {
             right += line;
         }
         right += "\n";
     }
-    if missing.is_empty() { Ok(right) } else { Err(format!("it lacks {}", missing.join(", "))) }
+    if missing.is_empty() { Ok(right) } else { Err(format!("missing {}", missing.join(", "))) }
 }
 
-/// Without blank lines and comments.
+/// Counts the lines that are neither blank nor comments.
 fn lines_of_code(program: &str) -> usize {
     program.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
 }
 
-/// What a page says that a program prints.
+/// Returns the output that a page documents for a program.
 fn shown<'a>(page: &'a str, program: &str) -> impl Iterator<Item = &'a str> {
     let start = format!("```console {program}");
     let block = page.lines().skip_while(move |line| *line != start).skip(1).take_while(|line| *line != "```");
     block.filter(|line| !line.starts_with("$ "))
 }
 
-/// The steps of a program, each once, with N for a revision and H for a lease; apart from them those of its renewals, which
-/// come between them as they like.
+/// Normalizes a program's output by removing duplicate lines and replacing revisions with N and lease IDs with H. Lease
+/// renewals are returned separately, because they interleave unpredictably with the other lines.
 fn steps<'a>(lines: impl Iterator<Item = &'a str>) -> [Vec<String>; 2] {
     let (mut steps, mut renewals) = (Vec::new(), Vec::new());
     for line in lines {
@@ -135,7 +135,7 @@ fn steps<'a>(lines: impl Iterator<Item = &'a str>) -> [Vec<String>; 2] {
             part.push(step);
         }
     }
-    // The watch begins between a write and a deletion, or between a deletion and a write.
+    // The watch may start after either a write or a deletion. Normalize the first case to the second.
     if steps.len() == 4 && steps[0].starts_with("now: ") && steps[2] == "deleted at N" {
         steps.remove(0);
         steps.swap(1, 2);
@@ -184,14 +184,14 @@ impl<'a> Stage<'a> {
         let started = Instant::now();
         while !is_healthy(&stage.address).unwrap_or(false) {
             if started.elapsed() > START_LIMIT {
-                return Err("the server does not become ready".to_owned());
+                return Err("timed out waiting for the server to become ready".to_owned());
             }
             thread::sleep(Duration::from_millis(20));
         }
         Ok(stage)
     }
 
-    /// Runs all programs at the same time. What they printed, in their order.
+    /// Runs all programs concurrently and returns their output in the order of `PROGRAMS`.
     fn play(&self) -> Result<Vec<String>> {
         thread::scope(|scope| {
             let running = PROGRAMS.map(|program| scope.spawn(|| self.run(program)));
@@ -199,7 +199,8 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Runs a program, and does meanwhile what its page proposes: it ends the lease, and asks for the lock that is held.
+    /// Runs a program and performs the experiments that the tutorial suggests: revoking the lease and contending for
+    /// the lock.
     fn run(&self, program: &str) -> Result<String> {
         let mut renewals = 0;
         self.follow(&self.own.join(program), |line| {
@@ -209,23 +210,27 @@ impl<'a> Stage<'a> {
                 ("lock", None) if line == "working" => {
                     let second = self.follow(&self.other.join(program), |_| Ok(()))?;
                     let refused = second.lines().any(|line| line == "taken by xxx");
-                    if refused { Ok(()) } else { Err(format!("the lock is held, but the next one printed:\n{second}")) }
+                    if refused {
+                        Ok(())
+                    } else {
+                        Err(format!("the lock is held, but a second client printed:\n{second}"))
+                    }
                 }
                 _ => Ok(()),
             }
         })
     }
 
-    /// Runs a program to its end and shows each line to `hear` when it comes. What it printed.
-    fn follow(&self, program: &Path, mut hear: impl FnMut(&str) -> Result) -> Result<String> {
+    /// Runs a program to completion, passing each line to `on_line` as it arrives. Returns the output.
+    fn follow(&self, program: &Path, mut on_line: impl FnMut(&str) -> Result) -> Result<String> {
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", program.display());
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", RUN_LIMIT_SECONDS]).arg(program).arg(&self.address).stdout(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error))?;
         let mut printed = String::new();
-        for line in BufReader::new(child.stdout.take().expect("it is piped")).lines() {
+        for line in BufReader::new(child.stdout.take().expect("stdout is piped")).lines() {
             let line = line.map_err(|error| failed(&error))?;
-            hear(&line)?;
+            on_line(&line)?;
             printed += &format!("{line}\n");
         }
         let status = child.wait().map_err(|error| failed(&error))?;
@@ -241,14 +246,14 @@ impl<'a> Stage<'a> {
 
 impl Drop for Stage<'_> {
     fn drop(&mut self) {
-        // What is gone already is as it should be.
+        // The process or directory may already be gone.
         let _ = self.server.kill();
         let _ = self.server.wait();
         let _ = fs::remove_dir_all(&self.data);
     }
 }
 
-/// Two loopback addresses that nobody listens on. Both are held until both are chosen.
+/// Returns two free loopback addresses. Both listeners are open at once, so the ports differ.
 fn free_addresses() -> io::Result<[String; 2]> {
     let [first, second] = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     Ok([first.local_addr()?.to_string(), second.local_addr()?.to_string()])
@@ -284,7 +289,7 @@ mod tests {
         assert!(right.ends_with("```go conformance/tutorial/lock/main.go\n// One\none()\n\ntwo()\n```\nend\n"));
         assert_eq!(with_files(&right, read), Ok(right.clone()));
         let lacking = with_files(&page.replace("| `op` |", "| `do` |"), read);
-        assert_eq!(lacking, Err("it lacks | `op` | 1 | 2 |".to_owned()));
+        assert_eq!(lacking, Err("missing | `op` | 1 | 2 |".to_owned()));
     }
 
     #[test]

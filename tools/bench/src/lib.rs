@@ -1,7 +1,7 @@
-//! Measurements of a whole server: side by side with another one, one member and three; the store's gate.
+//! Benchmarks a single member or a three-member cluster against another server, and runs the store gate.
 //!
-//! Starts servers as processes of their own, loads them over loopback and looks at what came back, at their processor
-//! time and memory, and at the files they leave. Never looks inside the server: everything here also runs against etcd.
+//! The benchmarks start server processes, generate load over loopback, and measure responses, CPU time, memory and disk
+//! usage. They treat the server as a black box, so they also run against etcd.
 
 pub mod cluster;
 pub mod compare;

@@ -1,12 +1,11 @@
-//! Real server processes under load and faults, and what their clients saw, judged by the checkers.
+//! Runs real server processes under load and faults, and checks what their clients observed.
 //!
-//! A run is a row of rounds. Each starts new members on new data, lets clients and a nemesis loose on them, heals
-//! everything, kills and starts the members once more, watches the whole history again, and hands the
-//! [`cetera_check::history::History`] of all that to the checkers. The seed picks every choice made here; what the
-//! machine makes of it differs from run to run.
+//! Each round starts a new cluster and runs clients while a nemesis injects faults. It then heals the faults, kills and
+//! restarts the members, replays all events through a watch, and passes the [`cetera_check::history::History`] to the
+//! checkers. The seed determines the test's choices, but timing differs between runs.
 //!
-//! Servers are programs with etcd's flags: ours, or any other. Where the system lets it, a run has network and mount
-//! namespaces of its own, which are gone with its process; nothing it does reaches the rest of the machine.
+//! The server can be any program that accepts etcd's flags. Where permitted, a run uses private network and mount
+//! namespaces, which isolate its faults from the rest of the machine and disappear when it exits.
 
 pub mod clients;
 pub mod cluster;

@@ -1,7 +1,7 @@
-//! What clients saw, and whether a server that keeps etcd's promises could have shown it to them.
+//! Checks whether a client history is consistent with etcd's guarantees.
 //!
-//! A [`history::History`] is what the clients of one run recorded, in the simulator or against real processes. The
-//! checkers know nothing of the server: they judge by the history alone.
+//! A [`history::History`] records what the clients of one run observed, in the simulator or against real processes. The
+//! checkers use only that history and know nothing about the server.
 
 mod answer;
 mod call;

@@ -1,15 +1,14 @@
-//! Behaviour scripts: what a client of etcd sees, written down as text.
+//! Records etcd's responses to scripted requests, and checks other servers against them.
 //!
-//! A script in `testscripts/` is a list of commands, each group followed by the answers a real
-//! etcd gave. `record` writes the answers, `check` plays the same commands against another server
-//! and compares. A script always starts on a fresh server, because revisions matter.
+//! A script in `testscripts/` contains groups of commands, each followed by the responses from a real etcd. `record`
+//! writes the responses, and `check` replays the commands and compares the results. Each script starts on a new server,
+//! because responses contain revisions.
 //!
-//! What is compared is every decoded field of every response, except what depends on the machine
-//! or the clock (ids of cluster and member, the raft term, remaining seconds of a lease, sizes on
-//! disk); those are checked for shape and replaced by a word. A script never sleeps: it waits for
-//! a condition, with a deadline whose passing fails the script.
+//! Every decoded field is compared, except those that depend on the machine or clock: cluster and member IDs, the Raft
+//! term, remaining lease TTLs and disk sizes. These are validated and replaced with placeholders. Instead of sleeping,
+//! a script waits for a condition and fails at a deadline.
 //!
-//! The file format is described in [`script`], the commands in [`session`].
+//! [`script`] describes the file format, and [`session`] lists the commands.
 
 pub mod diff;
 pub mod process;

@@ -1,6 +1,6 @@
-//! `cetera-parity record|check --server PATH [FILES..]`
+//! Records or checks scripts: `cetera-parity record|check --server PATH [FILES..]`.
 //!
-//! Without FILES: all scripts below `testscripts`.
+//! FILES defaults to all scripts in `testscripts`.
 
 use cetera_parity::{Mode, ProcessLauncher, Verdict, collect_scripts, run_scripts};
 use std::path::PathBuf;

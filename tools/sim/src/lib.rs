@@ -1,10 +1,10 @@
-//! Whole members, and whole clusters, in one thread, from one seed: the real node, the real storage and the real services
-//! over a simulated disk, network and clock.
+//! Simulates whole clusters deterministically on one thread. The real node, storage and services run on a simulated
+//! disk, network and clock.
 //!
-//! [`run`] is one story of a cluster with its clients: faults, calm, verdict. [`plan::Plan`] says what it is to be and
-//! [`plan::Report`] what it was. With [`Plan::runbook`], a run is a random sequence of operator actions instead.
-//! Apart from it, [`crash`] runs a single member through lives that end at chosen disk
-//! operations and compares what comes back with a reference that never crashed.
+//! [`run`] simulates a cluster and its clients under faults, lets it recover and checks the result. [`plan::Plan`]
+//! configures the run, and [`plan::Report`] summarizes it. With [`Plan::runbook`], a run is a random sequence of
+//! operator actions instead. Separately, [`crash`] cuts a single member's power at chosen disk operations, and compares
+//! the recovered state with a reference that never crashed.
 
 pub mod actors;
 mod cast;

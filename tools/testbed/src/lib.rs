@@ -1,7 +1,7 @@
-//! What programs that test or measure servers have in common: a server as a process of its own ([`process`]), calls to it as
-//! they are, repeated by nobody ([`calls`], [`grpc`]), and command lines ([`args`]).
+//! Provides shared code for the test and benchmark tools: server processes ([`process`]), RPCs without retries
+//! ([`calls`], [`grpc`]) and argument parsing ([`args`]).
 //!
-//! All of it works with any program that understands etcd's flags.
+//! It works with any server that accepts etcd's flags.
 
 pub mod args;
 pub mod calls;
