@@ -1,24 +1,28 @@
-//! Checkpoint files: named chunks, written once, published whole.
+//! Writes and reads checkpoint files: immutable sequences of typed chunks that are published atomically.
 //!
-//! A checkpoint is written under a temporary name, synced, renamed and its directory synced; a file that bears a
-//! checkpoint's name was therefore complete once, and damage in it is damage, never a torn write. The newest one counts.
-//! An older one is used only when the newest is damaged and the older is still there; whether the write-ahead log still
-//! reaches back to it is for the log to say, which refuses if not. The damaged ones are named
-//! ([`CheckpointReader::skipped`]). A checkpoint that cannot be read for another reason is a refusal, not a skip.
+//! A checkpoint is written under a temporary name, synced and renamed, and then its directory is synced. A file with a
+//! checkpoint's name was therefore complete at one time, so a bad checksum in it means corruption, never a torn write.
 //!
-//! As a rule there is no older one, and no start can do without: so each has a copy beside it ([`keep_copy`]), which takes
-//! the place of one that is damaged.
+//! Recovery uses the newest checkpoint. It cannot start without one and there is usually no older one, so each
+//! checkpoint has a copy ([`keep_copy`]) that replaces it if it is corrupt. If both are corrupt, recovery tries an
+//! older checkpoint, and the write-ahead log fails to open unless it reaches back that far.
+//! [`CheckpointReader::skipped`] lists the corrupt files. Any other read error fails recovery instead of skipping the
+//! file.
 //!
-//! A checkpoint's name also says in which directory the revision log lies that its manifest is about
-//! ([`crate::datadir::DataDir::log_dir`]). A member that takes over another one's state gets a new directory and a
-//! checkpoint that names it; one rename decides. So the highest directory counts, and in it the highest index.
+//! The file name also identifies the revision log directory that the manifest describes
+//! ([`crate::datadir::DataDir::log_dir`]). The newest checkpoint is the one with the highest directory number and,
+//! within that, the highest index. A member that installs a snapshot writes a new directory and commits to it with one
+//! rename of the checkpoint, so a crash leaves either the old state or the new one.
 //!
-//! # The file, byte by byte (all numbers little endian)
+//! # File format
 //!
-//! `checkpoint-<index, 16 hex digits>`, and `.<directory, 8 hex digits>` unless that is 0; `copy-...` for its copy. Header,
-//! 24 bytes: 0 magic `cetera-c` | 8 format u32 = 1 | 12 CRC-32C u32 of the bytes from 16 | 16 index u64. Then chunks: 0
-//! CRC-32C u32 of the file's index, the chunk's number and all of it from 4 | 4 length u32 | 8 kind u8 | 9 data. The last
-//! chunk is of kind 255 and holds the number of chunks before it, u64.
+//! The name is `checkpoint-<index, 16 hex digits>`, followed by `.<directory, 8 hex digits>` unless the directory is 0.
+//! The copy is named `copy-...`. Each field below is preceded by its offset, and integers are little-endian.
+//!
+//! - Header, 24 bytes: 0 magic `cetera-c` | 8 format u32 = 1 | 12 CRC-32C u32 of the bytes from 16 | 16 index u64.
+//! - Chunk: 0 CRC-32C u32 of the file's index, the chunk's number and the chunk from offset 4 | 4 length u32 | 8 kind
+//!   u8 | 9 data.
+//! - The last chunk has kind 255 and holds the number of preceding chunks as a u64.
 
 use std::fmt;
 use std::io;
@@ -29,9 +33,9 @@ use cetera_plant::{Bug, is_planted};
 
 use crate::vfs::{File, Vfs};
 
-/// The kind of the last chunk; not for callers.
+/// The kind of the last chunk. Callers must not use it for their own chunks.
 pub const END: u8 = 255;
-/// Longest chunk in bytes.
+/// Maximum length of a chunk, in bytes.
 pub const CHUNK_BYTES_MAX: usize = 64 << 20;
 
 const MAGIC: &[u8; 8] = b"cetera-c";
@@ -39,24 +43,24 @@ const FORMAT: u32 = 1;
 const HEADER_BYTES: u64 = 24;
 const CHUNK_HEADER_BYTES: usize = 9;
 
-/// Why a checkpoint was not written or read.
+/// An error from writing or reading a checkpoint.
 #[derive(Debug)]
 pub enum CheckpointError {
-    /// The file system failed.
+    /// A file system operation failed.
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// How.
+        /// The underlying error.
         error: io::Error,
     },
-    /// Stored bytes are not what was written.
+    /// The file is corrupt.
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where in it.
+        /// The offset of the corrupt header or chunk.
         offset: u64,
     },
-    /// Written by a newer version.
+    /// A newer release wrote the file.
     NewerFormat {
         /// The file.
         path: PathBuf,
@@ -69,9 +73,9 @@ impl fmt::Display for CheckpointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Damaged { path, offset } => write!(f, "{}: damaged at offset {offset}", path.display()),
+            Self::Damaged { path, offset } => write!(f, "{}: checkpoint is damaged at offset {offset}", path.display()),
             Self::NewerFormat { path, format } => {
-                write!(f, "{}: format {format} is newer than this version knows ({FORMAT})", path.display())
+                write!(f, "{}: checkpoint format {format} is newer than the supported format {FORMAT}", path.display())
             }
         }
     }
@@ -83,12 +87,12 @@ fn io_error(path: &Path) -> impl FnOnce(io::Error) -> CheckpointError + '_ {
     move |error| CheckpointError::Io { path: path.to_owned(), error }
 }
 
-/// Writes one checkpoint. Dropping it unfinished removes what was written: on a full disk that room is needed.
+/// Writes one checkpoint. Dropping an unfinished writer removes its file, so that a full disk regains the space.
 pub struct CheckpointWriter {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     index: u64,
-    /// What it is called when it is finished.
+    /// The final file name.
     name: String,
     file: Arc<dyn File>,
     end: u64,
@@ -99,14 +103,14 @@ pub struct CheckpointWriter {
 impl Drop for CheckpointWriter {
     fn drop(&mut self) {
         if !self.finished {
-            // Best effort: the next start removes it otherwise.
+            // Best effort: the next startup removes any leftover file.
             let _ = self.vfs.remove(&self.unfinished());
         }
     }
 }
 
 impl CheckpointWriter {
-    /// Begins the checkpoint at applied index `index`, over the revision log in directory `log`.
+    /// Starts a checkpoint at applied index `index` for the revision log in directory `log`.
     ///
     /// # Errors
     /// The file could not be created.
@@ -136,12 +140,12 @@ impl CheckpointWriter {
     /// Appends a chunk.
     ///
     /// # Errors
-    /// The disk refused it; the checkpoint cannot be finished then.
+    /// The write failed. The checkpoint can no longer be finished.
     ///
     /// # Panics
-    /// On a chunk longer than [`CHUNK_BYTES_MAX`].
+    /// If the chunk is longer than [`CHUNK_BYTES_MAX`].
     pub fn chunk(&mut self, kind: u8, data: &[u8]) -> Result<(), CheckpointError> {
-        assert!(data.len() <= CHUNK_BYTES_MAX, "a chunk of {} bytes", data.len());
+        assert!(data.len() <= CHUNK_BYTES_MAX, "checkpoint chunk is too long: {} bytes", data.len());
         let mut header = [0; CHUNK_HEADER_BYTES];
         header[4..8].copy_from_slice(&(data.len() as u32).to_le_bytes());
         header[8] = kind;
@@ -156,10 +160,10 @@ impl CheckpointWriter {
         Ok(())
     }
 
-    /// Makes the checkpoint durable and gives it its name; returns where it lies.
+    /// Syncs the checkpoint, renames it to its final name and returns its path.
     ///
     /// # Errors
-    /// It may or may not be there after a crash; it is not relied on.
+    /// The checkpoint may or may not survive a crash, so the caller must not rely on it.
     pub fn finish(mut self) -> Result<PathBuf, CheckpointError> {
         let chunks = self.chunks;
         self.chunk(END, &chunks.to_le_bytes())?;
@@ -175,10 +179,10 @@ impl CheckpointWriter {
     }
 }
 
-/// Gives the checkpoint file `from`, which lies in `dir` and whose contents are durable, its name.
+/// Renames the file `from` to the checkpoint's final name. The file must be in `dir` and already synced.
 ///
 /// # Errors
-/// The name may or may not be there after a crash.
+/// The new name may or may not survive a crash.
 pub fn publish(vfs: &dyn Vfs, dir: &Path, from: &Path, index: u64, log: u32) -> Result<PathBuf, CheckpointError> {
     rename(vfs, dir, from, &name(index, log))
 }
@@ -192,11 +196,11 @@ fn rename(vfs: &dyn Vfs, dir: &Path, from: &Path, name: &str) -> Result<PathBuf,
     Ok(to)
 }
 
-/// Writes the checkpoint at `index` over the revision log in directory `log` once more, so that damage to one file costs
-/// nothing. Durable when it returns.
+/// Writes a durable copy of the checkpoint at `index` for log directory `log`, so that corruption of either file loses
+/// no data.
 ///
 /// # Errors
-/// It cannot be read or written: there is no copy then, or the one that there was.
+/// A read or write failed. Any previous copy remains.
 pub fn keep_copy(vfs: &Arc<dyn Vfs>, dir: &Path, index: u64, log: u32) -> Result<(), CheckpointError> {
     let mut reader = open_at_start(vfs, &dir.join(name(index, log)), index, log)?;
     let mut writer = CheckpointWriter::begin(vfs.clone(), dir, index, copy_name(index, log))?;
@@ -206,7 +210,7 @@ pub fn keep_copy(vfs: &Arc<dyn Vfs>, dir: &Path, index: u64, log: u32) -> Result
     writer.finish().map(drop)
 }
 
-/// Reads one checkpoint's chunks in order. All of them were checked when it was opened.
+/// Reads a checkpoint's chunks in order. Opening the reader verifies all of them.
 pub struct CheckpointReader {
     path: PathBuf,
     file: Arc<dyn File>,
@@ -218,38 +222,38 @@ pub struct CheckpointReader {
 }
 
 impl CheckpointReader {
-    /// The applied index.
+    /// Returns the applied index.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// Number of the directory of its revision log.
+    /// Returns the number of the checkpoint's revision log directory.
     pub fn log(&self) -> u32 {
         self.log
     }
 
-    /// The file.
+    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Opens a checkpoint file that bears any name and verifies all of it. `index` and `log` are what it will be.
+    /// Opens and verifies a checkpoint file under any name. `index` and `log` are the values it will be published with.
     ///
     /// # Errors
-    /// The disk failed, the file is damaged or of another index, or of a newer format.
+    /// A read failed, or the file is corrupt, is for another index or has a newer format.
     pub fn open(vfs: &Arc<dyn Vfs>, path: &Path, index: u64, log: u32) -> Result<Self, CheckpointError> {
         check(vfs, path, index, log)
     }
 
-    /// Newer checkpoints that are damaged, newest first.
+    /// Returns the errors for the corrupt checkpoints that were skipped, newest first.
     pub fn skipped(&self) -> &[CheckpointError] {
         &self.skipped
     }
 
-    /// The next chunk, `None` after the last.
+    /// Returns the next chunk, or `None` after the last one.
     ///
     /// # Errors
-    /// The disk failed, or the bytes changed.
+    /// A read failed, or the file changed after it was verified.
     pub fn next_chunk(&mut self) -> Result<Option<(u8, Vec<u8>)>, CheckpointError> {
         let (path, at) = (&self.path, self.at);
         let damaged = || CheckpointError::Damaged { path: path.clone(), offset: at };
@@ -260,8 +264,8 @@ impl CheckpointReader {
         };
         let mut header = [0; CHUNK_HEADER_BYTES];
         read(&mut header, at)?;
-        let crc = u32::from_le_bytes(header[..4].try_into().expect("four bytes"));
-        let length = u32::from_le_bytes(header[4..8].try_into().expect("four bytes")) as usize;
+        let crc = u32::from_le_bytes(header[..4].try_into().expect("slice has four bytes"));
+        let length = u32::from_le_bytes(header[4..8].try_into().expect("slice has four bytes")) as usize;
         if length > CHUNK_BYTES_MAX {
             return Err(damaged());
         }
@@ -280,11 +284,12 @@ impl CheckpointReader {
     }
 }
 
-/// The newest checkpoint that is good, `None` if there is none at all. Leftovers of unfinished ones are removed. Where it is
-/// damaged and its copy is good, the copy takes its place.
+/// Opens the newest intact checkpoint, or returns `None` if there are no checkpoints. Removes unfinished files, and
+/// replaces a corrupt checkpoint with its copy if the copy is intact.
 ///
 /// # Errors
-/// The disk failed, one is of a newer format, or every checkpoint is damaged: the newest one is named.
+/// An I/O operation failed, a checkpoint has a newer format, or all checkpoints are corrupt. In the last case, the
+/// error names the newest one.
 pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointReader>, CheckpointError> {
     let names = vfs.list(dir).map_err(io_error(dir))?;
     for leftover in names.iter().filter(|name| name.ends_with(TEMPORARY)) {
@@ -307,7 +312,7 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
         match check(&vfs, &dir.join(&copy), index, log) {
             Ok(_) => {
                 rename(vfs.as_ref(), dir, &dir.join(copy), &name(index, log))?;
-                // On a full disk there is one with the next checkpoint.
+                // If the disk is full, there is no copy until the next checkpoint.
                 let _ = keep_copy(&vfs, dir, index, log);
                 return Ok(Some(CheckpointReader { skipped, ..open_at_start(&vfs, &path, index, log)? }));
             }
@@ -318,7 +323,8 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
     skipped.into_iter().next().map_or(Ok(None), Err)
 }
 
-/// Bytes of the newest checkpoint, damaged or not; 0 if there is none. The next one takes about as many besides.
+/// Returns the size of the newest checkpoint, corrupt or not, or 0 if there is none. The next checkpoint needs about as
+/// much additional space.
 ///
 /// # Errors
 /// The directory or the file cannot be read.
@@ -328,7 +334,7 @@ pub fn newest_bytes(vfs: &dyn Vfs, dir: &Path) -> io::Result<u64> {
     newest.map_or(Ok(0), |(_, name)| vfs.open(&dir.join(name))?.len())
 }
 
-/// Numbers of the log directories that the checkpoints there name, damaged ones too.
+/// Returns the numbers of the log directories that the checkpoints in `dir` refer to, including corrupt checkpoints.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -337,10 +343,10 @@ pub fn named_logs(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<u32>, CheckpointError
     Ok(names.iter().filter_map(|name| parse_name(name)).map(|(log, _)| log).collect())
 }
 
-/// Removes all checkpoints older than the one at `index` over the revision log in directory `log`.
+/// Removes all checkpoints older than the one at `index` for log directory `log`.
 ///
 /// # Errors
-/// One could not be removed; the next call tries again.
+/// A file could not be removed. The next call retries it.
 pub fn remove_older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<(), CheckpointError> {
     for name in older(vfs, dir, index, log)? {
         vfs.remove(&dir.join(&name)).map_err(io_error(dir))?;
@@ -348,7 +354,7 @@ pub fn remove_older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<(
     Ok(())
 }
 
-/// Names of the checkpoints, and of their copies, older than the one at `index` over the revision log in directory `log`.
+/// Returns the names of the checkpoints and copies older than the one at `index` for log directory `log`.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -364,12 +370,12 @@ fn open_at_start(vfs: &Arc<dyn Vfs>, path: &Path, index: u64, log: u32) -> Resul
     let path = path.to_owned();
     let mut header = [0; HEADER_BYTES as usize];
     let count = file.read_at(&mut header, 0).map_err(io_error(&path))?;
-    let crc = u32::from_le_bytes(header[12..16].try_into().expect("four bytes"));
+    let crc = u32::from_le_bytes(header[12..16].try_into().expect("slice has four bytes"));
     let whole = count == header.len() && header[..8] == *MAGIC && header[16..] == index.to_le_bytes();
     if !whole || crc32c::crc32c(&header[16..]) != crc {
         return Err(CheckpointError::Damaged { path, offset: 0 });
     }
-    let format = u32::from_le_bytes(header[8..12].try_into().expect("four bytes"));
+    let format = u32::from_le_bytes(header[8..12].try_into().expect("slice has four bytes"));
     if format != FORMAT {
         return Err(CheckpointError::NewerFormat { path, format });
     }
@@ -405,7 +411,7 @@ fn temporary(name: &str) -> String {
     format!("{name}{TEMPORARY}")
 }
 
-/// Log directory and index in a checkpoint's name: the order of these is that of age.
+/// Parses a checkpoint's name into its log directory and index. The pairs sort from oldest to newest.
 fn parse_name(file: &str) -> Option<(u32, u64)> {
     let digits = file.strip_prefix(PREFIX)?;
     let (index, log) = digits.split_once('.').unwrap_or((digits, "0"));
@@ -472,7 +478,10 @@ mod tests {
         memory.flip(&Path::new(DIR).join(name(7, 0)), 40, 1);
         assert_eq!(read(&vfs), Some((2, 5)));
         let reader = open_newest(vfs.clone(), Path::new(DIR)).unwrap().unwrap();
-        assert_eq!(reader.skipped()[0].to_string(), "/c/checkpoint-0000000000000007: damaged at offset 24");
+        assert_eq!(
+            reader.skipped()[0].to_string(),
+            "/c/checkpoint-0000000000000007: checkpoint is damaged at offset 24"
+        );
         memory.fail(Fault::once(Op::Read, FaultError::Eio));
         assert!(matches!(open_newest(vfs.clone(), Path::new(DIR)), Err(CheckpointError::Io { .. })));
         let newer = vfs.open(&Path::new(DIR).join(name(7, 0))).unwrap();
@@ -492,7 +501,7 @@ mod tests {
         remove_older(vfs.as_ref(), dir, 5, 0).unwrap();
         let both = [name(5, 0), copy_name(5, 0)];
         assert_eq!(vfs.list(dir).unwrap(), both);
-        // Whichever is damaged, in whatever order: what is left is enough, and there are two again.
+        // Whichever file is corrupted, the other one is enough, and recovery restores the pair.
         for file in [&both[0], &both[0], &both[1]] {
             memory.flip(&dir.join(file), 100, 1);
             assert_eq!(read(&vfs), Some((5, 5)));

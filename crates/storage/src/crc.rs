@@ -1,21 +1,22 @@
-//! CRC-32C of what is stored.
+//! Computes the CRC-32C checksums of stored data.
 //!
-//! Records of the revision log are a few hundred bytes, and every read checks them: there the latency of one chain of
-//! `crc32` instructions is most of the cost. So middle lengths run as three chains side by side, joined at the end by
-//! two carry-less multiplications; the rest goes to the `crc32c` crate, which does the same for long data.
+//! Revision log records are a few hundred bytes long and are verified on every read. At that size, the latency of a
+//! single dependency chain of `crc32` instructions dominates the cost. Medium-sized inputs therefore run as three
+//! parallel chains, which two carry-less multiplications combine. Other inputs go to the `crc32c` crate, which uses the
+//! same technique for long data.
 
-/// CRC-32C of `data`.
+/// Returns the CRC-32C of `data`.
 #[inline]
 pub fn crc32c(data: &[u8]) -> u32 {
     crc32c_append(0, data)
 }
 
-/// CRC-32C of the bytes that `crc` is of, followed by `data`.
+/// Extends the checksum `crc` with `data`.
 #[inline]
 pub fn crc32c_append(crc: u32, data: &[u8]) -> u32 {
     #[cfg(target_arch = "x86_64")]
     if lanes::LENGTHS.contains(&data.len()) && lanes::possible() {
-        // SAFETY: the processor has the instructions.
+        // SAFETY: `possible` confirmed that the CPU supports the instructions.
         return unsafe { lanes::append(crc, data) };
     }
     crc32c::crc32c_append(crc, data)
@@ -27,17 +28,17 @@ mod lanes {
     use std::ops::Range;
 
     const WORD: usize = 8;
-    /// Words of one lane at most.
+    /// Maximum number of words in one lane.
     const WORDS_MAX: usize = 128;
-    /// Lengths for which this is the quickest way.
+    /// Input lengths for which this implementation is the fastest.
     pub(super) const LENGTHS: Range<usize> = 96..3 * WORD * WORDS_MAX + 1;
-    /// CRC-32C's polynomial, reflected.
+    /// The CRC-32C polynomial, reflected.
     const POLYNOMIAL: u32 = 0x82f6_3b78;
-    /// By words: what a checksum is multiplied by to move over that many words of zeros.
+    /// `MOVES[n]` is the factor that advances a checksum over `n` zero words.
     const MOVES: [u32; 2 * WORDS_MAX + 1] = moves();
 
-    /// `x^(64 words - 33)` for every count of words from 1: a carry-less multiplication of two reflected 32-bit
-    /// polynomials comes out one bit low, and reducing its 64 bits by a `crc32` instruction adds 32 zeros.
+    /// Computes `x^(64 words - 33)` for each word count from 1. The 33 compensates for two shifts: a carry-less product
+    /// of two reflected 32-bit polynomials is off by one bit, and reducing its 64 bits with `crc32` appends 32 zeros.
     const fn moves() -> [u32; 2 * WORDS_MAX + 1] {
         let mut table = [0; 2 * WORDS_MAX + 1];
         // Reflected: the top bit is x^0.
@@ -60,7 +61,7 @@ mod lanes {
         is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")
     }
 
-    /// `crc` moved over so many words of zeros.
+    /// Advances `crc` over `words` zero words.
     #[inline]
     #[target_feature(enable = "sse4.2,pclmulqdq")]
     fn moved(crc: u64, words: usize) -> u64 {
@@ -68,7 +69,7 @@ mod lanes {
         _mm_crc32_u64(0, _mm_cvtsi128_si64(product) as u64)
     }
 
-    /// Needs the processor features that [`possible`] asks for; any length up to the end of [`LENGTHS`].
+    /// Requires the CPU features that [`possible`] checks. Accepts any length up to the end of [`LENGTHS`].
     #[target_feature(enable = "sse4.2,pclmulqdq")]
     pub(super) fn append(crc: u32, data: &[u8]) -> u32 {
         let words = data.len() / (3 * WORD);

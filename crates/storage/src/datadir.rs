@@ -1,11 +1,11 @@
-//! The data directory: who may use it, of which format it is, what lies where in it.
+//! Locks the data directory, checks its format and defines its layout.
 //!
 //! ```text
-//! <data-dir>/member/lock         held by the process that runs on the directory
-//! <data-dir>/member/format       `cetera <format>`, written and synced when the directory is made
+//! <data-dir>/member/lock         held by the process that uses the directory
+//! <data-dir>/member/format       `cetera <format>`, written and synced when the directory is created
 //! <data-dir>/member/wal          write-ahead log
 //! <data-dir>/member/log          revision log
-//! <data-dir>/member/log.<number> the same, of a state that was taken over from another member
+//! <data-dir>/member/log.<number> revision log of a state installed from another member's snapshot
 //! <data-dir>/member/checkpoint   checkpoints
 //! ```
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use crate::vfs::{Lock, Vfs, replace_file};
 use crate::wal::SEGMENT_MAGIC;
 
-/// The format this version writes.
+/// The format that this release writes.
 pub const FORMAT: u32 = 1;
 const FORMAT_FILE: &str = "format";
 const FORMAT_FILE_NEW: &str = "format.tmp";
@@ -27,30 +27,30 @@ const WAL: &str = "wal";
 const LOG: &str = "log";
 const CHECKPOINT: &str = "checkpoint";
 
-/// Why a directory cannot be used.
+/// An error from opening or using a data directory.
 #[derive(Debug)]
 pub enum DataDirError {
-    /// Another process runs on it.
+    /// Another process is using the directory.
     Locked(PathBuf),
-    /// A newer version wrote it.
+    /// A newer release wrote the directory.
     NewerFormat {
         /// The directory.
         dir: PathBuf,
         /// Its format.
         format: u32,
     },
-    /// It holds something that is not ours.
+    /// The directory contains files that do not belong to Cetera.
     NotOurs {
         /// The directory.
         dir: PathBuf,
-        /// What is there.
+        /// The unexpected file or content.
         found: String,
     },
-    /// The file system failed.
+    /// A file system operation failed.
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// How.
+        /// The underlying error.
         error: io::Error,
     },
 }
@@ -61,7 +61,7 @@ impl fmt::Display for DataDirError {
             Self::Locked(dir) => write!(f, "{}: another process is using this data directory", dir.display()),
             Self::NewerFormat { dir, format } => write!(
                 f,
-                "{}: the data is of format {format}, newer than this version knows ({FORMAT}); use the version that wrote it",
+                "{}: data format {format} is newer than the supported format {FORMAT}; use the version that wrote it",
                 dir.display()
             ),
             Self::NotOurs { dir, found } => {
@@ -78,7 +78,7 @@ fn io_error(path: &Path) -> impl FnOnce(io::Error) -> DataDirError + '_ {
     move |error| DataDirError::Io { path: path.to_owned(), error }
 }
 
-/// A data directory held by this process until it is dropped.
+/// A data directory that stays locked until this value is dropped.
 pub struct DataDir {
     member: PathBuf,
     _lock: Box<dyn Lock>,
@@ -92,10 +92,10 @@ impl fmt::Debug for DataDir {
 }
 
 impl DataDir {
-    /// Takes the directory, making it if it is absent or empty.
+    /// Opens and locks the directory, initializing it if it is missing or empty.
     ///
     /// # Errors
-    /// [`DataDirError`]; a directory that is refused is left as it was.
+    /// See [`DataDirError`]. A rejected directory is left unchanged.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Self, DataDirError> {
         let member = dir.join("member");
         refuse_foreign(vfs.as_ref(), dir, &member)?;
@@ -127,41 +127,42 @@ impl DataDir {
         Ok(())
     }
 
-    /// Where the write-ahead log lies.
+    /// Returns the directory of the write-ahead log.
     pub fn wal_dir(&self) -> PathBuf {
         self.member.join(WAL)
     }
 
-    /// Where the revision log of this number lies; the checkpoint in use names it. A member begins with 0.
+    /// Returns the directory of revision log `number`. The current checkpoint says which one is in use; a new member
+    /// uses 0.
     pub fn log_dir(&self, number: u32) -> PathBuf {
         self.member.join(log_name(number))
     }
 
-    /// Numbers of the revision logs that are there, ascending.
+    /// Returns the numbers of the existing revision logs in ascending order.
     ///
     /// # Errors
-    /// The file system failed.
+    /// The directory cannot be read.
     pub fn logs(&self, vfs: &dyn Vfs) -> Result<Vec<u32>, DataDirError> {
         logs(vfs, &self.member)
     }
 
-    /// The directory that holds all of it.
+    /// Returns the `member` directory, which contains all the others.
     pub fn member_dir(&self) -> &Path {
         &self.member
     }
 
-    /// Where the checkpoints lie.
+    /// Returns the directory of the checkpoints.
     pub fn checkpoint_dir(&self) -> PathBuf {
         self.member.join(CHECKPOINT)
     }
 }
 
-/// Name of the directory of the revision log of this number.
+/// Returns the directory name of revision log `number`.
 pub fn log_name(number: u32) -> String {
     if number == 0 { LOG.to_owned() } else { format!("{LOG}.{number:08x}") }
 }
 
-/// Numbers of the revision logs below `member`, ascending.
+/// Returns the numbers of the revision logs in `member` in ascending order.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -172,11 +173,11 @@ pub fn logs(vfs: &dyn Vfs, member: &Path) -> Result<Vec<u32>, DataDirError> {
     Ok(numbers)
 }
 
-/// Removes the revision logs below `member` whose number `goes`, with all that is in their directories. The first one's
-/// directory stays, empty.
+/// Removes each revision log in `member` for which `goes` returns true, with all files in its directory. The directory
+/// of log 0 is emptied but kept.
 ///
 /// # Errors
-/// One could not be removed.
+/// A file or directory could not be removed.
 pub fn remove_logs(vfs: &dyn Vfs, member: &Path, goes: impl Fn(u32) -> bool) -> Result<(), DataDirError> {
     for number in logs(vfs, member)?.into_iter().filter(|number| goes(*number)) {
         let dir = member.join(log_name(number));
@@ -199,12 +200,14 @@ fn log_number(name: &str) -> Option<u32> {
     (log_name(number) == name).then_some(number)
 }
 
-/// The directory's own name, and those of the parents made along with it, must last too. Done at each start: the one
-/// that made them may have been cut short. Parents we may not open or write were not made by us, and a file system that
-/// cannot sync directories says so for the data directory itself.
+/// Syncs the ancestors of `dir`, so that its name and the names of any parents created with it are durable.
+///
+/// This runs at every startup, because the run that created them may have been interrupted. It skips ancestors that are
+/// inaccessible or read-only, which Cetera cannot have created, and those on file systems that cannot sync directories;
+/// for the data directory's own file system, syncing the data directory already reports that.
 ///
 /// # Errors
-/// The file system failed.
+/// A sync failed for another reason.
 pub fn sync_ancestors(vfs: &dyn Vfs, dir: &Path) -> Result<(), DataDirError> {
     let foreign = [
         io::ErrorKind::PermissionDenied,
@@ -224,7 +227,7 @@ pub fn sync_ancestors(vfs: &dyn Vfs, dir: &Path) -> Result<(), DataDirError> {
     Ok(())
 }
 
-/// The names this version puts below `member`; anything else there, before a format was written, is somebody's.
+/// Rejects a directory that contains other files but neither a format file nor a Cetera write-ahead log.
 fn refuse_foreign(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<(), DataDirError> {
     let names = |path: &Path| match vfs.list(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -234,7 +237,7 @@ fn refuse_foreign(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<(), DataDi
     if inside.iter().any(|name| name == FORMAT_FILE) || holds_our_log(vfs, member) {
         return Ok(());
     }
-    // A first start that was cut short left at most these.
+    // An interrupted first startup leaves at most these files.
     let unfinished = [LOCK_FILE, FORMAT_FILE_NEW];
     let foreign = names(dir)?.into_iter().find(|name| name != "member" && name != "lost+found");
     let foreign = foreign.or_else(|| {
@@ -259,13 +262,13 @@ fn check_format(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<bool, DataDi
     match text.strip_prefix("cetera ").and_then(|number| number.parse::<u32>().ok()) {
         Some(format) if format > FORMAT => Err(DataDirError::NewerFormat { dir: dir.to_owned(), format }),
         Some(_) => Ok(true),
-        // The file was lost, and what it stands beside was not.
+        // The format file is corrupt, but the log shows that the directory is Cetera's.
         None if holds_our_log(vfs, member) => Ok(false),
         None => Err(DataDirError::NotOurs { dir: dir.to_owned(), found: format!("member/{FORMAT_FILE}: {text:?}") }),
     }
 }
 
-/// Whether a segment of our write-ahead log is there, which says of what format it is itself.
+/// Returns whether `member` contains a Cetera write-ahead log segment. Segments record their own format.
 fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
     let dir = member.join(WAL);
     let is_ours = |name: &String| {
@@ -277,7 +280,7 @@ fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
 }
 
 fn write_format(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {
-    // Durable before any other file exists: without it, the directory would look foreign.
+    // This must be durable before any other file exists, or the directory would look foreign after a crash.
     replace_file(vfs, member, FORMAT_FILE, format!("cetera {FORMAT}\n").as_bytes())
         .map_err(io_error(&member.join(FORMAT_FILE)))
 }

@@ -1,5 +1,8 @@
-//! Durable things over a small file-system trait: the write-ahead log, the revision log, checkpoints, the data
-//! directory. No protobuf, no consensus, no threads: callers decide what is written and when it is synced.
+//! Implements Cetera's durable storage: the write-ahead log, the revision log, checkpoints and the data directory.
+//!
+//! All file access goes through the [`vfs::Vfs`] trait, and only its real implementation touches the disk. The crate
+//! knows nothing about protobuf or consensus, starts no threads, and uses no clock, async runtime or socket. Callers
+//! decide what to write and when to sync.
 
 pub mod checkpoint;
 pub mod crc;

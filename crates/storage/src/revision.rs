@@ -1,16 +1,16 @@
-//! The position of one change in the store's history.
+//! Defines the position of a change in the store's history.
 
-/// `main` counts committed changes of the store, `sub` the operations inside one transaction (contract D-1).
+/// A revision: `main` counts the store's write transactions, and `sub` the operations within one (contract D-1).
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Revision {
-    /// Transaction counter; an empty store is at 1, the first write is 2 (KV-19).
+    /// The transaction counter. An empty store is at 1, and the first write is 2 (KV-19).
     pub main: i64,
-    /// Operation inside the transaction, from 0.
+    /// The index of the operation within the transaction, starting at 0.
     pub sub: i64,
 }
 
 impl Revision {
-    /// The revision `main`.`sub`.
+    /// Creates the revision `main`.`sub`.
     pub const fn new(main: i64, sub: i64) -> Self {
         Self { main, sub }
     }

@@ -1,24 +1,26 @@
-//! The revision log: every put and delete of the store as a checksummed record, in revision order, in append-only
-//! segment files.
+//! Implements the revision log, which stores every put and delete as a checksummed record in append-only segment files,
+//! in revision order.
 //!
-//! One writer ([`RevLog`]) appends and flushes; any number of readers ([`LogReader`]) look at what was flushed. A
-//! record is found by its [`Location`], which the key index keeps; revision order is for history scans.
+//! One writer ([`RevLog`]) appends and flushes, and any number of readers ([`LogReader`]) read the flushed records.
+//! Point reads use a [`Location`] from the key index; history scans use revision order. Every read verifies the
+//! record's checksum.
 //!
 //! # Durability
 //!
-//! The log is not synced before an acknowledgement: the write-ahead log is. `flush` moves records to the page cache,
-//! where readers find them. A checkpoint takes [`RevLog::manifest`] and [`RevLog::sync_job`] at one moment, runs the
-//! job, then publishes the manifest. Recovery opens the log with the newest published manifest: the last segment is
-//! cut at the recorded end, files the manifest does not name are removed, and the write-ahead log is replayed from
-//! there. So a file may be removed only when no checkpoint that could still be opened names it, and an id must not be
-//! taken by another file while one does: ids only count up, and [`RevLog::remove_retired`] asks for the durable
-//! manifest.
+//! Only the write-ahead log is synced before a write is acknowledged. `flush` just moves records to the page cache,
+//! where readers can see them. A checkpoint takes [`RevLog::manifest`] and [`RevLog::sync_job`] at the same moment,
+//! runs the job and then publishes the manifest. A failed sync is never retried. Recovery opens the log with the newest
+//! published manifest: it truncates the last segment to the recorded end, removes segments that the manifest does not
+//! list, and replays the write-ahead log from there.
 //!
-//! # Garbage
+//! A segment is therefore unlinked only when no durable checkpoint that recovery could use refers to it, and its ID
+//! must not be reused while one does. IDs only increase, and [`RevLog::remove_retired`] requires the durable manifest.
 //!
-//! The owner of the index says which records it no longer needs ([`RevLog::release`]). Segments that are mostly
-//! garbage are copied together with their neighbours (see `rewrite`): neighbours, because records must stay in
-//! revision order. Nothing is ever changed in place.
+//! # Garbage collection
+//!
+//! The owner of the index releases the records that it no longer needs ([`RevLog::release`]). The `rewrite` module
+//! copies the live records out of segments that are mostly garbage. It merges only adjacent segments, to preserve
+//! revision order. Records are never modified in place.
 
 mod error;
 mod manifest;
@@ -66,25 +68,25 @@ use crate::{
     vfs::{File, Vfs},
 };
 
-/// Default length of a segment file. Bytes.
+/// Default length of a segment file, in bytes.
 pub const SEGMENT_BYTES: u64 = 64 << 20;
-/// An append tries to flush by itself once this much is pending. Bytes.
+/// Number of pending bytes at which an append first tries to flush.
 pub const MAX_PENDING_BYTES: usize = 8 << 20;
 
-/// Name of the file of segment `id`.
+/// Returns the file name of segment `id`.
 pub fn segment_name(id: u32) -> String {
     segment::file_name(id)
 }
 
-/// Whether `name` is the name of a segment file.
+/// Returns whether `name` is the name of a segment file.
 pub fn is_segment_name(name: &str) -> bool {
     segment::parse_name(name).is_some()
 }
 
-/// How a log is laid out. May differ from one open to the next.
+/// Options for a revision log. They may change between opens.
 #[derive(Copy, Clone, Debug)]
 pub struct RevLogOptions {
-    /// Length of a new segment file. A longer record gets a segment of its own. Bytes.
+    /// Length of a new segment file, in bytes. A longer record gets its own segment.
     pub segment_bytes: u64,
 }
 
@@ -94,7 +96,7 @@ impl Default for RevLogOptions {
     }
 }
 
-/// The one writer of a revision log.
+/// The single writer of a revision log.
 pub struct RevLog {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -103,22 +105,22 @@ pub struct RevLog {
     sync: Arc<SyncState>,
     pending: Pending,
     sparse: SparseCursor,
-    /// The segment records go to, once there is one.
+    /// The segment that receives appends, if there is one yet.
     active: Option<Active>,
-    /// Shared with a running rewrite, which needs ids for its files.
+    /// Shared with a running rewrite, which allocates IDs for its output files.
     next_id: Arc<AtomicU32>,
-    /// Last record appended, last record flushed.
+    /// The revisions of the last appended and the last flushed record.
     appended: Revision,
     flushed: Revision,
-    /// Rewrites installed so far, over all lives of the log.
+    /// Number of rewrites installed so far. Persists across restarts.
     generation: u64,
-    /// Replaced segments whose files are still there.
+    /// Replaced segments whose files have not been removed yet.
     retired: Vec<RetiredSegment>,
     /// Unlinked segments that readers may still hold.
     unlinked: Vec<Weak<Segment>>,
-    /// Alive while a rewrite was planned and neither installed nor given up.
+    /// Has a strong reference while a planned rewrite is neither installed nor abandoned.
     planned: Weak<()>,
-    /// The rewrite whose records the caller is moving its index to.
+    /// Whether the caller is still updating its index for an installed rewrite.
     relocating: bool,
     /// See [`RevLog::set_short_of_room`].
     is_short_of_room: bool,
@@ -127,21 +129,22 @@ pub struct RevLog {
 
 struct Active {
     id: u32,
-    /// Where the next record goes, pending ones counted.
+    /// Offset of the next record, counting pending records.
     position: u64,
-    /// Records end at or before this.
+    /// Records must end at or before this offset.
     limit: u64,
 }
 
 impl RevLog {
-    /// Starts an empty log in `dir`, which is created where it is missing. [`LogError::NotEmpty`] if segments are
-    /// there: an existing log is opened with its manifest, one that never saw a checkpoint with an empty manifest.
+    /// Creates an empty log in `dir`, creating the directory if necessary. Fails with [`LogError::NotEmpty`] if
+    /// segments exist. Open an existing log with its manifest instead, or with an empty manifest if it has no
+    /// checkpoint yet.
     pub fn create(vfs: Arc<dyn Vfs>, dir: &Path, options: RevLogOptions) -> Result<RevLog, LogError> {
         open::create(vfs, dir, options)
     }
 
-    /// Opens the log as `manifest` describes it: what was written later is cut off and removed. Reads the headers of
-    /// the files, not their records (see [`LogReader::verify`]).
+    /// Opens the log described by `manifest` and discards everything written after it. Reads only the segment headers;
+    /// use [`LogReader::verify`] to check records.
     pub fn open(
         vfs: Arc<dyn Vfs>,
         dir: &Path,
@@ -151,19 +154,19 @@ impl RevLog {
         open::open(vfs, dir, options, manifest)
     }
 
-    /// Names of the files `open` removed because the manifest does not name them.
+    /// Returns the names of the files that `open` removed because the manifest does not list them.
     pub fn removed_at_open(&self) -> &[String] {
         &self.removed_at_open
     }
 
-    /// Appends a record to the pending ones; revisions strictly increase. Never fails: a full disk shows at the next
-    /// [`RevLog::flush`]. Where more than [`MAX_PENDING_BYTES`] are pending a flush is tried at once.
+    /// Appends a record to the pending buffer. Revisions must strictly increase. This never fails: the next
+    /// [`RevLog::flush`] reports a full disk. Tries to flush first if [`MAX_PENDING_BYTES`] are pending.
     pub fn append(&mut self, revision: Revision, tombstone: bool, payload: &[&[u8]]) -> Location {
         assert!(revision > self.appended, "append of {revision:?} after {:?}", self.appended);
         let len: usize = payload.iter().map(|part| part.len()).sum();
         let size = (RECORD_HEADER + len) as u64;
         if self.pending.buffer.len() >= MAX_PENDING_BYTES {
-            // The records stay pending if this fails; the flush the caller has to do reports why.
+            // On failure, the records stay pending and the caller's next flush reports the error.
             let _ = self.flush();
         }
         let active = match &mut self.active {
@@ -182,8 +185,8 @@ impl RevLog {
         let offset = active.position;
         record::encode(&mut self.pending.buffer, revision, tombstone, payload);
         active.position += size;
-        let chunk = self.pending.chunks.last_mut().expect("a chunk was begun above");
-        assert_eq!(chunk.segment, active.id, "pending chunk of another segment");
+        let chunk = self.pending.chunks.last_mut().expect("a chunk was started above");
+        assert_eq!(chunk.segment, active.id, "pending chunk belongs to another segment");
         chunk.last = revision;
         chunk.live += size;
         self.sparse.visit(revision, offset, &mut chunk.sparse);
@@ -191,16 +194,17 @@ impl RevLog {
         Location { segment: active.id, offset: offset as u32, len: len as u32 }
     }
 
-    /// Bytes appended and not yet flushed.
+    /// Returns the number of bytes appended but not yet flushed.
     pub fn pending_bytes(&self) -> usize {
         self.pending.buffer.len()
     }
 
-    /// Moves the pending records to the page cache, one gathered write for each segment touched; readers made from
-    /// now on see them. After a failure (say [`LogError::is_no_space`]) what was not written stays pending and the
-    /// flush may be repeated.
+    /// Writes the pending records to the page cache, with one vectored write per segment, and makes them visible to new
+    /// readers. After a failure such as [`LogError::is_no_space`], unwritten records stay pending and the flush can be
+    /// retried.
     pub fn flush(&mut self) -> Result<(), LogError> {
-        // Also where nothing is pending: who cannot make a checkpoint any more must not go on until somebody writes.
+        // Check even if nothing is pending: a member that can no longer checkpoint must not keep running until its next
+        // write.
         self.sync.check()?;
         let mut flushed = 0;
         let mut result = Ok(());
@@ -221,9 +225,9 @@ impl RevLog {
         if let (Some(length), None) = (self.pending.chunks[at].create, &self.pending.chunks[at].file) {
             let path = self.dir.join(&name);
             let file = self.vfs.create(&path).map_err(LogError::io(&name, "create"))?;
-            // The whole length is reserved now: a full disk shows here, before any record depends on the file.
+            // Allocate the full length now, to detect a full disk before any record depends on the file.
             if let Err(error) = file.allocate(length) {
-                // Only tidiness: a leftover is removed by the next open, and a repeated create would name it.
+                // Best effort: the next open removes a leftover file, and a retried create would report it.
                 let _ = self.vfs.remove(&path);
                 return Err(LogError::io(&name, "allocate")(error));
             }
@@ -236,7 +240,7 @@ impl RevLog {
         match (&existing, &self.pending.chunks[at].file) {
             (Some(segment), _) => segment.file.write_at(&[bytes], self.pending.chunks[at].offset),
             (None, Some(file)) => file.write_at(&[&segment::header(id), bytes], 0),
-            (None, None) => unreachable!("chunk of a segment that neither exists nor is created"),
+            (None, None) => unreachable!("pending chunk has no segment file"),
         }
         .map_err(LogError::io(&name, "write"))?;
 
@@ -254,14 +258,15 @@ impl RevLog {
         Ok(())
     }
 
-    /// Has the record at `location` fetched from the disk meanwhile, if it must come from there: it is read soon.
+    /// Hints that the record at `location` will be read soon, so that the OS can load it from disk in the background.
     pub fn read_ahead(&self, location: Location) {
         if let Some(segment) = self.table.get(location.segment) {
             segment.read_ahead(location);
         }
     }
 
-    /// Like [`LogReader::read`], but finds pending records too: a transaction reads its own writes.
+    /// Reads a record like [`LogReader::read`], but also finds pending records, so that a transaction sees its own
+    /// writes.
     #[inline]
     pub fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         if !self.pending.is_empty()
@@ -278,22 +283,22 @@ impl RevLog {
         }
     }
 
-    /// The record at `location` is no longer needed. Its segment shrinks on paper; the bytes stay readable until a
-    /// rewrite drops them. No effect on what counts where a rewrite replaced the segment: there the record
-    /// counts at its new location (see [`Relocation`]).
+    /// Marks the record at `location` as garbage by subtracting it from its segment's live bytes. The record stays
+    /// readable until a rewrite drops it. Releasing a location in a replaced segment does not affect the totals,
+    /// because the record is counted at its new location (see [`Relocation`]).
     pub fn release(&mut self, location: Location) {
         let bytes = location.record_bytes();
         if !self.pending.is_empty()
             && let Some(chunk) = self.pending.chunk_of(location)
         {
-            chunk.live = chunk.live.checked_sub(bytes).expect("released more than is pending");
+            chunk.live = chunk.live.checked_sub(bytes).expect("released bytes do not exceed pending bytes");
         } else if let Some(segment) = self.table.get(location.segment) {
             segment.release(bytes);
         }
     }
 
-    /// Counts the live bytes afresh from all locations an index holds. For a restore: the manifest's numbers may
-    /// count records that died while a rewrite was being installed.
+    /// Recomputes the live bytes from all locations in an index. Recovery needs this because the manifest may count
+    /// records that became garbage while a rewrite was being installed.
     pub fn recount_live(&mut self, locations: impl IntoIterator<Item = Location>) {
         for segment in &self.table.segments {
             segment.set_live(0);
@@ -305,14 +310,14 @@ impl RevLog {
         }
     }
 
-    /// The flushed log as of now. One reference count.
+    /// Returns a reader for the records flushed so far. Costs one reference count increment.
     pub fn reader(&self) -> LogReader {
         LogReader { table: self.table.clone(), last: self.flushed }
     }
 
-    /// The flushed log, to be recorded in a checkpoint once a [`RevLog::sync_job`] made at the same moment has run.
-    /// While a relocation is under way an index may still hold old locations, which the manifest does not name: a
-    /// checkpoint then writes [`Relocation::translate`]d ones, or waits.
+    /// Returns the manifest of the flushed log. A checkpoint may publish it after running a [`RevLog::sync_job`]
+    /// created at the same moment. During a relocation, the index may hold old locations in segments that the manifest
+    /// omits, so the checkpoint must wait or map them with [`Relocation::translate`].
     pub fn manifest(&self) -> LogManifest {
         LogManifest {
             segments: self.table.segments.iter().map(|segment| segment.info()).collect(),
@@ -321,29 +326,30 @@ impl RevLog {
         }
     }
 
-    /// The open files of the segments as [`RevLog::manifest`] names them now, by id. They can be read as long as they are
-    /// held, also after they were unlinked.
+    /// Returns the ID and open file of each segment in the current [`RevLog::manifest`]. The files stay readable while
+    /// they are held, even after they are unlinked.
     pub fn files(&self) -> Vec<(u32, Arc<dyn File>)> {
         self.table.segments.iter().map(|segment| (segment.id, segment.file.clone())).collect()
     }
 
-    /// A job that makes everything flushed until now durable. Cheap to make; it keeps the files open.
+    /// Returns a job that makes all records flushed so far durable. The job is cheap to create and keeps the files
+    /// open.
     pub fn sync_job(&self) -> SyncJob {
         SyncJob::new(self.vfs.clone(), self.dir.clone(), self.sync.clone(), &self.table.segments)
     }
 
-    /// Bytes the log takes on the disk: whole segment files, retired ones included, files that only readers still
-    /// hold not.
+    /// Returns the total size of the segment files. Includes retired files, but not unlinked files that readers still
+    /// hold.
     pub fn disk_bytes(&self) -> u64 {
         self.table.segments.iter().map(|segment| segment.length).sum::<u64>() + self.retired_bytes()
     }
 
-    /// Whether a reader, on whatever thread, met a record that is not whole.
+    /// Returns whether a reader on any thread has found a corrupt record.
     pub fn is_damaged(&self) -> bool {
         self.table.segments.iter().chain(&self.table.retired).any(|segment| segment.is_damaged())
     }
 
-    /// Bytes of records not released, pending ones included.
+    /// Returns the total size of the unreleased records, including pending ones.
     pub fn live_bytes(&self) -> u64 {
         self.table.segments.iter().map(|segment| segment.live()).sum::<u64>()
             + self.pending.chunks.iter().map(|chunk| chunk.live).sum::<u64>()

@@ -1,8 +1,8 @@
-//! The file system as the storage layer sees it: few verbs, each with a stated durability.
+//! Defines the storage layer's file system interface: a few operations with explicit durability guarantees.
 //!
-//! Nothing is durable until [`File::sync_data`] (contents) or [`Vfs::sync_dir`] (names) returned Ok; everything
-//! before that may be lost, kept or torn by a power failure, in any order. `RealVfs` is the machine's disk,
-//! `MemoryVfs` one that can crash and fail on purpose.
+//! File contents are durable only after [`File::sync_data`] succeeds, and directory entries only after
+//! [`Vfs::sync_dir`] succeeds. Until then, a power failure may lose, keep or tear changes in any order. [`RealVfs`]
+//! uses the real disk, and [`MemoryVfs`] simulates one with crashes and injected faults.
 
 mod direct;
 pub mod memory;
@@ -20,28 +20,29 @@ pub trait Vfs: Send + Sync + 'static {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
     /// Opens an existing file for reading and writing. `NotFound` if there is none.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
-    /// Moves a file over `to`, replacing what is there. Durable after [`Vfs::sync_dir`] of the directory; between two
-    /// directories, of both, and not in one step.
+    /// Renames a file, replacing any file at `to`. Durable after [`Vfs::sync_dir`]. A rename across directories is not
+    /// atomic, and requires syncing both.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Unlinks a file. Files already open, and their views, stay readable.
+    /// Unlinks a file. Open handles and their views stay readable.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Removes an empty directory. `NotFound` if there is none.
     fn remove_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Names of the files and directories in `dir`, sorted. `NotFound` if the directory is absent.
+    /// Returns the sorted names of the entries in `dir`. Fails with `NotFound` if the directory does not exist.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Creates `dir` and its parents where they are missing.
+    /// Creates `dir` and any missing parents.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Takes the exclusive lock on `path`, creating the file. `WouldBlock` if another holder lives.
+    /// Locks `path` exclusively, creating the file if necessary. Fails with `WouldBlock` if the lock is held.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
-    /// Bytes that may still be written below `dir`.
+    /// Returns the free space available in `dir`, in bytes.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
     /// Opens an existing file that will only be read, which also works on a read-only mount.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.open(path)
     }
-    /// Creates a hard link `to` to the file `from`. Durable after [`Vfs::sync_dir`]. Fails where hard links are not supported.
+    /// Creates a hard link `to` to the file `from`. Durable after [`Vfs::sync_dir`]. Fails if hard links are
+    /// unsupported.
     fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -100,43 +101,46 @@ pub fn copy_file(vfs: &dyn Vfs, from: &dyn File, len: u64, to: &Path) -> io::Res
     copy.sync_data()
 }
 
-/// A held lock; dropping it releases.
+/// A held lock, which is released on drop.
 pub trait Lock: Send + Sync {}
 
-/// An open file. Reads and writes carry their offset; there is no cursor.
+/// An open file. There is no cursor: every read and write takes an offset.
 pub trait File: Send + Sync {
-    /// Current length in bytes.
+    /// Returns the current length in bytes.
     fn len(&self) -> io::Result<u64>;
-    /// Whether the file has no bytes.
+    /// Returns whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
     /// Reads up to `buf.len()` bytes at `offset`; fewer only at the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
-    /// Writes all slices one after the other from `offset`, or fails (a prefix may have been written).
+    /// Writes the slices contiguously at `offset`. On failure, a prefix may have been written.
     fn write_at(&self, data: &[&[u8]], offset: u64) -> io::Result<()>;
-    /// Writes as [`File::write_at`] does, behind all that counts in the file, and makes these bytes durable in the same
-    /// step. What stands behind them may become zeros. False if the file has no such step, or the disk no room for it: then
-    /// nothing is promised, and the two steps are to be taken. After an error anything may have been written.
+    /// Writes like [`File::write_at`] and makes the bytes durable in the same operation. `offset` must be at the end of
+    /// the file's valid data, because the bytes that follow the write may be zeroed.
+    ///
+    /// Returns false if the operation is unsupported or the disk is full. Nothing is guaranteed then, and the caller
+    /// must write and sync separately. After an error, any part of the data may have been written.
     fn append_synced(&self, _data: &[&[u8]], _offset: u64) -> io::Result<bool> {
         Ok(false)
     }
-    /// A hint that the bytes `[offset, offset + len)`, which are in memory, will be viewed at once. Never waits; may do
-    /// nothing.
+    /// Hints that the bytes `[offset, offset + len)`, which are in memory, are about to be viewed. Never blocks, and
+    /// may do nothing.
     fn prefetch(&self, _offset: u64, _len: usize) {}
-    /// A hint that the bytes `[offset, offset + len)`, which may have to come from the disk, will be read or viewed soon. May
-    /// do nothing.
+    /// Hints that the bytes `[offset, offset + len)`, which may have to be loaded from disk, will be read or viewed
+    /// soon. May do nothing.
     fn read_ahead(&self, _offset: u64, _len: u64) {}
-    /// Has the bytes `[offset, offset + len)` written out now, without making them durable: work in the background calls
-    /// it as it goes, so that its final sync does not flood the disk in front of the log's. May wait; may do nothing.
+    /// Writes back the bytes `[offset, offset + len)` without making them durable. Background jobs call this as they
+    /// go, so that their final sync does not saturate the disk and delay syncs of the write-ahead log. May block or do
+    /// nothing.
     fn write_out(&self, _offset: u64, _len: u64) {}
     /// Makes the contents written so far, and the length, durable.
     fn sync_data(&self) -> io::Result<()>;
-    /// Cuts or extends (with zeros) the file.
+    /// Truncates the file or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Reserves room so that writes below `len` need no new space; the file reads as zeros there.
+    /// Preallocates the file so that writes below `len` need no new space. The added bytes read as zeros.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// Lends the bytes `[offset, offset + len)` to `f` without copying where it can.
-    /// `UnexpectedEof` if they are not all inside the file.
+    /// Passes the bytes `[offset, offset + len)` to `f`, without copying if possible. Fails with `UnexpectedEof` if the
+    /// range extends past the end of the file.
     fn view(&self, offset: u64, len: usize, f: &mut dyn FnMut(&[u8])) -> io::Result<()>;
 }

@@ -1,56 +1,63 @@
-//! The write-ahead log: the only thing that is synced before a write is acknowledged.
+//! Implements the write-ahead log (WAL), the only data that is synced before a write is acknowledged.
 //!
-//! # The naive version, and why not
+//! # Design
 //!
-//! Append records with a checksum to a growing file, `fsync`, and on start read up to the first bad checksum. It
-//! fails in five ways, each of which has lost acknowledged writes somewhere:
+//! A naive log appends checksummed records to a growing file, calls `fsync`, and at startup reads up to the first bad
+//! checksum. That design has five problems:
 //!
-//! 1. *A bad checksum is not always a torn tail.* If it lies below bytes that were synced, acknowledged entries are
-//!    behind it, and cutting there loses them without a word. So every batch says up to where the log was known
-//!    synced before it was written (its *claim*). On start all claims count, also those of batches behind the
-//!    damage: damage below the highest claim refuses to start, damage above it is a torn tail and is cut. The very
-//!    last batch has no claim above it; bit rot there looks like a torn write. A cluster repairs that from its peers.
-//! 2. *Old bytes come back.* Segments are recycled, and tails are cut and overwritten, so valid-looking batches of
-//!    a former life may lie right behind the end. A batch therefore carries the segment's sequence number (that
-//!    no other file has), its own offset, the *epoch* (raised by each open, in a batch that is synced before any other),
-//!    and the checksum of the batch before it. One that does not fit all four is not part of this log. The salt of
-//!    the directory is mixed into every checksum, so that a value written by a client cannot pose as a batch.
-//! 3. *After a failed sync the kernel may call the dirty pages clean.* Retrying then reports success for lost data.
-//!    So nothing is retried: the log fails for ever ([`WalError::Failed`]). Even after a restart of the process the
-//!    page cache may show what the disk never got; open writes the bytes above the highest claim anew, then syncs.
-//! 4. *Growing a file makes each sync write metadata too.* Segments are filled with zeros before use (by a
-//!    [`PrepareJob`] in the background) or recycled; overwriting halves the latency of a sync.
-//! 5. *A full disk in the middle of a batch.* A batch never spans segments. The next segment exists, synced and
-//!    named, before the first batch goes there; if it cannot be made, [`WalError::NoSpace`], and the log goes on.
+//! 1. *A bad checksum is not always a torn tail.* If it is in synced data, acknowledged entries follow it, and
+//!    truncating there loses them silently. Every batch therefore records a *claim*: the position up to which the log
+//!    was known to be synced when the batch was written. Recovery considers all claims, including those in batches
+//!    after the corruption. Corruption below the highest claim fails startup with the file and offset; anything above
+//!    it is a torn tail, which is discarded and reported. No claim covers the last batch, so bit rot there looks like a
+//!    torn write. A cluster repairs that from the other members.
+//! 2. *Stale data can reappear.* Segments are recycled and torn tails are overwritten, so old batches that look valid
+//!    may directly follow the end of the log. Each batch therefore carries its segment's unique sequence number, its
+//!    own offset, the *epoch*, and the checksum of the previous batch. Each open increments the epoch, in a batch that
+//!    is synced before any other. A batch is part of the log only if all four values match. Every batch checksum also
+//!    includes the log's salt, so a value written by a client cannot pose as a batch.
+//! 3. *After a failed sync, the kernel may mark the dirty pages clean.* A retry would then report success for lost
+//!    data, so the log never retries and fails permanently ([`WalError::Failed`]); the member must stop acknowledging
+//!    and voting. Even after a process restart, the page cache may hold data that never reached the disk, so opening
+//!    the log rewrites and syncs the bytes above the highest claim.
+//! 4. *Growing a file makes every sync write metadata too.* Segments are either recycled or filled with zeros in the
+//!    background by a [`PrepareJob`]. Overwriting existing blocks halves the sync latency.
+//! 5. *The disk can fill up in the middle of a batch.* A batch never spans segments, and a segment is synced and
+//!    durably named before it receives its first batch. If it cannot be created, the append fails with
+//!    [`WalError::NoSpace`] and the log remains usable.
 //!
 //! # Invariants
 //!
-//! - A file that bears a segment's name has a good header: it is named after its header was synced.
-//! - When a segment has a batch, all batches of its predecessor are synced, and its first batch claims just that:
-//!   the predecessor's sequence number and end. Segments are linked by it; numbers may be skipped.
-//! - The first batch of a segment carries the last hard state and the log's last index, so that every older segment
-//!   can go ([`Wal::release`]) once a checkpoint covers its entries and that first batch is synced. If an older
-//!   segment is gone although it held entries above the checkpoint, open notices and refuses.
+//! - A file with a segment's name has a valid header, because it is renamed only after the header is synced.
+//! - If a segment has a batch, all batches of its predecessor are synced, and its first batch claims exactly the
+//!   predecessor's sequence number and end. This claim links the segments, so sequence numbers may have gaps.
+//! - The log drops entries only if a durable checkpoint covers them. The first batch of a segment carries the last hard
+//!   state and the last index, so older segments can be released ([`Wal::release`]) once that batch is synced. Opening
+//!   fails if a missing older segment held entries above the checkpoint.
 //! - A later entry overrides all earlier entries at its index and above.
-//! - A member that takes over another one's state has a log that begins anew: what it holds of the old one, also above
-//!   the new beginning, is not the group's. The batch that says so makes all before it void for ever, so that no later
-//!   checkpoint can make it seem to belong to what follows.
-//! - A claim is never taken back: what was claimed synced in one epoch is part of the log in all later ones.
+//! - When a snapshot replaces the log, the log restarts at the snapshot's index. The old entries, even those above that
+//!   index, are never applied, sent or used for voting again. The restart batch invalidates everything before it
+//!   permanently, so that no later checkpoint can make those entries appear valid.
+//! - A claim is never retracted: data claimed as synced in one epoch is part of the log in all later epochs.
+//! - A log belongs to exactly one data directory. The node enforces this using [`WalIdentity`].
 //!
-//! # Files, byte by byte (all numbers little endian)
+//! # File format
 //!
-//! `<sequence, 16 hex digits>.wal` is a segment, `spare-<number>.wal` a released one waiting for reuse, `*.tmp` one
-//! being made. A segment is a header, then batches without gaps, each at a multiple of 8 bytes.
+//! `<sequence, 16 hex digits>.wal` is a segment, `spare-<number>` is a released segment awaiting reuse, and `*.tmp` is
+//! a segment being created. A segment is a header followed by contiguous batches, each aligned to 8 bytes. Each field
+//! below is preceded by its offset, and integers are little-endian.
 //!
-//! Segment header: 0 magic `cetera-w` | 8 format u32 = 1 | 12 CRC-32C u32 of all header bytes from 16 | 16 sequence
-//! u64 | 24 salt u64 | 32 header length u32, a multiple of 4096 | 36 metadata length u32 | 40 metadata, then zeros.
+//! Segment header: 0 magic `cetera-w` | 8 format u32 = 1 | 12 CRC-32C u32 of all header bytes from 16 | 16 sequence u64
+//! | 24 salt u64 | 32 header length u32, a multiple of 4096 | 36 metadata length u32 | 40 metadata, then zeros.
 //!
-//! Batch header: 0 magic `cwb1` | 4 CRC-32C u32 of the salt and all of the batch from 8, padding included | 8 sequence u64 |
-//! 16 offset of this batch in its segment u32 | 20 payload length u32 | 24 epoch u32 | 28 CRC of the batch before
-//! u32 | 32 claim: sequence u64 | 40 claim: offset u32 | 44 number of entries u32 | 48 last index of the log before
-//! this batch u64 | 56 hard state length + 1 u32, 0 = none | 60 flags u32: 1 = opens an epoch, 2 = first of its
-//! segment, 4 = the log begins anew. Payload: with flag 4 the index behind which it does, u64; the hard state, then per entry index u64 | term u64 | length u32 | data. Zeros up to a multiple
-//! of 8 follow.
+//! Batch header: 0 magic `cwb1` | 4 CRC-32C u32 of the salt and the batch from 8, including padding | 8 sequence u64 |
+//! 16 offset of this batch in its segment u32 | 20 payload length u32 | 24 epoch u32 | 28 CRC of the previous batch u32
+//! | 32 claim: sequence u64 | 40 claim: offset u32 | 44 number of entries u32 | 48 last index of the log before this
+//! batch u64 | 56 hard state length + 1 u32, 0 = none | 60 flags u32: 1 = opens an epoch, 2 = first in its segment, 4 =
+//! the log restarts.
+//!
+//! Batch payload: with flag 4, the index after which the log restarts (u64); the hard state; then, for each entry,
+//! index u64 | term u64 | length u32 | data. Zero padding to a multiple of 8 follows.
 
 mod format;
 mod inspect;
@@ -83,48 +90,51 @@ pub use self::{
 };
 use crate::vfs::Vfs;
 
-/// Released segments kept for reuse.
+/// Maximum number of released segments kept for reuse.
 pub const MAX_SPARES: usize = 2;
 
-/// The largest segment, and with it the largest batch: offsets are 32 bits wide.
+/// Maximum size of a segment, and therefore of a batch. Offsets are 32 bits wide.
 pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-/// Room at the end of each segment that only the batch of an open may take, so that a member whose disk is full
-/// can still start: 64 opens.
+/// Space at the end of each segment that is reserved for the batches written by `open`, so that a member can start 64
+/// times on a full disk.
 const OPEN_RESERVE_BYTES: u64 = 4096;
 
-/// One entry of the consensus log.
+/// An entry of the Raft log.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct WalEntry {
     /// Raft index.
     pub index: u64,
     /// Raft term.
     pub term: u64,
-    /// The entry as it will be read back; opaque here.
+    /// The encoded entry, which is opaque to the log.
     pub data: Bytes,
 }
 
-/// What is appended in one write.
+/// The data appended in one write.
 #[derive(Clone, Debug, Default)]
 pub struct WalBatch {
-    /// Entries with consecutive indexes. The first may be at or below the log's last index: it overrides.
+    /// Entries with consecutive indexes. If the first is at or below the log's last index, they override the old
+    /// suffix.
     pub entries: Vec<WalEntry>,
-    /// The hard state from here on; opaque.
+    /// The new hard state, which is opaque to the log.
     pub state: Option<Bytes>,
-    /// The log begins anew behind this index: everything before this batch is void. A checkpoint at that index or above
-    /// is durable already.
+    /// Restarts the log after this index, invalidating everything before this batch. A checkpoint at or above the index
+    /// must already be durable.
     pub restart: Option<u64>,
 }
 
-/// How a log is laid out.
+/// Options for a write-ahead log.
 #[derive(Clone, Debug)]
 pub struct WalOptions {
     /// Length of a segment file, at most [`MAX_SEGMENT_BYTES`]. A larger batch gets a larger segment.
     pub segment_bytes: u64,
-    /// Past this [`Wal::reserve`] refuses. What is appended all the same only the disk bounds: it may have been proposed
-    /// elsewhere, and who refuses that falls silent. Take checkpoints and release long before.
+    /// The size beyond which [`Wal::reserve`] fails. Appends are limited only by the disk, because another member may
+    /// have proposed the entries, and a member that rejected them would stop responding. Checkpoint and release
+    /// segments well before this limit.
     pub max_bytes: u64,
-    /// Mixed into every checksum of a new log ([`Wal::create`]); pick it at random. An existing log keeps its own.
+    /// A random value that is included in the batch checksums of a new log ([`Wal::create`]). An existing log keeps its
+    /// own.
     pub salt: u64,
 }
 
@@ -134,56 +144,56 @@ impl Default for WalOptions {
     }
 }
 
-/// How a batch gets to the disk.
+/// How a batch is made durable.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Steps {
-    /// Written and made durable at once.
+    /// Written and synced in one operation.
     One,
-    /// Written; a sync comes later.
+    /// Written now and synced later.
     Two,
 }
 
-/// Why the log refused. Everything but `NoSpace` ends the use of this log.
+/// An error from the write-ahead log. After any error except `NoSpace`, the log must not be used again.
 #[derive(Debug)]
 pub enum WalError {
-    /// The disk is full, no more files can be opened, or what was to be reserved goes past `max_bytes`. Nothing of the batch
-    /// counts; the log can be used further.
+    /// The disk is full, file descriptors are exhausted, or a reservation would exceed `max_bytes`. No part of the
+    /// batch was appended, and the log remains usable.
     NoSpace,
-    /// An earlier write or sync failed; nothing is retried.
+    /// An earlier write or sync failed. The log never retries.
     Failed,
-    /// `create` found a log.
+    /// `create` found an existing log.
     Exists(PathBuf),
-    /// Bytes that had been synced cannot be read back: refusing to start.
+    /// Synced data is corrupt, so the member must not start.
     Damaged {
         /// The segment.
         file: PathBuf,
-        /// Where reading stopped.
+        /// The offset at which reading stopped.
         offset: u64,
-        /// What is wrong there.
+        /// A description of the corruption.
         reason: &'static str,
     },
-    /// Entries between the checkpoint and the log are not there: a segment is missing, or the checkpoint is older
-    /// than what the log was released to.
+    /// Entries between the checkpoint and the log are missing. Either a segment is lost, or the checkpoint is older
+    /// than the point up to which the log was released.
     Gap {
-        /// The index that should follow.
+        /// The first missing index.
         expected: u64,
-        /// The index found, 0 if the log tells of later entries it does not hold.
+        /// The next available index, or 0 if the log holds no later entries.
         found: u64,
     },
-    /// Written by a later version.
+    /// A newer release wrote the log.
     NewerFormat {
         /// The segment.
         file: PathBuf,
         /// Its format.
         format: u32,
     },
-    /// The file system failed.
+    /// A file system operation failed.
     Io {
-        /// What was being done.
+        /// The operation.
         doing: &'static str,
-        /// To which file or directory.
+        /// The file or directory.
         path: PathBuf,
-        /// How it failed.
+        /// The underlying error.
         error: io::Error,
     },
 }
@@ -191,18 +201,18 @@ pub enum WalError {
 impl fmt::Display for WalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoSpace => write!(f, "wal: no space"),
+            Self::NoSpace => write!(f, "wal: out of disk space or file descriptors, or at the log's size limit"),
             Self::Failed => write!(f, "wal: stopped after a failed write or sync"),
-            Self::Exists(path) => write!(f, "wal: {} already holds a log", path.display()),
+            Self::Exists(path) => write!(f, "wal: {} already contains a log", path.display()),
             Self::Damaged { file, offset, reason } => {
                 write!(f, "wal: {} is damaged at offset {offset}: {reason}", file.display())
             }
-            Self::Gap { expected, found: 0 } => write!(f, "wal: the entries from index {expected} are missing"),
+            Self::Gap { expected, found: 0 } => write!(f, "wal: entries from index {expected} are missing"),
             Self::Gap { expected, found } => {
-                write!(f, "wal: the entries from index {expected} are missing, the log goes on at {found}")
+                write!(f, "wal: entries from index {expected} are missing; the log continues at index {found}")
             }
             Self::NewerFormat { file, format } => {
-                write!(f, "wal: {} has format {format}, written by a later version", file.display())
+                write!(f, "wal: {} has format {format}, which requires a newer release", file.display())
             }
             Self::Io { doing, path, error } => write!(f, "wal: cannot {doing} {}: {error}", path.display()),
         }
@@ -219,11 +229,11 @@ impl std::error::Error for WalError {
 }
 
 impl WalError {
-    /// For use with `map_err`: a full disk is told apart from all other failures.
+    /// Returns a function for `map_err` that distinguishes a full disk from other I/O errors.
     fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace,
-            // Clients that are too many go, too.
+            // Running out of file descriptors is also transient, because clients eventually disconnect.
             _ if [Errno::MFILE, Errno::NFILE].contains(&errno(&error)) => Self::NoSpace,
             _ => Self::Io { doing, path: path.to_owned(), error },
         }
@@ -234,30 +244,30 @@ fn errno(error: &io::Error) -> Errno {
     Errno::from_io_error(error).unwrap_or(Errno::IO)
 }
 
-/// The tail that was cut while opening: never synced, hence never acknowledged.
+/// A torn tail that `open` discarded. It was never synced, so it was never acknowledged.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TornTail {
     /// The segment.
     pub file: PathBuf,
-    /// Where the log now ends.
+    /// The new end of the log.
     pub offset: u64,
-    /// Bytes behind it that had been written.
+    /// Number of bytes that had been written after that offset.
     pub bytes: u64,
 }
 
-/// What an opened log says. Its entries are to be read as they are needed ([`Wal::reader`]); whether they belong to the
-/// checkpoint is for [`Wal::continues`] to say.
+/// The state recovered by `open`. Read the entries with [`Wal::reader`], and check that they follow the checkpoint with
+/// [`Wal::continues`].
 #[derive(Debug)]
 pub struct Recovered {
     /// As given to [`Wal::create`].
     pub metadata: Bytes,
     /// The last hard state.
     pub state: Option<Bytes>,
-    /// A tail that was cut.
+    /// The torn tail that was discarded, if any.
     pub torn: Option<TornTail>,
 }
 
-/// The log, open for appending. One owner; no threads of its own.
+/// A write-ahead log that is open for appending. It has a single owner and starts no threads.
 pub struct Wal {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -265,29 +275,29 @@ pub struct Wal {
     metadata: Bytes,
     salt: u64,
     epoch: u32,
-    /// Retained segments, oldest first; the last one is written to. Never empty.
+    /// The retained segments, oldest first. Never empty; the last one receives appends.
     segments: VecDeque<Segment>,
-    /// The next segment, named and synced, its number above the last one's.
+    /// The next segment, already synced and named, with a higher sequence number than the active one.
     ready: Option<Segment>,
-    /// A prepare job is under way.
+    /// Whether a [`PrepareJob`] is in progress.
     preparing: bool,
-    /// Released files.
+    /// Released files awaiting reuse.
     spares: Vec<Spare>,
     next_sequence: u64,
-    /// Everything below is durable.
+    /// Everything before this position is durable.
     synced: Position,
-    /// Of the last batch.
+    /// Checksum of the last batch.
     last_crc: u32,
-    /// Of the last entry appended.
+    /// Index of the last entry appended.
     last_index: u64,
     last_state: Option<Bytes>,
-    /// A write or sync failed: no further use.
+    /// Set when a write or sync fails, which makes the log unusable.
     failed: bool,
     reader: WalReader,
 }
 
 impl Wal {
-    /// Whether `dir` holds a log. A [`Wal::create`] that was interrupted left none.
+    /// Returns whether `dir` contains a log. An interrupted [`Wal::create`] does not leave a partial one.
     pub fn exists(vfs: &dyn Vfs, dir: &Path) -> Result<bool, WalError> {
         match vfs.list(dir) {
             Ok(names) => Ok(names.iter().any(|name| segment::sequence_of(name).is_some())),
@@ -296,8 +306,8 @@ impl Wal {
         }
     }
 
-    /// Makes an empty log in `dir` (created if missing; making `dir` itself durable is up to the caller). Durable
-    /// when it returns.
+    /// Creates an empty, durable log in `dir`. Creates `dir` if necessary, but the caller must make `dir` itself
+    /// durable.
     pub fn create(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, metadata: Bytes) -> Result<Self, WalError> {
         check_options(&options, &metadata);
         if Self::exists(&*vfs, dir)? {
@@ -322,7 +332,7 @@ impl Wal {
         };
         let first = Encoded::new(batch, salt, None, None, &[]);
         let file = Spare::create(&*vfs, dir, 1, options.segment_bytes, Fill::Zeros(&mut || {}))?;
-        // The first batch goes in before the file gets its name: a named first segment is a whole log.
+        // Write the first batch before the rename, so that a named first segment is always a complete log.
         let segment = file.into_segment(&*vfs, dir, &header, Some(&first))?;
         Ok(Self {
             vfs,
@@ -349,13 +359,13 @@ impl Wal {
         })
     }
 
-    /// Opens the log in `dir`. All that it holds is durable then, and no entry above index `after`, the index of the
-    /// checkpoint it goes with, is missing. A refusal changes nothing on disk.
+    /// Opens the log in `dir`. On success, its entire contents are durable and no entry above `after`, the checkpoint's
+    /// index, is missing. A log that fails validation is left unchanged.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, after: u64) -> Result<(Self, Recovered), WalError> {
         let Recovery { metadata, salt, chain, strays, end, end_crc, epoch, synced, last_index, state, torn, map } =
             recover::read(&*vfs, dir, after, Access::ReadWrite)?;
         check_options(&options, &metadata);
-        // Spares count: one made of a segment with the same number would take their name.
+        // Include the spares: releasing a segment with the same number would overwrite one.
         let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
         let next_sequence =
             names.iter().filter_map(|name| segment::number_of(name)).max().unwrap_or(0).saturating_add(1);
@@ -384,14 +394,15 @@ impl Wal {
         Ok((wal, Recovered { metadata, state, torn }))
     }
 
-    /// Appends one batch with one gathered write. Not durable before [`Wal::sync`]. An empty batch is nothing.
+    /// Appends a batch with one vectored write. It is not durable until [`Wal::sync`]. An empty batch is ignored.
     ///
     /// Panics if the indexes are not consecutive or the batch exceeds [`MAX_SEGMENT_BYTES`].
     pub fn append(&mut self, batch: &WalBatch) -> Result<(), WalError> {
         self.append_in(batch, Steps::Two)
     }
 
-    /// [`Wal::append`] and [`Wal::sync`], in one step of the disk if it has one and nothing else waits for the sync.
+    /// Combines [`Wal::append`] and [`Wal::sync`]. Uses a single disk operation if the file supports it and all earlier
+    /// batches are synced.
     pub fn append_synced(&mut self, batch: &WalBatch) -> Result<(), WalError> {
         self.append_in(batch, Steps::One)?;
         self.sync()
@@ -407,7 +418,7 @@ impl Wal {
         let before = batch.restart.unwrap_or(self.last_index);
         let last = batch.entries.last().map_or(before, |entry| entry.index);
         for pair in batch.entries.windows(2) {
-            assert_eq!(pair[0].index + 1, pair[1].index, "entries of a batch have consecutive indexes");
+            assert_eq!(pair[0].index + 1, pair[1].index, "entries in a batch must have consecutive indexes");
         }
         let payload =
             format::payload_bytes(batch.restart, batch.state.as_ref().or(self.last_state.as_ref()), &batch.entries);
@@ -418,7 +429,7 @@ impl Wal {
         self.write(&encoded, steps)?;
         self.last_index = last;
         if let Some(index) = batch.restart {
-            // What is above is void: it holds nothing back that a checkpoint covers.
+            // Entries above the restart index are invalid, so they must not keep a segment from being released.
             self.segments.iter_mut().for_each(|segment| segment.highest_index = segment.highest_index.min(index));
             self.reader.map().restart(index);
         }
@@ -434,10 +445,11 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes sure that batches of `bytes` in all, headers counted, can be appended without asking the
-    /// file system for more: what cannot be logged must be refused before it is proposed.
+    /// Ensures that batches totaling `bytes`, including headers, can be appended without allocating disk space. A write
+    /// that cannot be logged must be rejected before it is proposed.
     ///
-    /// [`WalError::NoSpace`] if the disk or the log's bound has no room; the log is as good as before.
+    /// Returns [`WalError::NoSpace`] if the disk is full or the log would exceed its size limit. The log remains
+    /// usable.
     pub fn reserve(&mut self, bytes: u64) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
@@ -453,24 +465,25 @@ impl Wal {
         self.make_room(bytes, reserve)
     }
 
-    /// Bytes that can be appended to the present segment.
+    /// Returns the number of bytes that can be appended to the active segment.
     pub fn room(&self) -> u64 {
         let active = self.active();
         active.len.saturating_sub(active.end + self.open_reserve())
     }
 
-    /// Bytes that can be appended to the next segment, if it is ready; 0 if it is not.
+    /// Returns the number of bytes that can be appended to the next segment, or 0 if it is not ready.
     pub fn room_ahead(&self) -> u64 {
         let next = self.ready.as_ref().filter(|next| self.bytes() + next.len <= self.options.max_bytes);
         next.map_or(0, |next| next.len.saturating_sub(header_bytes(&self.metadata) + self.open_reserve()))
     }
 
-    /// Whether the log has grown to its bound: no further segment is promised ([`Wal::reserve`]) before some are released.
+    /// Returns whether the log has reached its size limit, so that [`Wal::reserve`] may fail until segments are
+    /// released.
     pub fn is_at_bound(&self) -> bool {
         self.bytes() + self.options.segment_bytes > self.options.max_bytes
     }
 
-    /// Makes everything appended durable: one sync. After a failure every later call fails.
+    /// Makes all appended batches durable with one sync. After a failure, every later call fails.
     pub fn sync(&mut self) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
@@ -481,7 +494,7 @@ impl Wal {
         let active = self.active();
         let end = Position { sequence: active.sequence, offset: active.end };
         if let Err(error) = active.file.sync_data() {
-            // Also ENOSPC: the write had been accepted, so what became of it is unknown.
+            // Even ENOSPC is fatal here: the write was already accepted, so its outcome is unknown.
             let path = active.path.clone();
             self.failed = true;
             return Err(WalError::Io { doing: "sync", path, error });
@@ -490,14 +503,14 @@ impl Wal {
         Ok(())
     }
 
-    /// Entries at or below `through` are covered by a durable checkpoint: segments that hold no others are kept for
-    /// reuse or removed. An error here leaves the log as good as before; what was not released is tried next time.
+    /// Recycles or removes the segments that contain only entries at or below `through`, which a durable checkpoint
+    /// must cover. An error leaves the log usable, and the next call retries the remaining segments.
     pub fn release(&mut self, through: u64) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
         }
         let mut released = false;
-        // The last hard state is in the first batch of the segment that stays; it must be durable there.
+        // The first batch of the next segment carries the last hard state, so it must be durable first.
         while let Some(oldest) = self.segments.front()
             && oldest.highest_index <= through
             && oldest.sequence < self.synced.sequence
@@ -516,47 +529,48 @@ impl Wal {
         Ok(())
     }
 
-    /// Reads entries that are in the log, on any thread, while the log goes on.
+    /// Returns a reader that can read entries on any thread, concurrently with appends.
     pub fn reader(&self) -> WalReader {
         self.reader.clone()
     }
 
-    /// Whether the log goes on from an entry of this index and term, that of the checkpoint. If not, a snapshot has
-    /// taken the place of what the log holds, and the log was to begin anew behind it when the member stopped: then
-    /// [`Wal::restart`] it, and use nothing of what it holds. Voting with such entries could lose committed ones.
+    /// Returns whether the log continues from the checkpoint's entry, given by `index` and `term`.
+    ///
+    /// If not, a snapshot replaced the log and the member stopped before it restarted the log. The caller must then
+    /// call [`Wal::restart`] and ignore the old entries, because voting with them could lose committed entries.
     pub fn continues(&self, index: u64, term: u64) -> bool {
         self.reader.map().continues(index, term)
     }
 
-    /// Begins the log anew behind `index`. Durable when it returns.
+    /// Durably restarts the log after `index`.
     pub fn restart(&mut self, index: u64) -> Result<(), WalError> {
         self.append(&WalBatch { restart: Some(index), ..WalBatch::default() })?;
         self.sync()
     }
 
-    /// Bytes written to the retained segments: what a checkpoint taken now would allow to release, nearly.
+    /// Returns the number of bytes written to the retained segments, which is roughly what a checkpoint would release.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.end).sum()
     }
 
-    /// Bytes of all files of the log, spares counted.
+    /// Returns the total size of the log's files, including spares.
     pub fn disk_bytes(&self) -> u64 {
         let segments = self.segments.iter().chain(&self.ready).map(|segment| segment.len);
         segments.chain(self.spares.iter().map(|spare| spare.len)).sum()
     }
 
-    /// The epoch, which every open raises.
+    /// Returns the epoch, which every open increments.
     pub fn epoch(&self) -> u32 {
         self.epoch
     }
 
-    /// Index of the last entry appended, 0 for none since the log began.
+    /// Returns the index of the last entry appended, or 0 if there has been none.
     pub fn last_index(&self) -> u64 {
         self.last_index
     }
 
-    /// The work of making the next segment, if there is none yet: run it on another thread and hand the result to
-    /// [`Wal::install`]. Without it the log makes segments itself when it needs them, and appends wait.
+    /// Returns a job that creates the next segment, unless one is ready or in progress. Run it on another thread and
+    /// pass the result to [`Wal::install`]. Otherwise the log creates segments on demand, which delays appends.
     pub fn prepare_job(&mut self) -> Option<PrepareJob> {
         if self.failed || self.preparing || self.ready.is_some() {
             return None;
@@ -573,7 +587,7 @@ impl Wal {
         })
     }
 
-    /// Takes the result of a [`PrepareJob`]. Its failure is not one of the log: the next roll tries again.
+    /// Installs the result of a [`PrepareJob`]. A failed job leaves the log usable; the next rollover tries again.
     pub fn install(&mut self, prepared: Prepared) -> Result<(), WalError> {
         self.preparing = false;
         let segment = prepared.segment?;
@@ -581,13 +595,13 @@ impl Wal {
             self.ready = Some(segment);
             return Ok(());
         }
-        // The log needed a segment before this one was ready and went on with a higher number.
+        // The log rolled over to a higher sequence number before this segment was ready.
         let reusable = self.spares.len() < MAX_SPARES;
         self.retire(segment, reusable)
     }
 
-    /// Whether nothing was appended since the last sync. A segment without batches adds nothing: its first batch must still
-    /// claim the end of the one before it.
+    /// Returns whether nothing was appended since the last sync. An empty segment counts as synced without advancing
+    /// `synced`, because its first batch must claim the end of the previous segment.
     fn is_synced(&self) -> bool {
         let active = self.active();
         let end = Position { sequence: active.sequence, offset: active.end };
@@ -612,13 +626,13 @@ impl Wal {
         SegmentHeader { sequence, salt: self.salt, metadata: self.metadata.clone() }
     }
 
-    /// Sees to it that the active segment takes `bytes` and still has `reserve` left.
+    /// Rolls over to a new segment unless the active one can take `bytes` and still have `reserve` bytes left.
     fn make_room(&mut self, bytes: u64, reserve: u64) -> Result<(), WalError> {
         let active = self.active();
         if active.end + bytes + reserve <= active.len {
             return Ok(());
         }
-        // First what may fail cleanly, then the step that must not fail.
+        // Do the step that can fail recoverably before the sync, whose failure is fatal.
         let next = self.next_segment(self.next_len(bytes + reserve))?;
         if let Err(error) = self.sync() {
             self.ready = Some(next);
@@ -629,14 +643,14 @@ impl Wal {
         Ok(())
     }
 
-    /// Length of the next segment if its first batch takes `bytes`.
+    /// Returns the length of the next segment, given that its first batch needs `bytes`.
     fn next_len(&self, bytes: u64) -> u64 {
         let needed = (header_bytes(&self.metadata) + bytes).next_multiple_of(4096);
-        assert!(needed <= MAX_SEGMENT_BYTES, "a batch of {bytes} bytes fits no segment");
+        assert!(needed <= MAX_SEGMENT_BYTES, "a batch of {bytes} bytes exceeds the maximum segment size");
         needed.max(self.options.segment_bytes)
     }
 
-    /// A segment of at least `len` bytes, durable, not yet part of the log.
+    /// Returns a durable segment of at least `len` bytes that is not yet part of the log.
     fn next_segment(&mut self, len: u64) -> Result<Segment, WalError> {
         if let Some(ready) = self.ready.take() {
             if ready.len >= len {
@@ -650,7 +664,7 @@ impl Wal {
         segment::make(&*self.vfs, &self.dir, &header, len, spare, Fill::Reserve)
     }
 
-    /// Takes a segment's name away: it becomes a spare, or its file goes.
+    /// Renames a segment to a spare if it is `reusable`, and removes it otherwise.
     fn retire(&mut self, segment: Segment, reusable: bool) -> Result<(), WalError> {
         if reusable {
             let spare = segment.into_spare(&*self.vfs, &self.dir)?;
@@ -678,14 +692,14 @@ impl Wal {
 
     fn write(&mut self, batch: &Encoded, steps: Steps) -> Result<(), WalError> {
         let active = self.active();
-        assert!(batch.end() <= active.len, "room was made");
+        assert!(batch.end() <= active.len, "batch does not fit in the active segment");
         let at = active.end;
         let in_one_step = steps == Steps::One && self.is_synced();
         let done = if in_one_step { active.file.append_synced(&batch.slices(), at) } else { Ok(false) };
         let synced = match done {
             Ok(synced) => synced,
             Err(error) => {
-                // As after a sync that failed: what became of it is unknown.
+                // As with a failed sync, the outcome is unknown.
                 let path = active.path.clone();
                 self.failed = true;
                 return Err(WalError::Io { doing: "write", path, error });
@@ -693,7 +707,7 @@ impl Wal {
         };
         if !synced && let Err(error) = active.file.write_at(&batch.slices(), at) {
             let error = WalError::io("write", &active.path)(error);
-            // The refused batch must not be found by the next open: take its header away.
+            // Erase the header, so that the next open does not find the rejected batch.
             let wiped = active.file.write_at(&[&[0; BATCH_HEADER_BYTES as usize]], at).is_ok();
             self.failed = !(wiped && matches!(error, WalError::NoSpace));
             return Err(match error {
@@ -709,7 +723,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Removes what recovery found no use for, and makes the names as they are now durable.
+    /// Removes or recycles the files that recovery does not need, and syncs the directory.
     fn clean(&mut self, strays: Vec<Found>) -> Result<(), WalError> {
         for name in self.vfs.list(&self.dir).map_err(WalError::io("list", &self.dir))? {
             let path = self.dir.join(&name);
@@ -735,8 +749,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes what lies above the highest claim once more. It was read from the page cache, and if a sync failed in
-    /// the process before this one, the cache takes these pages for clean although the disk never got them.
+    /// Rewrites the bytes above the highest claim. Recovery read them from the page cache, and if a sync failed in the
+    /// previous process, the kernel considers those pages clean although they never reached the disk.
     fn rewrite_unclaimed(&mut self, end: Position) -> Result<(), WalError> {
         let header = header_bytes(&self.metadata);
         let active = self.active();
@@ -747,11 +761,12 @@ impl Wal {
             return Ok(());
         }
         let n = active.file.read_at(&mut bytes, from).map_err(WalError::io("read", &active.path))?;
-        assert_eq!(n, bytes.len(), "recovery has read these bytes");
+        assert_eq!(n, bytes.len(), "short read of bytes that recovery already read");
         active.file.write_at(&[&bytes], from).map_err(WalError::io("write", &active.path))
     }
 
-    /// Appends and syncs the batch that makes whatever lies behind the end unreadable for good.
+    /// Appends and syncs the first batch of a new epoch, which permanently invalidates any data after the end of the
+    /// log.
     fn open_epoch(&mut self) -> Result<(), WalError> {
         self.make_room(BATCH_HEADER_BYTES, 0)?;
         let encoded = self.encode(None, &[], None, FLAG_OPEN);

@@ -1,42 +1,42 @@
-//! What can go wrong with the revision log. Every variant about the disk names the file.
+//! Defines the errors of the revision log. Every disk error names the affected file.
 
 use std::{fmt, io};
 
 use super::Location;
 
-/// A failure of the revision log.
+/// An error from the revision log.
 #[derive(Debug)]
 pub enum LogError {
-    /// The file system refused an operation. A flush that failed this way may be tried again (the same bytes go to
-    /// the same place); a sync may not, see [`LogError::Failed`].
+    /// A file system operation failed. A failed flush can be retried, because it writes the same bytes to the same
+    /// offsets. A failed sync cannot; see [`LogError::Failed`].
     Io { file: String, action: &'static str, source: io::Error },
-    /// A record or header does not pass its checksum, or a location points at no record.
+    /// A record or header failed its checksum, or a location does not point to a record.
     Damaged { file: String, offset: u64 },
-    /// A segment the manifest names is not there.
+    /// A segment listed in the manifest is missing.
     Missing { file: String },
-    /// A segment is shorter than the manifest says. Bytes.
+    /// A segment is shorter than the manifest says. Lengths are in bytes.
     Short { file: String, expected: u64, found: u64 },
-    /// A file with a segment's name that is not this segment in a format we read.
+    /// A segment's header has the wrong ID or an unsupported format.
     Foreign { file: String },
-    /// A location names a segment that is not (or no longer) part of the log.
+    /// A location refers to a segment that is not, or is no longer, part of the log.
     UnknownSegment { segment: u32 },
-    /// The record at a location is whole, and another one than the index says.
+    /// The record at a location is intact, but is not the one that the index expects.
     Misplaced { location: Location },
-    /// `create` found segments of an earlier log.
+    /// `create` found segments of an existing log.
     NotEmpty { file: String },
-    /// The manifest's bytes or their meaning are wrong.
+    /// The manifest is malformed or inconsistent.
     BadManifest(&'static str),
-    /// A sync failed earlier: what the disk holds is unknown, so nothing is written any more. Reads go on.
+    /// An earlier sync failed. The state on disk is unknown, so the log rejects further writes. Reads still work.
     Failed,
 }
 
 impl LogError {
-    /// Whether the disk is full: nothing was lost, the flush can be repeated once there is room.
+    /// Returns whether the disk is full. No data was lost, and the flush can be retried once space is available.
     pub fn is_no_space(&self) -> bool {
         matches!(self, LogError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
     }
 
-    /// Whether what was written once is not there any more: no repetition brings it back, but another member may have it.
+    /// Returns whether stored data is corrupt or missing. Retrying cannot help, but another member may have the data.
     pub fn is_damage(&self) -> bool {
         !matches!(self, LogError::Io { .. } | LogError::Failed | LogError::NotEmpty { .. })
     }
@@ -54,15 +54,15 @@ impl fmt::Display for LogError {
             LogError::Damaged { file, offset } => write!(f, "revision log: {file} is damaged at offset {offset}"),
             LogError::Missing { file } => write!(f, "revision log: {file} is missing"),
             LogError::Short { file, expected, found } => {
-                write!(f, "revision log: {file} has {found} bytes, {expected} were recorded")
+                write!(f, "revision log: {file} is truncated: expected {expected} bytes, found {found}")
             }
-            LogError::Foreign { file } => write!(f, "revision log: {file} is not a segment this version can read"),
-            LogError::UnknownSegment { segment } => write!(f, "revision log: no segment {segment:08x}"),
+            LogError::Foreign { file } => write!(f, "revision log: {file} has an invalid or unsupported header"),
+            LogError::UnknownSegment { segment } => write!(f, "revision log: unknown segment {segment:08x}"),
             LogError::Misplaced { location: Location { segment, offset, .. } } => {
-                write!(f, "revision log: another record than the index names at {segment:08x}, offset {offset}")
+                write!(f, "revision log: record in segment {segment:08x} at offset {offset} does not match the index")
             }
-            LogError::NotEmpty { file } => write!(f, "revision log: {file} is already there"),
-            LogError::BadManifest(what) => write!(f, "revision log: bad manifest: {what}"),
+            LogError::NotEmpty { file } => write!(f, "revision log: {file} already exists"),
+            LogError::BadManifest(what) => write!(f, "revision log: invalid manifest: {what}"),
             LogError::Failed => write!(f, "revision log: an earlier sync failed"),
         }
     }

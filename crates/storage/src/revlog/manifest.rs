@@ -1,31 +1,31 @@
-//! What a checkpoint records about the log: which segments it is made of and where it ends.
+//! Encodes the manifest, which records the log's segments and its end in a checkpoint.
 
 use super::{LogError, segment::SEGMENT_HEADER};
 use crate::revision::Revision;
 
-/// One segment as a checkpoint names it.
+/// A segment's entry in the manifest.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct SegmentInfo {
-    /// Never used twice within one history of checkpoints.
+    /// The segment ID, which is never reused within one sequence of checkpoints.
     pub id: u32,
     /// Revision of the first record.
     pub first: Revision,
     /// Revision of the last record.
     pub last: Revision,
-    /// End of the last record. Bytes from the start of the file.
+    /// File offset of the end of the last record.
     pub bytes: u64,
-    /// Bytes of records not released.
+    /// Total size of the unreleased records.
     pub live_bytes: u64,
 }
 
-/// The log at one moment, in revision order.
+/// A point-in-time description of the log.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct LogManifest {
-    /// The last one is the segment that is appended to.
+    /// The segments in revision order. The last one receives appends.
     pub segments: Vec<SegmentInfo>,
-    /// No segment with this id or a higher one exists yet.
+    /// No segment with this or a higher ID exists yet.
     pub next_id: u32,
-    /// Counts installed rewrites: a segment retired in generation g is named by no manifest of generation g or later.
+    /// Number of installed rewrites. A segment retired in generation g appears in no manifest of generation g or later.
     pub generation: u64,
 }
 
@@ -33,8 +33,8 @@ const VERSION: u32 = 1;
 const SEGMENT_BYTES: usize = 4 + 2 * 12 + 8 + 8;
 
 impl LogManifest {
-    /// Appends the encoded manifest: version, generation, next id, count, segments; little endian, no checksum (the
-    /// checkpoint's chunk has one).
+    /// Appends the little-endian encoding to `out`: version, generation, next ID, segment count and segments. The
+    /// enclosing checkpoint chunk provides the checksum.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&VERSION.to_le_bytes());
         out.extend_from_slice(&self.generation.to_le_bytes());
@@ -51,7 +51,7 @@ impl LogManifest {
         }
     }
 
-    /// Reads what [`LogManifest::encode`] wrote. Nothing may follow it.
+    /// Decodes the output of [`LogManifest::encode`]. Rejects trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<LogManifest, LogError> {
         let mut input = Input(bytes);
         if input.u32()? != VERSION {
@@ -79,31 +79,31 @@ impl LogManifest {
         Ok(manifest)
     }
 
-    /// Where the log ends, `None` while it is empty.
+    /// Returns the revision of the last record, or `None` if the log is empty.
     pub fn last(&self) -> Option<Revision> {
         self.segments.last().map(|segment| segment.last)
     }
 
-    /// Whether segment `id` belongs to the log.
+    /// Returns whether segment `id` belongs to the log.
     pub fn names(&self, id: u32) -> bool {
         self.segments.iter().any(|segment| segment.id == id)
     }
 
-    /// The order and ranges every user of a manifest relies on.
+    /// Validates the ordering and bounds that users of a manifest rely on.
     pub(crate) fn check(&self) -> Result<(), LogError> {
         let mut ids: Vec<u32> = self.segments.iter().map(|segment| segment.id).collect();
         ids.sort_unstable();
         if ids.windows(2).any(|pair| pair[0] == pair[1]) || ids.last().is_some_and(|id| *id >= self.next_id) {
-            return Err(LogError::BadManifest("segment ids"));
+            return Err(LogError::BadManifest("duplicate or out-of-range segment IDs"));
         }
         if self.segments.iter().any(|s| s.first > s.last) {
-            return Err(LogError::BadManifest("a segment's revisions"));
+            return Err(LogError::BadManifest("a segment's first revision is after its last"));
         }
         if self.segments.windows(2).any(|pair| pair[0].last >= pair[1].first) {
-            return Err(LogError::BadManifest("segment order"));
+            return Err(LogError::BadManifest("segments are out of order"));
         }
         if self.segments.iter().any(|s| s.bytes < SEGMENT_HEADER || s.live_bytes > s.bytes) {
-            return Err(LogError::BadManifest("segment sizes"));
+            return Err(LogError::BadManifest("invalid segment size"));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Starting the log: the first time, and from the manifest of a checkpoint.
+//! Creates a new revision log, or opens an existing one from a checkpoint's manifest.
 
 use std::{
     io,
@@ -32,7 +32,7 @@ pub(crate) fn open(
 ) -> Result<RevLog, LogError> {
     assert!(
         options.segment_bytes > SEGMENT_HEADER + RECORD_HEADER as u64 && options.segment_bytes <= 1 << 30,
-        "segments of {} bytes",
+        "invalid segment size: {} bytes",
         options.segment_bytes
     );
     manifest.check()?;
@@ -41,7 +41,7 @@ pub(crate) fn open(
         let active = (at + 1 == manifest.segments.len()).then_some(options.segment_bytes);
         segments.push(Arc::new(Segment::open(&*vfs, dir, info, active)?));
     }
-    // Only now that every named file was found: a refused open leaves the directory as it was.
+    // Remove files only after all listed segments have opened, so that a failed open removes nothing.
     let removed_at_open = remove_unnamed(&*vfs, dir, manifest)?;
     let active = segments.last().map(|last| Active { id: last.id, position: last.end(), limit: last.length });
     let last = manifest.last().unwrap_or_default();
@@ -67,7 +67,7 @@ pub(crate) fn open(
     })
 }
 
-/// Removes segments written after the manifest. Other names in the directory are left alone.
+/// Removes the segments that the manifest does not list. Ignores other files in the directory.
 fn remove_unnamed(vfs: &dyn Vfs, dir: &Path, manifest: &LogManifest) -> Result<Vec<String>, LogError> {
     let dir_name = dir.display().to_string();
     let names = match vfs.list(dir) {
@@ -83,16 +83,16 @@ fn remove_unnamed(vfs: &dyn Vfs, dir: &Path, manifest: &LogManifest) -> Result<V
     for name in &unnamed {
         vfs.remove(&dir.join(name)).map_err(LogError::io(name, "remove"))?;
     }
-    // Not synced: a name that comes back after a power failure is removed again by the next open.
+    // No sync is needed: if a file reappears after a power failure, the next open removes it again.
     Ok(unnamed)
 }
 
-/// Creates the log's directory and makes its name durable: a checkpoint will rely on what is in it.
+/// Creates the log's directory and syncs its parent, because checkpoints will depend on the directory's contents.
 fn make_dir(vfs: &dyn Vfs, dir: &Path) -> Result<(), LogError> {
     let name = dir.display().to_string();
     vfs.create_dir_all(dir).map_err(LogError::io(&name, "create directory"))?;
     match dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        Some(parent) => vfs.sync_dir(parent).map_err(LogError::io(&name, "sync the directory above")),
+        Some(parent) => vfs.sync_dir(parent).map_err(LogError::io(&name, "sync the parent directory of")),
         None => Ok(()),
     }
 }

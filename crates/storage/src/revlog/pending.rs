@@ -1,4 +1,4 @@
-//! Records appended but not yet in the page cache: one buffer, cut into one run of bytes for each segment touched.
+//! Buffers appended records until they are flushed. A single buffer holds one contiguous chunk per segment.
 
 use std::sync::Arc;
 
@@ -8,26 +8,26 @@ use super::{
 };
 use crate::{revision::Revision, vfs::File};
 
-/// Capacity the buffer keeps between flushes. Bytes.
+/// Buffer capacity retained between flushes, in bytes.
 const KEPT_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
 pub(crate) struct Pending {
     pub(crate) buffer: Vec<u8>,
-    /// In file order; all but the last belong to segments that are full.
+    /// In log order. All but the last chunk belong to full segments.
     pub(crate) chunks: Vec<Chunk>,
 }
 
 /// The pending bytes of one segment.
 pub(crate) struct Chunk {
     pub(crate) segment: u32,
-    /// Where they go in the file.
+    /// Offset of the chunk in the file.
     pub(crate) offset: u64,
-    /// Where they are in the buffer: from here to the next chunk's start.
+    /// Offset of the chunk in the buffer. It extends to the start of the next chunk.
     pub(crate) start: usize,
-    /// Length to create the file with; `None` if it exists.
+    /// Length of the file to create, or `None` if the segment already exists.
     pub(crate) create: Option<u64>,
-    /// The created file, once there: a flush that failed later does not create it again.
+    /// The file once it is created, so that a retried flush does not create it again.
     pub(crate) file: Option<Arc<dyn File>>,
     pub(crate) first: Revision,
     pub(crate) last: Revision,
@@ -40,14 +40,14 @@ impl Pending {
         self.chunks.is_empty()
     }
 
-    /// Starts the run of bytes of a segment.
+    /// Starts the chunk for a segment.
     pub(crate) fn begin(&mut self, segment: u32, offset: u64, create: Option<u64>, first: Revision) {
         let start = self.buffer.len();
         let (file, sparse) = (None, Vec::new());
         self.chunks.push(Chunk { segment, offset, start, create, file, first, last: first, live: 0, sparse });
     }
 
-    /// The record at `location`, if it is pending.
+    /// Returns the record at `location` if it is pending.
     pub(crate) fn get(&self, location: Location) -> Option<&[u8]> {
         let at = self.chunks.iter().position(|chunk| chunk.segment == location.segment)?;
         let skip = u64::from(location.offset).checked_sub(self.chunks[at].offset)? as usize;
@@ -55,7 +55,7 @@ impl Pending {
         bytes.get(skip..skip + location.record_bytes() as usize)
     }
 
-    /// The chunk that holds `location`, if it is pending.
+    /// Returns the chunk that contains `location` if it is pending.
     pub(crate) fn chunk_of(&mut self, location: Location) -> Option<&mut Chunk> {
         self.chunks.iter_mut().find(|c| c.segment == location.segment && u64::from(location.offset) >= c.offset)
     }
@@ -65,7 +65,7 @@ impl Pending {
         &self.buffer[self.chunks[at].start..end]
     }
 
-    /// Forgets the first `flushed` chunks.
+    /// Discards the first `flushed` chunks.
     pub(crate) fn drop_first(&mut self, flushed: usize) {
         self.chunks.drain(..flushed);
         if self.chunks.is_empty() {
@@ -75,10 +75,10 @@ impl Pending {
     }
 }
 
-/// Decides which records of a segment get a sparse entry.
+/// Selects the records of a segment that get a sparse index entry.
 #[derive(Default)]
 pub(crate) struct SparseCursor {
-    /// The first record from here on gets one.
+    /// The first record at or after this offset gets an entry.
     next: u64,
 }
 

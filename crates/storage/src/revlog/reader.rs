@@ -1,4 +1,4 @@
-//! Reading: by location and in revision order. No lock is shared with the writer on the way to a record.
+//! Reads records by location or in revision order. Reading by location takes no lock shared with the writer.
 
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -9,18 +9,18 @@ use super::{
 };
 use crate::revision::Revision;
 
-/// The flushed log at one moment. Cloning is one reference count; it keeps the files it may read open, also after
-/// they were unlinked.
+/// A point-in-time view of the flushed log. Cloning increments one reference count. The reader keeps its files open
+/// even after they are unlinked.
 #[derive(Clone)]
 pub struct LogReader {
     pub(crate) table: Arc<Table>,
-    /// The last record that belongs to this moment.
+    /// The last revision visible to this reader.
     pub(crate) last: Revision,
 }
 
 impl LogReader {
-    /// Lends the record at `location` to `f`; its checksum was verified. The payload is not copied: it is the page
-    /// cache itself on a real disk.
+    /// Verifies the record at `location` and passes it to `f`. On a real disk, the payload borrows directly from the
+    /// page cache.
     #[inline]
     pub fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         match self.table.get(location.segment) {
@@ -29,7 +29,7 @@ impl LogReader {
         }
     }
 
-    /// A hint that the record at `location` will be read soon.
+    /// Hints that the record at `location` will be read soon.
     #[inline]
     pub fn prefetch(&self, location: Location) {
         if let Some(segment) = self.table.get(location.segment) {
@@ -37,7 +37,7 @@ impl LogReader {
         }
     }
 
-    /// Passes the records with revision `from` or later in revision order, checked, until `f` breaks.
+    /// Verifies each record from revision `from` onward and passes it to `f`, in order, until `f` breaks.
     pub fn scan(
         &self,
         from: Revision,
@@ -63,12 +63,12 @@ impl LogReader {
         Ok(())
     }
 
-    /// Revision of the last record, `0.0` while there is none.
+    /// Returns the revision of the last record, or `0.0` if the log is empty.
     pub fn last(&self) -> Revision {
         self.last
     }
 
-    /// Checks the checksums of (at least) the newest `budget` bytes. Returns how many bytes were read.
+    /// Verifies the checksums of at least the newest `budget` bytes. Returns the number of bytes read.
     pub fn verify(&self, budget: u64) -> Result<u64, LogError> {
         let mut checked = 0;
         for segment in self.table.segments.iter().rev() {
@@ -80,8 +80,9 @@ impl LogReader {
         Ok(checked)
     }
 
-    /// One step of a scrub through the whole log: checks the records with revision `from` or later until `max_bytes`
-    /// were read. Returns where the next step starts, `None` at the end. [`LogError::Damaged`] names file and offset.
+    /// Runs one step of a full scrub, verifying about `max_bytes` of records from revision `from` onward. Returns the
+    /// revision at which to continue, or `None` at the end. [`LogError::Damaged`] reports the file and offset of
+    /// corruption.
     pub fn scrub(&self, from: Revision, max_bytes: u64) -> Result<Option<Revision>, LogError> {
         let mut left = max_bytes;
         let mut next = None;

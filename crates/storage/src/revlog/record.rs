@@ -1,29 +1,31 @@
-//! The bytes of one record: `crc32c u32 | payload length u32 | main i64 | sub u32, top bit = tombstone | payload`,
-//! all little endian. The checksum covers everything after itself.
+//! Encodes and decodes revision log records.
+//!
+//! The layout is `crc32c u32 | payload length u32 | main i64 | sub u32, top bit = tombstone | payload`, little-endian.
+//! The checksum covers everything that follows it.
 
 use crate::crc;
 use crate::revision::Revision;
 
-/// Bytes before a record's payload.
+/// Length of a record's header, in bytes.
 pub const RECORD_HEADER: usize = 20;
-/// Longest payload. Bytes.
+/// Maximum length of a payload, in bytes.
 pub(crate) const MAX_PAYLOAD: usize = 1 << 30;
 
 const TOMBSTONE: u32 = 1 << 31;
 
-/// Where a record lies. 12 bytes, kept per revision in the key index.
+/// The position of a record. The key index stores these 12 bytes for every revision.
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Location {
-    /// Segment id.
+    /// The segment ID.
     pub segment: u32,
-    /// Start of the record in its segment. Bytes.
+    /// Byte offset of the record in its segment.
     pub offset: u32,
-    /// Length of the payload. Bytes.
+    /// Length of the payload, in bytes.
     pub len: u32,
 }
 
 impl Location {
-    /// Bytes the record takes in its segment.
+    /// Returns the size of the record, including its header.
     pub fn record_bytes(&self) -> u64 {
         RECORD_HEADER as u64 + u64::from(self.len)
     }
@@ -33,30 +35,30 @@ impl Location {
     }
 }
 
-/// One record, lent while it is looked at.
+/// A borrowed record.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Record<'a> {
-    /// Position in the history.
+    /// The revision of the change.
     pub revision: Revision,
-    /// The key was deleted here; the payload is the key alone.
+    /// Whether the change deleted the key. If so, the payload contains only the key.
     pub tombstone: bool,
-    /// `mvccpb.KeyValue` bytes as they go on the wire.
+    /// The `mvccpb.KeyValue` in wire format.
     pub payload: &'a [u8],
 }
 
-/// Outcome of looking for a record at the start of some bytes.
+/// The result of parsing a record from the start of a slice.
 pub(crate) enum Parsed<'a> {
     Record(Record<'a>),
-    /// The record is longer than the bytes at hand: this many are needed.
+    /// The slice is too short; the record needs this many bytes.
     Partial(usize),
     Bad,
 }
 
-/// Appends a record; returns its size.
+/// Appends a record to `out` and returns its size.
 pub(crate) fn encode(out: &mut Vec<u8>, revision: Revision, tombstone: bool, payload: &[&[u8]]) -> usize {
     let start = out.len();
     let len: usize = payload.iter().map(|part| part.len()).sum();
-    assert!(len <= MAX_PAYLOAD, "record payload of {len} bytes");
+    assert!(len <= MAX_PAYLOAD, "record payload is too long: {len} bytes");
     assert!((0..i64::from(TOMBSTONE)).contains(&revision.sub), "sub revision {} out of range", revision.sub);
     let sub = revision.sub as u32 | if tombstone { TOMBSTONE } else { 0 };
     let mut header = [0; RECORD_HEADER];
@@ -73,14 +75,14 @@ pub(crate) fn encode(out: &mut Vec<u8>, revision: Revision, tombstone: bool, pay
     RECORD_HEADER + len
 }
 
-/// Payload length and revision a header claims, unchecked. Needs [`RECORD_HEADER`] bytes.
+/// Returns the payload length and revision from a header without verifying them. Requires [`RECORD_HEADER`] bytes.
 pub(crate) fn peek(header: &[u8]) -> (usize, Revision) {
     let sub = u32_at(header, 16) & !TOMBSTONE;
     let main = i64::from(u32_at(header, 8)) | i64::from(u32_at(header, 12)) << 32;
     (u32_at(header, 4) as usize, Revision::new(main, i64::from(sub)))
 }
 
-/// Reads and checks the record at the start of `bytes`.
+/// Parses and verifies the record at the start of `bytes`.
 #[inline]
 pub(crate) fn parse(bytes: &[u8]) -> Parsed<'_> {
     if bytes.len() < RECORD_HEADER {

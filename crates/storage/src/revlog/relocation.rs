@@ -1,34 +1,34 @@
-//! Where the records of rewritten segments went.
+//! Maps the old locations of rewritten records to their new ones.
 
 use std::sync::Arc;
 
 use super::Location;
 use crate::revision::Revision;
 
-/// One record a rewrite copied. Its key is in the payload at either location.
+/// A record that a rewrite copied. Its key can be read from the payload at either location.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Moved {
-    /// Unchanged by the move.
+    /// The revision, which the move does not change.
     pub revision: Revision,
-    /// In a replaced segment.
+    /// The location in the replaced segment.
     pub old: Location,
-    /// In its successor.
+    /// The location in the new segment.
     pub new: Location,
 }
 
-/// The moves of one installed rewrite, in revision order. Cloning is one reference count.
+/// The moves of one installed rewrite, in revision order. Cloning increments one reference count.
 ///
-/// The owner of the index visits each move once, in slices as it likes. If the index still holds the old location it
-/// takes the new one; if it never came to hold the new one, the record died since the rewrite looked at it, and the
-/// owner releases the new location. Both stay readable meanwhile, and [`RevLog::release`](super::RevLog::release) of an old location has no
-/// effect, so each record is counted exactly once. Then the relocation goes back by
-/// [`RevLog::finish_relocation`](super::RevLog::finish_relocation).
+/// The owner of the index visits each move once, in batches of any size. If the index still holds the old location, the
+/// owner replaces it with the new one. If the index never took the new location, the record became garbage after the
+/// rewrite copied it, and the owner releases the new location. Both locations stay readable meanwhile, and calling
+/// [`RevLog::release`](super::RevLog::release) on an old one has no effect, so each record is counted exactly once. The
+/// owner then calls [`RevLog::finish_relocation`](super::RevLog::finish_relocation).
 #[derive(Clone)]
 pub struct Relocation {
     moves: Arc<Moves>,
 }
 
-/// 24 bytes a record; the segments are kept once for each run of records that share them.
+/// Stores 24 bytes per record. Segment IDs are stored once for each run of records that share them.
 #[derive(Default)]
 pub(crate) struct Moves {
     records: Vec<Compact>,
@@ -74,17 +74,17 @@ impl Relocation {
         Relocation { moves: Arc::new(moves) }
     }
 
-    /// Number of records moved.
+    /// Returns the number of records moved.
     pub fn len(&self) -> usize {
         self.moves.records.len()
     }
 
-    /// Whether everything in the replaced segments was garbage.
+    /// Returns whether the replaced segments contained only garbage.
     pub fn is_empty(&self) -> bool {
         self.moves.records.is_empty()
     }
 
-    /// The moves number `start..end` (clipped to what there is).
+    /// Returns the moves numbered `start..end`, clamped to the available range.
     pub fn slice(&self, start: usize, end: usize) -> impl Iterator<Item = Moved> + '_ {
         let moves = &*self.moves;
         let end = end.min(moves.records.len());
@@ -103,12 +103,12 @@ impl Relocation {
         })
     }
 
-    /// The new location of a record that moved, `None` for any other location. O(log n).
+    /// Returns the new location of a moved record, or `None` for any other location. O(log n).
     pub fn translate(&self, old: Location) -> Option<Location> {
         self.find(old).map(|(_, new)| new)
     }
 
-    /// The same, with the number of the move.
+    /// Like [`Relocation::translate`], but also returns the number of the move.
     pub fn find(&self, old: Location) -> Option<(usize, Location)> {
         for (at, run) in self.moves.runs.iter().enumerate() {
             if run.old_segment != old.segment {

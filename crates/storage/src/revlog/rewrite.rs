@@ -1,26 +1,26 @@
-//! Getting space back: copying the live records of neighbouring sealed segments into new ones.
+//! Reclaims disk space by copying the live records of adjacent sealed segments into new segments.
 //!
-//! Planned on the writer's thread, run on a background thread, installed on the writer's thread:
+//! The writer's thread plans and installs a rewrite, and a background thread runs it:
 //!
 //! ```text
-//! plan_rewrite -> RewritePlan::run (copies, syncs files and names) -> install_rewrite -> the index moves over, in
+//! plan_rewrite -> RewritePlan::run (copies, syncs files and directory) -> install_rewrite -> the index is updated in
 //! slices -> finish_relocation -> a checkpoint without the old segments becomes durable -> remove_retired
 //! ```
 //!
-//! A power failure at any point leaves a state some checkpoint describes: until the last step every file an older
-//! manifest names is still there, and files no manifest names yet are removed by the next open.
+//! A power failure at any point leaves a state that some checkpoint describes. Every file in an older manifest exists
+//! until the last step, and the next open removes files that no manifest lists yet.
 //!
-//! # When and what
+//! # Policy
 //!
-//! The aim is that the log takes less than twice its live bytes plus a constant, with room left for the write-ahead
-//! log and checkpoints. Sealed files may take up to 3/2 of their live bytes plus one segment; beyond that a rewrite
-//! is due. With records dying at random, copying at that level costs about one byte written again for each byte of
-//! new data. Files that are all garbage go at once, they cost nothing. While the disk is nearly full all garbage above one
-//! segment is worth a rewrite.
+//! The goal is to keep the log below twice its live bytes plus a constant, leaving space for the write-ahead log and
+//! checkpoints. A rewrite is due when sealed files exceed 3/2 of their live bytes plus one segment. If records become
+//! garbage at random, this threshold costs about one rewritten byte per byte of new data. Files that contain only
+//! garbage need no copying and are dropped immediately. While the disk is nearly full, any garbage beyond one segment
+//! triggers a rewrite.
 //!
-//! Among the runs of neighbours the one with the best gain for its cost wins: gain = garbage bytes, plus a part of a
-//! segment for each file that disappears (so that small leftovers are merged and the number of files stays in
-//! proportion); cost = live bytes to copy, plus the same part once.
+//! The planner picks the run of adjacent segments with the best ratio of gain to cost. The gain is the garbage bytes
+//! plus a fraction of a segment for each file eliminated, which merges small leftovers and keeps the file count
+//! proportional to the data. The cost is the live bytes to copy plus that fraction once.
 
 use std::{
     ops::ControlFlow,
@@ -44,38 +44,38 @@ use crate::{
     vfs::{File, Vfs},
 };
 
-/// Segments one plan takes at most.
+/// Maximum number of segments in one rewrite.
 pub const REWRITE_MAX_SEGMENTS: usize = 4;
-/// Bytes one plan reads at most, unless a single segment is larger.
+/// Maximum number of bytes that one rewrite reads, unless a single segment is larger.
 pub const REWRITE_MAX_INPUT_BYTES: u64 = 256 << 20;
 
-/// Sealed files may take this share (numerator, denominator) of their live bytes, plus one segment.
+/// Allowed ratio (numerator, denominator) of sealed file size to live bytes, with one segment of slack.
 const ALLOWED_SHARE: (u64, u64) = (3, 2);
-/// The same while the disk is nearly full: copying costs less than refusing writes.
+/// The allowed ratio while the disk is nearly full, when copying is cheaper than rejecting writes.
 const SHORT_SHARE: (u64, u64) = (1, 1);
-/// What a file less is worth: a fourth of a segment.
+/// Eliminating a file is worth a quarter of a segment.
 const FILE_WORTH_DIVISOR: u64 = 4;
-/// Files there may be at most: this many times what their bytes would fill, plus [`SPARE_FILES`].
+/// The file count may be this multiple of the number of full segments that the data would fill, plus [`SPARE_FILES`].
 const ALLOWED_FILES: u64 = 2;
 const SPARE_FILES: u64 = 8;
-/// No new plan while retired files, waiting for a checkpoint, take more than this many segments.
+/// No rewrite is planned while the retired files awaiting a checkpoint exceed this many segments in size.
 const MAX_RETIRED_SEGMENTS: u64 = 4;
-/// Bytes collected before they are written out; with one record more, all the memory a running rewrite buffers.
+/// Size of the output buffer. A rewrite buffers at most this much plus one record.
 const COPY_BYTES: usize = 1 << 20;
 
-/// A segment that was replaced and whose file is still there.
+/// A replaced segment whose file has not been removed yet.
 pub(crate) struct RetiredSegment {
     segment: Arc<Segment>,
-    /// Manifests of this generation and later do not name it.
+    /// Manifests of this and later generations do not list the segment.
     generation: u64,
-    /// The index may still point into it.
+    /// Whether the index may still point into the segment.
     relocating: bool,
 }
 
-/// Says whether the record with this revision, tombstone mark, payload and location is still needed.
+/// A callback that returns whether a record is still needed, given its revision, tombstone flag, payload and location.
 pub type IsLive<'a> = dyn FnMut(Revision, bool, &[u8], Location) -> bool + 'a;
 
-/// A rewrite that was decided on. Dropping it gives it up.
+/// A planned rewrite. Dropping it abandons the rewrite.
 pub struct RewritePlan {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -85,7 +85,7 @@ pub struct RewritePlan {
     token: Arc<()>,
 }
 
-/// A rewrite whose new files are complete and durable. Dropping it without installing removes them.
+/// A rewrite whose new files are complete and durable. Dropping it without installing it removes the files.
 pub struct RewriteDone {
     files: OutputFiles,
     old: Vec<Arc<Segment>>,
@@ -95,16 +95,16 @@ pub struct RewriteDone {
 }
 
 impl RevLog {
-    /// Picks a run of neighbouring sealed segments that is worth rewriting, `None` if nothing is, if a rewrite is
-    /// under way (from plan to [`RevLog::finish_relocation`]), or if too many retired files wait for a checkpoint.
-    /// `max_bytes` bounds what the run reads, as far as a single segment allows.
+    /// Plans a rewrite of adjacent sealed segments. Returns `None` if none is worthwhile, if one is in progress (from
+    /// planning until [`RevLog::finish_relocation`]), or if too many retired files await a checkpoint. The rewrite
+    /// reads at most `max_bytes`, unless a single segment is larger.
     pub fn plan_rewrite(&mut self, max_bytes: u64) -> Option<RewritePlan> {
         let busy = self.planned.strong_count() > 0 || self.relocating;
         if busy || self.waits_for_checkpoint() {
             return None;
         }
         let sealed = self.table.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
-        // Damage is copied by nobody: what cannot be read stays, and no run leads over it.
+        // A corrupt segment is never rewritten: it stays in place, and no run spans it.
         let size = |s: &Arc<Segment>| (!s.is_damaged()).then(|| Size { file: s.length, live: s.live() });
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
         let share = if self.is_short_of_room { SHORT_SHARE } else { ALLOWED_SHARE };
@@ -122,30 +122,30 @@ impl RevLog {
         })
     }
 
-    /// Sets whether the disk is nearly full: then no garbage is left lying that would be otherwise.
+    /// Sets whether the disk is nearly full, which makes rewrites collect garbage that they would otherwise tolerate.
     pub fn set_short_of_room(&mut self, short: bool) {
         self.is_short_of_room = short;
     }
 
-    /// What was set last.
+    /// Returns the value last passed to [`RevLog::set_short_of_room`].
     pub fn is_short_of_room(&self) -> bool {
         self.is_short_of_room
     }
 
-    /// Whether so many retired files wait for a checkpoint that no rewrite is planned before.
+    /// Returns whether rewrites are paused because too many retired files await a checkpoint.
     pub fn waits_for_checkpoint(&self) -> bool {
         self.retired_bytes() > MAX_RETIRED_SEGMENTS * self.options.segment_bytes
     }
 
-    /// Puts the new segments in the place of the old ones: for readers and manifests made from now on. The caller
-    /// moves its index over (see [`Relocation`]).
+    /// Replaces the old segments with the new ones for future readers and manifests. The caller must then update its
+    /// index (see [`Relocation`]).
     pub fn install_rewrite(&mut self, mut done: RewriteDone) -> Relocation {
-        assert!(!self.relocating, "a rewrite is installed while another is being moved to");
+        assert!(!self.relocating, "the previous rewrite's relocation has not finished");
         let mut segments = self.table.segments.clone();
         let start = segments.iter().position(|s| s.id == done.old[0].id).expect("rewritten segment is in the log");
         let range = start..start + done.old.len();
         let in_place = segments[range.clone()].iter().zip(&done.old).all(|(a, b)| Arc::ptr_eq(a, b));
-        assert!(in_place && range.end < segments.len(), "rewritten segments are neighbours and sealed");
+        assert!(in_place && range.end < segments.len(), "rewritten segments must be adjacent and sealed");
         segments.splice(range, done.new.drain(..));
         self.generation += 1;
         for segment in done.old.drain(..) {
@@ -157,7 +157,7 @@ impl RevLog {
         Relocation::new(std::mem::take(&mut done.moves))
     }
 
-    /// The index holds no old location of the installed rewrite any more.
+    /// Records that the index no longer holds any old location from the installed rewrite.
     pub fn finish_relocation(&mut self) {
         self.relocating = false;
         for retired in &mut self.retired {
@@ -165,24 +165,24 @@ impl RevLog {
         }
     }
 
-    /// Ids of the replaced segments whose files are still there.
+    /// Returns the IDs of the replaced segments whose files still exist.
     pub fn retired(&self) -> Vec<u32> {
         self.retired.iter().map(|retired| retired.segment.id).collect()
     }
 
-    /// Bytes of these files. A checkpoint lets them go.
+    /// Returns the total size of the retired files, which can be removed after a checkpoint.
     pub fn retired_bytes(&self) -> u64 {
         self.retired.iter().map(|retired| retired.segment.length).sum()
     }
 
-    /// Bytes of those that wait for nothing but a checkpoint.
+    /// Returns the total size of the retired files that are waiting only for a checkpoint.
     pub fn reclaimable_bytes(&self) -> u64 {
         self.retired.iter().filter(|retired| !retired.relocating).map(|retired| retired.segment.length).sum()
     }
 
-    /// Unlinks the retired files that `durable`, and so every later manifest, does not name. `durable` is the manifest
-    /// of the OLDEST checkpoint that recovery may still fall back to. Readers made earlier keep what they have open.
-    /// Returns the names removed.
+    /// Unlinks the retired files that `durable`, and thus every later manifest, omits, and returns their names.
+    /// `durable` must be the manifest of the *oldest* checkpoint that recovery may still fall back to. Existing readers
+    /// keep their open files.
     pub fn remove_retired(&mut self, durable: &LogManifest) -> Result<Vec<String>, LogError> {
         let mut removed = Vec::new();
         let mut result = Ok(());
@@ -193,7 +193,7 @@ impl RevLog {
                 continue;
             }
             let name = &retired.segment.name;
-            assert!(!durable.names(retired.segment.id), "{name} was retired but a later manifest names it");
+            assert!(!durable.names(retired.segment.id), "{name} was retired but a later manifest lists it");
             match self.vfs.remove(&self.dir.join(name)) {
                 Ok(()) => {
                     removed.push(name.clone());
@@ -213,7 +213,7 @@ impl RevLog {
         result.map(|()| removed)
     }
 
-    /// Bytes of unlinked files that readers keep on the disk.
+    /// Returns the total size of the unlinked files that readers still hold open.
     pub fn pinned_bytes(&self) -> u64 {
         self.unlinked.iter().filter_map(|segment| segment.upgrade()).map(|segment| segment.length).sum()
     }
@@ -236,7 +236,7 @@ impl Size {
     }
 }
 
-/// The run of neighbours to rewrite, see the module comment. `None` are those that must stay.
+/// Chooses the run of segments to rewrite, as the module documentation describes. `None` entries must not be rewritten.
 fn choose(
     sealed: &[Option<Size>],
     segment_bytes: u64,
@@ -260,7 +260,7 @@ fn choose(
             live += size.live;
             garbage += size.garbage();
             let files = (end - start) as u64;
-            // A run also writes no more than one segment: the list of moves it leaves in memory is bounded by that.
+            // A run also writes at most one segment, which bounds the memory used by its list of moves.
             let too_much = files > 1 && (input > max_input || live > segment_bytes);
             if too_much || only_dead && live > 0 {
                 break;
@@ -277,14 +277,15 @@ fn choose(
 }
 
 impl RewritePlan {
-    /// Ids of the segments that will be replaced.
+    /// Returns the IDs of the segments that will be replaced.
     pub fn segments(&self) -> Vec<u32> {
         self.segments.iter().map(|segment| segment.id).collect()
     }
 
-    /// Copies the records `is_live` says yes to into new segments and makes them durable. Every record is read,
-    /// checked and asked about, once, in revision order: the counts that led to the plan are a hint, the callback
-    /// decides. Blocks on the disk. On an error the new files are removed and the log is as it was.
+    /// Copies the records that `is_live` accepts into new segments and makes them durable. Blocks on disk I/O.
+    ///
+    /// Every record is read, verified and passed to `is_live` once, in revision order; the live byte counts behind the
+    /// plan are only a hint. On error, the new files are removed and the log is unchanged.
     pub fn run(self, is_live: &mut IsLive<'_>) -> Result<RewriteDone, LogError> {
         let mut output = Output::new(&self);
         for old in &self.segments {
@@ -311,19 +312,19 @@ impl RewritePlan {
 }
 
 impl RewriteDone {
-    /// Records copied.
+    /// Returns the number of records copied.
     pub fn moved(&self) -> usize {
         self.moves.len()
     }
 
-    /// Bytes of the old files and of the new ones.
+    /// Returns the total sizes of the old files and the new files.
     pub fn bytes(&self) -> (u64, u64) {
         let sum = |segments: &[Arc<Segment>]| segments.iter().map(|segment| segment.length).sum();
         (sum(&self.old), sum(&self.new))
     }
 }
 
-/// Files a rewrite made; removed on drop unless they became part of the log.
+/// The files created by a rewrite. They are removed on drop unless they became part of the log.
 struct OutputFiles {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -339,19 +340,19 @@ impl OutputFiles {
 impl Drop for OutputFiles {
     fn drop(&mut self) {
         for name in &self.names {
-            // Only tidiness: no manifest names the file, the next open removes it if this does not.
+            // Best effort: no manifest lists the file, so the next open removes it if this fails.
             let _ = self.vfs.remove(&self.dir.join(name));
         }
     }
 }
 
-/// Writes records to as many new segments as they need.
+/// Writes records to new segments, starting another one whenever the current one is full.
 struct Output {
     files: OutputFiles,
     segment_bytes: u64,
     next_id: Arc<AtomicU32>,
     buffer: Vec<u8>,
-    /// Where in the buffer the bytes of `current` end and those of `next` start.
+    /// The buffer offset at which the bytes of `current` end and those of `next` start.
     split: usize,
     current: Option<OutputSegment>,
     next: Option<OutputSegment>,
@@ -362,7 +363,7 @@ struct Output {
 struct OutputSegment {
     id: u32,
     file: Option<Arc<dyn File>>,
-    /// Bytes in the file; bytes with the buffered records.
+    /// `written` counts the bytes in the file; `end` also counts buffered records.
     written: u64,
     end: u64,
     first: Revision,
@@ -391,7 +392,7 @@ impl Output {
     }
 
     fn push(&mut self, old: Location, record: record::Record<'_>) {
-        assert!(self.next.is_none(), "a full segment is written before the next record");
+        assert!(self.next.is_none(), "a full segment must be written before the next record");
         let size = old.record_bytes();
         if self.current.as_ref().is_none_or(|current| current.end + size > self.segment_bytes) {
             let id = self.next_id.fetch_add(1, Ordering::Relaxed);
@@ -421,7 +422,7 @@ impl Output {
         self.moves.push(Moved { revision: record.revision, old, new });
     }
 
-    /// Writes the buffer out and closes the segment that is full, if one is.
+    /// Writes the buffer, and closes the current segment if it is full.
     fn write(&mut self) -> Result<(), LogError> {
         let Some(current) = &mut self.current else { return Ok(()) };
         let bytes = if self.next.is_some() { &self.buffer[..self.split] } else { &self.buffer[..] };
@@ -437,10 +438,10 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs the current segment and hands it over.
+    /// Syncs the current segment and adds it to `new`.
     fn close(&mut self) -> Result<(), LogError> {
         let Some(current) = self.current.take() else { return Ok(()) };
-        assert_eq!(current.written, current.end, "closed with records unwritten");
+        assert_eq!(current.written, current.end, "segment closed with unwritten records");
         let name = segment::file_name(current.id);
         let file = current.file.expect("a segment that was written has a file");
         file.sync_data().map_err(LogError::io(&name, "sync"))?;

@@ -10,10 +10,10 @@ use super::{
 use crate::vfs::File;
 
 /// Passes every intact record of a segment to `each`, with the offset of its payload. Returns the offset of the first
-/// damaged or torn record, if there is one.
+/// corrupt or torn record, if there is one.
 ///
-/// A damaged record is skipped by its length field. If that is damaged too, the rest of the file is not read: searching for
-/// the next record could mistake a client's value for one.
+/// A corrupt record is skipped using its length field. If that is corrupt too, the rest of the file is not read:
+/// searching for the next record could mistake a client's value for one.
 pub fn scan_segment(file: &dyn File, mut each: impl FnMut(Record<'_>, u64)) -> io::Result<Option<u64>> {
     let mut damage = None;
     file.view(0, file.len()? as usize, &mut |bytes| {

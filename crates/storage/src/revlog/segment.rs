@@ -1,7 +1,7 @@
-//! One segment file: a header, then records back to back in revision order up to `end`.
+//! Reads one segment file, which consists of a header followed by contiguous records in revision order up to `end`.
 //!
-//! Shared by the writer and all readers. Only the writer moves `end` (forward, after the bytes are in the page
-//! cache), so whatever lies below a loaded `end` never changes. Bytes beyond it are never looked at.
+//! The writer and all readers share a segment. Only the writer advances `end`, and only after the bytes are in the page
+//! cache, so the bytes below a loaded `end` never change. Bytes beyond it are never read.
 
 use std::{
     io::ErrorKind,
@@ -22,20 +22,20 @@ use crate::{
     vfs::{File, Vfs},
 };
 
-/// Bytes before the first record: magic 8 | format version u32 | segment id u32 | crc32c of these u32 | zeros.
+/// Length of the header: magic (8 bytes) | format version u32 | segment ID u32 | CRC-32C u32 of these fields | zeros.
 pub(crate) const SEGMENT_HEADER: u64 = 32;
-/// A scan finds its start to within this many bytes.
+/// Spacing of the sparse index entries, in bytes. A scan starts at most about this far before its first record.
 pub(crate) const SPARSE_INTERVAL: u64 = 16 << 10;
-/// Bytes a walk looks at under one view of the file.
+/// Number of bytes that a walk processes per view of the file.
 const WALK_WINDOW: u64 = 256 << 10;
-/// Bytes a walk asks for ahead of itself.
+/// Read-ahead distance of a walk, in bytes.
 const READ_AHEAD: u64 = 4 * WALK_WINDOW;
 
 const MAGIC: [u8; 8] = *b"ceteraRL";
 const VERSION: u32 = 1;
 const PREFIX: &str = "segment-";
 
-/// Start of a record, one for every [`SPARSE_INTERVAL`] bytes.
+/// A sparse index entry, which marks the start of one record for every [`SPARSE_INTERVAL`] bytes.
 #[derive(Copy, Clone, Debug)]
 pub(crate) struct SparseEntry {
     pub(crate) revision: Revision,
@@ -45,28 +45,28 @@ pub(crate) struct SparseEntry {
 pub(crate) struct Segment {
     pub(crate) id: u32,
     pub(crate) name: String,
-    /// Revision of the first record; the table is ordered by it.
+    /// Revision of the first record, by which the table is sorted.
     pub(crate) first: Revision,
     pub(crate) file: Arc<dyn File>,
-    /// Bytes the file takes, allocated ones included.
+    /// Length of the file, including preallocated space.
     pub(crate) length: u64,
     /// End of the last flushed record.
     end: AtomicU64,
-    /// Everything below is on the disk.
+    /// All bytes below this offset are durable.
     synced: AtomicU64,
-    /// Bytes of records not released. Written by the writer only.
+    /// Total size of the unreleased records. Only the writer updates it.
     live: AtomicU64,
-    /// A reader met a record that is not whole.
+    /// Set when a reader finds a corrupt record.
     damaged: AtomicBool,
     tail: Mutex<Tail>,
 }
 
-/// What grows with the segment besides its bytes.
+/// The metadata that changes as the segment grows.
 struct Tail {
     last: Revision,
     sparse: Vec<SparseEntry>,
-    /// The sparse entries cover the records from here on, and the first `found` of them those before `found_to`. What is
-    /// between is found by a walk as far as a scan needs it, so that opening a large log reads only the headers of its files.
+    /// `sparse` covers the records from `known_from` onward, and its first `found` entries cover those before
+    /// `found_to`. Scans index the gap lazily, so that opening a large log reads only the segment headers.
     known_from: u64,
     found_to: u64,
     found: usize,
@@ -78,7 +78,7 @@ impl Tail {
     }
 }
 
-/// What a flush adds to a segment.
+/// The changes that a flush makes to a segment.
 pub(crate) struct Growth {
     pub(crate) end: u64,
     pub(crate) last: Revision,
@@ -90,7 +90,7 @@ pub(crate) fn file_name(id: u32) -> String {
     format!("{PREFIX}{id:08x}")
 }
 
-/// The id in a segment's file name, `None` for any other name.
+/// Returns the ID in a segment's file name, or `None` for any other name.
 pub(crate) fn parse_name(name: &str) -> Option<u32> {
     let id = u32::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()?;
     (file_name(id) == name).then_some(id)
@@ -107,7 +107,7 @@ pub(crate) fn header(id: u32) -> [u8; SEGMENT_HEADER as usize] {
 }
 
 impl Segment {
-    /// A segment whose header and first records were just written to `file`.
+    /// Creates a segment whose header and first records were just written to `file`.
     pub(crate) fn new(id: u32, file: Arc<dyn File>, length: u64, first: Revision, growth: Growth) -> Segment {
         Segment {
             id,
@@ -123,8 +123,8 @@ impl Segment {
         }
     }
 
-    /// Opens the segment a manifest names. `active` is appended to: what lies beyond its recorded end is cut and the
-    /// room up to `segment_bytes` reserved again, so that it reads as zeros.
+    /// Opens a segment listed in a manifest. For the segment that receives appends, `active` is the segment size: the
+    /// file is truncated to its recorded end and then preallocated to that size, so that the remainder reads as zeros.
     pub(crate) fn open(
         vfs: &dyn Vfs,
         dir: &Path,
@@ -153,8 +153,8 @@ impl Segment {
             length = segment_bytes.max(info.bytes);
             match file.allocate(length) {
                 Ok(()) => {}
-                // A full disk must not keep a member from starting: the segment counts as full, and the next record,
-                // in a segment of its own, meets the full disk at its flush.
+                // A full disk must not prevent startup. Treat the segment as full; the next record starts a new
+                // segment, and its flush reports the error.
                 Err(error) if error.kind() == ErrorKind::StorageFull => length = info.bytes,
                 Err(error) => return Err(LogError::io(&name, "allocate")(error)),
             }
@@ -166,7 +166,7 @@ impl Segment {
             file,
             length,
             end: AtomicU64::new(info.bytes),
-            // The cut of the active segment is not on the disk, its records are.
+            // The records are durable, although the truncation of the active segment is not.
             synced: AtomicU64::new(info.bytes),
             live: AtomicU64::new(info.live_bytes),
             damaged: AtomicBool::new(false),
@@ -176,7 +176,7 @@ impl Segment {
 
     pub(crate) fn grow(&self, growth: Growth) {
         let mut tail = self.tail();
-        assert!(growth.last > tail.last && growth.end > self.end(), "segment {} shrinks", self.name);
+        assert!(growth.last > tail.last && growth.end > self.end(), "segment {} did not grow", self.name);
         tail.last = growth.last;
         tail.sparse.extend(growth.sparse);
         drop(tail);
@@ -200,7 +200,7 @@ impl Segment {
         self.live.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Takes the record's bytes out of the live ones.
+    /// Subtracts a record's size from the live bytes.
     pub(crate) fn release(&self, bytes: u64) {
         let live = self.live();
         debug_assert!(live >= bytes, "{}: {bytes} bytes released, {live} live", self.name);
@@ -220,7 +220,7 @@ impl Segment {
         SegmentInfo { id: self.id, first: self.first, last, bytes: self.end(), live_bytes: self.live() }
     }
 
-    /// Lends the record at `location`, checked.
+    /// Verifies the record at `location` and passes it to `f`.
     #[inline]
     pub(crate) fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         if location.end() > self.end() {
@@ -249,8 +249,8 @@ impl Segment {
         self.file.prefetch(u64::from(location.offset), location.record_bytes() as usize);
     }
 
-    /// Passes the records from the one that starts at `from` up to `to` (an end of a record), each checked, until
-    /// `f` breaks. Returns where the next record starts.
+    /// Verifies each record between the record boundaries `from` and `to` and passes it to `f`, until `f` breaks.
+    /// Returns the offset of the next record.
     pub(crate) fn walk(
         &self,
         from: u64,
@@ -304,17 +304,17 @@ impl Segment {
         Ok(at)
     }
 
-    /// Where to start walking so as to meet every record with revision `from` or later.
+    /// Returns an offset from which a walk visits every record with revision `from` or later.
     pub(crate) fn seek(&self, from: Revision) -> Result<u64, LogError> {
         self.last_start(&|entry| entry.revision <= from)
     }
 
-    /// The start of a record at or a little before `offset`.
+    /// Returns the start of a record at or shortly before `offset`.
     pub(crate) fn seek_offset(&self, offset: u64) -> Result<u64, LogError> {
         self.last_start(&|entry| u64::from(entry.offset) <= offset)
     }
 
-    /// Where the last of the sparse entries starts that are `before` something.
+    /// Returns the offset of the last sparse entry that satisfies `before`, or of the first record if none does.
     fn last_start(&self, before: &dyn Fn(&SparseEntry) -> bool) -> Result<u64, LogError> {
         loop {
             let tail = self.tail();
@@ -330,11 +330,10 @@ impl Segment {
         }
     }
 
-    /// Finds some of the sparse entries that an open left out, from `at` on. Reads record headers only; two threads may
-    /// both do it.
+    /// Extends the sparse index from offset `at` by reading only record headers. Concurrent calls are safe.
     fn find_more(&self, last: Option<SparseEntry>, at: u64, to: u64) -> Result<(), LogError> {
         let Some((entries, behind)) = self.walk_headers(last, at, to)? else {
-            // Some header lies. The checksums say which record it is.
+            // A header is corrupt. Use the checksums to find out which one.
             let at = self.walk(SEGMENT_HEADER, to, |_, _| ControlFlow::Continue(()))?;
             return Err(self.damaged(at));
         };
@@ -348,8 +347,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Sparse entries of the next records from `start` on, about [`READ_AHEAD`] bytes of them or up to `to`, and where they
-    /// end; `None` if the headers do not lead there in order.
+    /// Returns the sparse entries for about [`READ_AHEAD`] bytes of records from `start`, stopping at `to`, and the
+    /// offset reached. Returns `None` if a header is out of bounds or out of order.
     fn walk_headers(
         &self,
         last: Option<SparseEntry>,
@@ -394,7 +393,7 @@ impl Segment {
         Ok(Some((sparse, at)))
     }
 
-    /// Whether damage was found in it.
+    /// Returns whether corruption was found in this segment.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damaged.load(Ordering::Relaxed)
     }

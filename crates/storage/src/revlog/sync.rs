@@ -1,4 +1,6 @@
-//! Making flushed records durable, on whatever thread the caller likes.
+//! Makes flushed records durable. Sync jobs can run on any thread.
+//!
+//! A failed sync is never retried: every later sync job and flush of the log fails too.
 
 use std::{
     path::PathBuf,
@@ -11,15 +13,15 @@ use std::{
 use super::{LogError, segment::Segment};
 use crate::vfs::Vfs;
 
-/// Bytes written out at a time before a sync.
+/// Number of bytes written back at a time before a sync.
 const WRITE_OUT_BYTES: u64 = 1 << 20;
 
-/// What the writer and its sync jobs share.
+/// State shared by the writer and its sync jobs.
 #[derive(Default)]
 pub(crate) struct SyncState {
-    /// A sync failed: the kernel may have dropped the pages and forgotten, so no later sync proves anything.
+    /// Set when a sync fails. The kernel may have discarded the dirty pages, so a later successful sync proves nothing.
     failed: AtomicBool,
-    /// Files created so far, and how many of those names are durable.
+    /// `created` counts the files created so far, and `named` those whose directory entries are durable.
     created: AtomicU64,
     named: AtomicU64,
 }
@@ -38,8 +40,8 @@ impl SyncState {
     }
 }
 
-/// Syncs everything that was flushed when the job was made. After Ok the manifest taken at the same moment may be
-/// published in a checkpoint.
+/// Syncs everything that had been flushed when the job was created. Once it succeeds, a checkpoint may publish the
+/// manifest taken at the same moment.
 pub struct SyncJob {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
@@ -59,13 +61,13 @@ impl SyncJob {
         SyncJob { vfs, dir, state, files, created }
     }
 
-    /// Whether everything was durable already: `run` would do nothing.
+    /// Returns whether everything is already durable, so that `run` would do nothing.
     pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.state.named.load(Ordering::Acquire) >= self.created
     }
 
-    /// Syncs files, then names. Blocks on the disk. A failure is final: this and every later job and flush of the
-    /// log report [`LogError::Failed`].
+    /// Syncs the files and then the directory. Blocks on disk I/O. A failure is permanent: every later job and flush of
+    /// the log returns [`LogError::Failed`].
     pub fn run(self) -> Result<(), LogError> {
         self.state.check()?;
         for (segment, end) in &self.files {

@@ -1,17 +1,17 @@
-//! The segments of the log at one moment. Immutable: the writer publishes a new table when a segment joins or leaves.
+//! Holds an immutable set of the log's segments. The writer publishes a new table when it adds or removes a segment.
 
 use std::sync::Arc;
 
 use super::segment::Segment;
 
-/// Segments in revision order, found by id in O(1).
+/// The segments in revision order, with O(1) lookup by ID.
 #[derive(Default)]
 pub(crate) struct Table {
-    /// The history, in revision order. The last one is appended to.
+    /// The current segments, in revision order. The last one receives appends.
     pub(crate) segments: Vec<Arc<Segment>>,
-    /// Replaced by rewrites, readable by location until their files go.
+    /// Segments replaced by rewrites. They stay readable by location until their files are removed.
     pub(crate) retired: Vec<Arc<Segment>>,
-    /// Open addressing by id: ids count up, so the low bits spread well; at most half full.
+    /// An open-addressing hash table by ID, at most half full. IDs are sequential, so their low bits distribute well.
     slots: Vec<Option<Arc<Segment>>>,
 }
 
@@ -43,7 +43,7 @@ impl Table {
         }
     }
 
-    /// This table with one more segment at the end.
+    /// Returns a copy of this table with `segment` appended.
     pub(crate) fn with(&self, segment: Arc<Segment>) -> Table {
         let mut segments = self.segments.clone();
         segments.push(segment);

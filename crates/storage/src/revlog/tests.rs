@@ -1,4 +1,4 @@
-//! Appending, flushing, reading, scanning, opening; helpers for the other tests.
+//! Tests appending, flushing, reading, scanning and opening, and provides helpers for the other tests.
 
 mod crash;
 mod damage;
@@ -17,7 +17,7 @@ use cetera_rng::Rng;
 use super::*;
 use crate::vfs::{MemoryVfs, RealVfs};
 
-/// What a record should hold.
+/// The expected tombstone flag and payload of a record.
 type Content = (bool, Vec<u8>);
 type History = BTreeMap<Revision, (Content, Location)>;
 
@@ -41,7 +41,7 @@ fn content(rng: &mut Rng, longest: u64) -> Content {
     (rng.below(4) == 0, (0..len).map(|i| byte.wrapping_add(i as u8)).collect())
 }
 
-/// The revision after `last`: the next sub revision now and then, as in a transaction.
+/// Returns a revision after `last`, sometimes the next sub revision of the same transaction.
 fn next_revision(rng: &mut Rng, last: Revision) -> Revision {
     if rng.below(3) == 0 { Revision::new(last.main, last.sub + 1) } else { Revision::new(last.main + 1, 0) }
 }
@@ -267,12 +267,12 @@ fn a_log_that_does_not_match_its_manifest_is_refused_by_name() {
     assert_eq!(text, format!("revision log: {} is missing", names[1]));
     let (_, text) = changed(&|vfs| vfs.open(&dir().join(&names[0])).unwrap().set_len(100).unwrap());
     let bytes = manifest.segments[0].bytes;
-    assert_eq!(text, format!("revision log: {} has 100 bytes, {bytes} were recorded", names[0]));
+    assert_eq!(text, format!("revision log: {} is truncated: expected {bytes} bytes, found 100", names[0]));
     let (text, _) = changed(&|vfs| vfs.flip(&dir().join(&names[2]), 13, 1));
     assert_eq!(text, format!("Foreign {{ file: {:?} }}", names[2]));
     let (text, _) = changed(&|vfs| vfs.rename(&dir().join(&names[2]), &dir().join(&names[1])).unwrap());
     assert_eq!(text, format!("Foreign {{ file: {:?} }}", names[1]));
-    // None of these lost anything.
+    // None of these failures lost any data.
     let again = RevLog::create(Arc::new(vfs.clone()), &dir(), options(2 << 10)).err().unwrap();
     assert!(matches!(again, LogError::NotEmpty { file } if file == names[0]));
     RevLog::open(Arc::new(vfs), &dir(), options(2 << 10), &manifest).unwrap();

@@ -1,27 +1,27 @@
-//! Small appends that are durable when they return, past the page cache.
+//! Implements small, durable appends that bypass the page cache.
 //!
-//! A write and a sync are three trips: into the cache, from there to the disk, and a flush that is asked for once the
-//! second has come back. Opened with `O_DIRECT` and `O_DSYNC`, the file takes the data and the flush as one request. What
-//! is written that way is whole blocks of the disk, so the bytes that already stand in the first one are kept here.
+//! A write followed by a sync takes three sequential steps: a copy into the cache, writeback to the disk, and a flush.
+//! With `O_DIRECT` and `O_DSYNC`, the data and the flush are a single request. Direct writes must cover whole blocks,
+//! so this module caches the existing bytes of the last partial block.
 
 use std::{fs, io, os::unix::fs::FileExt as _};
 
-/// Offsets, lengths and addresses are multiples of it: the largest block of a disk in use. A file system that wants
-/// more refuses, and is then written to as ever.
+/// Alignment of offsets, lengths and buffer addresses: the largest disk block size in common use. A file system that
+/// requires more rejects the write, and appends fall back to the page cache.
 pub(super) const BLOCK_BYTES: usize = 4096;
 
-/// What is longer goes through the page cache: there the copy counts, not the trips.
+/// Longer writes use the page cache, because their cost is dominated by copying rather than round trips.
 const DIRECT_BYTES_MAX: usize = 16 << 10;
 
-/// The second way into a file.
+/// A second handle to a file, for direct I/O.
 #[derive(Default)]
 pub(super) struct Direct {
     way: Way,
-    /// Where the block begins that the last write ended in.
+    /// Offset of the block in which the last write ended.
     block: u64,
-    /// How much of that block is known: what the buffer begins with.
+    /// Number of bytes of that block that are cached at the start of the buffer.
     head: usize,
-    /// What is written, from the first aligned byte on. Made with the first write.
+    /// The write buffer, used from its first aligned byte. Allocated on the first write.
     buffer: Vec<u8>,
 }
 
@@ -30,18 +30,18 @@ enum Way {
     #[default]
     Untried,
     Open(fs::File),
-    /// The file system has none.
+    /// The file system does not support direct I/O.
     Closed,
 }
 
 impl Direct {
-    /// Somebody wrote another way: what the last block holds is to be read again.
+    /// Invalidates the cached partial block after a write through the page cache.
     pub(super) fn forget(&mut self) {
         self.head = 0;
     }
 
-    /// Writes `data` at `offset` of `file`, which is `file_len` long, and makes it durable. Bytes up to the next multiple of
-    /// [`BLOCK_BYTES`] behind it become zeros. False if that does not go here: then it is to be written in the two steps.
+    /// Durably writes `data` at `offset` in `file`, whose length is `file_len`, and zeroes the following bytes up to a
+    /// multiple of [`BLOCK_BYTES`]. Returns false if direct I/O is not possible; the caller must then write and sync.
     pub(super) fn append(&mut self, file: &fs::File, file_len: u64, data: &[&[u8]], offset: u64) -> io::Result<bool> {
         let head = offset as usize % BLOCK_BYTES;
         let end = head + data.iter().map(|slice| slice.len()).sum::<usize>();
@@ -54,7 +54,7 @@ impl Direct {
             self.way = open(file).map_or(Way::Closed, Way::Open);
         }
         let Way::Open(direct) = &self.way else { return Ok(false) };
-        // Once, and never where the file system has no such way in.
+        // Allocates only once, and only if direct I/O is available.
         self.buffer.resize(DIRECT_BYTES_MAX + BLOCK_BYTES, 0);
         let from = self.buffer.as_ptr().align_offset(BLOCK_BYTES);
         let aligned = &mut self.buffer[from..from + len];
@@ -71,9 +71,9 @@ impl Direct {
         aligned[end..].fill(0);
         if let Err(error) = direct.write_all_at(aligned, block) {
             match error.raw_os_error() {
-                // The file system wants other multiples, or none.
+                // The file system requires a different alignment or does not support direct I/O.
                 Some(libc::EINVAL) => (self.way, self.buffer) = (Way::Closed, Vec::new()),
-                // A write through the cache tells a full disk before it promised anything.
+                // Fall back to a buffered write, which reports a full disk before it accepts the data.
                 Some(libc::ENOSPC) => {}
                 _ => return Err(error),
             }

@@ -1,10 +1,8 @@
-//! A disk in memory that can lose power, fail and rot on purpose.
+//! Simulates a disk in memory, with injected power failures, I/O errors and bit rot.
 //!
-//! It models what a program may rely on and no more: contents are durable after `sync_data`, names after
-//! `sync_dir`, and everything else is open until then ([`MemoryVfs::crash`]). Everything is a function of the calls
-//! and the seed; nothing here is random.
-//!
-//! Renames work inside one directory only (nobody needs more).
+//! The model provides only the guarantees that a program may rely on: contents are durable after `sync_data`, directory
+//! entries after `sync_dir`, and anything else may be lost ([`MemoryVfs::crash`]). Renames are atomic only within one
+//! directory. All behavior is a deterministic function of the calls and the seed.
 
 mod dir;
 mod fault;
@@ -27,10 +25,10 @@ use self::{
 };
 use super::{File, Lock, Vfs, direct::BLOCK_BYTES};
 
-/// Free space told while no capacity is set: 1 PiB.
+/// The free space reported when no capacity is set: 1 PiB.
 const UNLIMITED_BYTES: u64 = 1 << 50;
 
-/// A simulated disk. Clones are the same disk.
+/// A simulated disk. Clones share the same disk.
 #[derive(Clone, Default)]
 pub struct MemoryVfs {
     disk: Arc<Mutex<Disk>>,
@@ -41,26 +39,26 @@ struct Disk {
     root: DirRef,
     locks: BTreeSet<PathBuf>,
     faults: Vec<Fault>,
-    /// Mutating operations that took place.
+    /// Number of mutating operations performed.
     ops: u64,
-    /// The machine stops when one more would take place.
+    /// The machine stops at the first mutating operation beyond this count.
     stop_after: Option<u64>,
     stopped: bool,
     capacity: Option<u64>,
     lying_syncs: bool,
-    /// The platter, however many processes used it.
+    /// Identifies the physical disk across process restarts.
     platter: Arc<()>,
 }
 
 impl MemoryVfs {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A disk as a power failure at this moment could leave it, chosen by `seed`: each file's unsynced writes are
-    /// lost, kept or torn at 512-byte sectors, lengths and names likewise. Locks, faults and a pending
-    /// [`MemoryVfs::crash_after`] do not survive; the capacity does. This disk is left as it is.
+    /// Returns a copy of the disk as a power failure could leave it, chosen by `seed`. Unsynced writes are lost, kept
+    /// or torn at 512-byte sectors, and unsynced lengths and names are lost or kept. The copy keeps the capacity, but
+    /// not the locks, faults or a pending [`MemoryVfs::crash_after`]. The original is unchanged.
     pub fn crash(&self, seed: u64) -> MemoryVfs {
         let disk = lock(&self.disk);
         let root = lock(&disk.root).crashed(&mut Rng::new(seed), &mut BTreeMap::new());
@@ -68,8 +66,8 @@ impl MemoryVfs {
         MemoryVfs { disk: Arc::new(Mutex::new(new)) }
     }
 
-    /// The same disk for the next process: whatever the one before still does, as what it held is dropped, fails and
-    /// changes nothing, as if it had been killed.
+    /// Simulates killing the process, and returns the same disk for the next process. All further operations through
+    /// the old handle, including those in destructors, fail and change nothing.
     pub fn outlive(&self) -> MemoryVfs {
         let mut disk = lock(&self.disk);
         let new = Disk {
@@ -87,60 +85,61 @@ impl MemoryVfs {
         MemoryVfs { disk: Arc::new(Mutex::new(new)) }
     }
 
-    /// Stops the machine once [`MemoryVfs::ops`] is `ops`: that many mutating operations take place, the next one
-    /// and everything after it fails ([`MemoryVfs::is_crash`]) and changes nothing.
+    /// Stops the machine once [`MemoryVfs::ops`] reaches `ops`. The next mutating operation and all operations after it
+    /// fail ([`MemoryVfs::is_crash`]) and change nothing.
     pub fn crash_after(&self, ops: u64) {
         lock(&self.disk).stop_after = Some(ops);
     }
 
-    /// Whether the machine has stopped: some operation came after the last one that could take place.
+    /// Returns whether the machine has stopped because an operation exceeded the limit.
     pub fn has_stopped(&self) -> bool {
         lock(&self.disk).stopped
     }
 
-    /// Whether `error` says that the simulated machine has stopped.
+    /// Returns whether `error` means that the simulated machine has stopped.
     pub fn is_crash(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|inner| inner.is::<Crashed>())
     }
 
-    /// Whether both are the same disk, and no power was lost in between.
+    /// Returns whether both handles refer to the same disk, with no power failure in between.
     pub fn is_same(&self, other: &MemoryVfs) -> bool {
         Arc::ptr_eq(&self.disk, &other.disk) || Arc::ptr_eq(&lock(&self.disk).platter, &lock(&other.disk).platter)
     }
 
-    /// Mutating operations so far.
+    /// Returns the number of mutating operations so far.
     pub fn ops(&self) -> u64 {
         lock(&self.disk).ops
     }
 
-    /// Adds a scripted failure. Several may wait at once; the first that matches a call decides.
+    /// Injects a fault. If several pending faults match a call, the first one applies.
     pub fn fail(&self, fault: Fault) {
         lock(&self.disk).faults.push(fault);
     }
 
-    /// Takes all scripted failures back.
+    /// Removes all injected faults.
     pub fn clear_faults(&self) {
         lock(&self.disk).faults.clear();
     }
 
-    /// Silent corruption: flips the bits of `mask` in one byte, on the platter and in the cache. No effect past the
-    /// end. Panics if there is no such file.
+    /// Silently flips the bits of `mask` in one byte, both on disk and in the cache. Has no effect past the end of the
+    /// file. Panics if the file does not exist.
     pub fn flip(&self, path: &Path, offset: u64, mask: u8) {
         let file = lock(&self.disk).file(path).expect("the file to corrupt exists");
         lock(&file).flip(offset, mask);
     }
 
-    /// The bytes all files may take together; growth past it is ENOSPC.
+    /// Limits the total size of all files. Growth beyond the limit fails with ENOSPC.
     pub fn set_capacity(&self, bytes: u64) {
         lock(&self.disk).capacity = Some(bytes);
     }
 
-    /// From now on `sync_data` says Ok and does nothing: a program that only seems to sync must fail its crash tests.
+    /// Makes `sync_data` succeed without syncing, to check that crash tests detect missing syncs.
     pub fn ignore_syncs(&self) {
         lock(&self.disk).lying_syncs = true;
     }
 
-    /// Counts the operation and finds the scripted failure for it. The caller decides what a failing one leaves.
+    /// Counts the operation and returns its injected fault, if any. The caller applies a failed operation's partial
+    /// effects.
     fn begin(&self, op: Op, path: &Path) -> io::Result<(MutexGuard<'_, Disk>, Option<FaultError>)> {
         let mut disk = lock(&self.disk);
         if op.mutates() && disk.stop_after.is_some_and(|limit| disk.ops >= limit) {
@@ -156,7 +155,7 @@ impl MemoryVfs {
         Ok((disk, fault))
     }
 
-    /// As `begin`, for operations that do nothing when they fail.
+    /// Like `begin`, for operations that have no effect when they fail.
     fn begin_whole(&self, op: Op, path: &Path) -> io::Result<MutexGuard<'_, Disk>> {
         match self.begin(op, path)? {
             (disk, None) => Ok(disk),
@@ -229,7 +228,7 @@ impl Disk {
         Ok(file)
     }
 
-    /// Bytes by which files may still grow.
+    /// Returns the number of bytes by which files can still grow.
     fn free_bytes(&self) -> u64 {
         match self.capacity {
             None => UNLIMITED_BYTES,
@@ -281,7 +280,7 @@ impl Vfs for MemoryVfs {
         let (from_dir, from_name) = disk.parent(from)?;
         let (to_dir, to_name) = disk.parent(to)?;
         if !Arc::ptr_eq(&from_dir, &to_dir) {
-            // Two changes: a crash may keep either alone, and so lose the file or leave it in both places.
+            // These are two changes. A crash may keep only one, losing the file or leaving it in both directories.
             let mut dir = lock(&to_dir);
             if matches!(dir.entries.get(&to_name), Some(Node::Dir(_))) {
                 return Err(io::ErrorKind::IsADirectory.into());
@@ -384,7 +383,7 @@ impl Drop for MemoryLock {
 
 struct MemoryFile {
     vfs: MemoryVfs,
-    /// The name it was opened by.
+    /// The path used to open the file.
     path: PathBuf,
     node: FileRef,
 }
@@ -413,7 +412,7 @@ impl File for MemoryFile {
         error.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// A write and a sync, each with its own faults. What it may do to the bytes behind, it does.
+    /// Simulates a write and a sync, each with its own faults. Always zeroes the following bytes, as the trait allows.
     fn append_synced(&self, data: &[&[u8]], offset: u64) -> io::Result<bool> {
         let mut data = data.concat();
         let end = (offset + data.len() as u64).next_multiple_of(BLOCK_BYTES as u64);
@@ -459,7 +458,7 @@ impl File for MemoryFile {
         if end > node.volatile.len() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        // `f` runs without any lock: it may come back to the disk.
+        // Call `f` without holding a lock, because it may access the disk again.
         if len > 0
             && let Some((page, range)) = node.volatile.page_of(offset, len)
         {
@@ -483,9 +482,9 @@ fn grow(disk: &Disk, node: &FileRef, len: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// The length up to which the disk has room for this file.
+/// Returns the length to which the file can grow before the disk is full.
 fn largest_len(disk: &Disk, node: &FileRef) -> u64 {
-    // One lock at a time: counting the free bytes visits this file too.
+    // Take one lock at a time: counting the free bytes also locks this file.
     let free = disk.free_bytes();
     lock(node).volatile.len() + free
 }

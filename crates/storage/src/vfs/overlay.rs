@@ -1,6 +1,6 @@
 //! Lets recovery code run on files that must not change: reads go to the files, and writes stay in memory.
 //!
-//! The overlay is a single flat directory. Only the last component of a path counts.
+//! The overlay is a single flat directory, so it uses only the last component of a path.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 
 use super::{File, Lock, Vfs};
 
-/// See the module.
+/// A file system that reads from underlying files and keeps all changes in memory.
 #[derive(Default)]
 pub struct OverlayVfs {
     files: Mutex<BTreeMap<String, Arc<dyn File>>>,
 }
 
 impl OverlayVfs {
-    /// Shows `file` under `name`. It can be truncated and appended to, but not overwritten.
+    /// Adds `file` under `name`. It can be truncated and appended to, but not overwritten.
     pub fn insert(&self, name: &str, file: Arc<dyn File>) -> io::Result<()> {
         let len = file.len()?;
         let contents = Contents { base: Some(file), base_len: len, tail: Vec::new(), len };

@@ -1,12 +1,12 @@
-//! The machine's disk behind the [`Vfs`] trait. The only file of this crate that touches `std::fs`.
+//! Implements [`Vfs`] on the real file system. Only this module and its helper `direct` use `std::fs`.
 //!
-//! Reads of long-lived data go through shared memory maps. A map is made for the power of two at or above the
-//! file's length, so a growing file is mapped a handful of times in its life, and looking up the map is two atomic
-//! loads. Old maps stay until the file is closed: they cost address space, not memory.
+//! Reads of long-lived data use shared memory maps. Each map covers the file's length rounded up to a power of two, so
+//! a growing file is mapped only a few times, and finding the map takes two atomic loads. Old maps stay until the file
+//! is closed; they cost address space but no memory.
 //!
-//! Two hazards come with maps. What is cut off a file ([`File::set_len`]) while somebody views it turns to zeros under
-//! their eyes, so owners cut only while they open a file, before they hand it on. And a page that the disk does not give
-//! back reads as zeros, too (see [`super::unreadable`]): who reads must be able to tell.
+//! Maps have two hazards. First, truncating a file ([`File::set_len`]) zeroes the removed bytes under any active view,
+//! so owners truncate a file only while opening it, before they share it. Second, a page that the disk cannot read also
+//! appears as zeros (see [`super::unreadable`]), so readers must be able to detect that.
 
 use std::{
     fs::{self, DirBuilder, OpenOptions, TryLockError},
@@ -23,19 +23,19 @@ use memmap2::{Advice, Mmap, MmapOptions};
 
 use super::{File, Lock, Vfs, direct::Direct, unreadable::GuardedMap};
 
-/// Slices handed to one `pwritev` call; the kernel refuses more than 1024.
+/// Maximum number of slices per `pwritev` call, which is the kernel's limit.
 const MAX_IO_SLICES: usize = 1024;
 
-/// Zeros written at a time where the file system cannot reserve room itself.
+/// Number of zeros written at a time when the file system cannot preallocate.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
 
-/// The smallest map, as a power of two: 64 KiB.
+/// Base-2 logarithm of the smallest map size, 64 KiB.
 const SMALLEST_MAP_LOG2: u32 = 16;
 
-/// Map classes: 64 KiB to 128 TiB, the whole of a 47-bit address space.
+/// Number of map sizes, from 64 KiB to 128 TiB (an entire 47-bit address space).
 const MAP_CLASSES: usize = 32;
 
-/// All that clients store is in these files, and nobody else's business (etcd `PrivateFileMode`, `PrivateDirMode`).
+/// The files contain all client data, so only their owner has access (etcd `PrivateFileMode`, `PrivateDirMode`).
 const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 
@@ -77,7 +77,7 @@ impl Vfs for RealVfs {
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(dir)? {
-            // A name that is not Unicode is none of ours; it is still reported, so that it can be refused.
+            // Cetera never creates non-Unicode names, but list them anyway so that callers can reject them.
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort_unstable();
@@ -107,7 +107,7 @@ impl Vfs for RealVfs {
     }
 }
 
-/// An advisory `flock`; the kernel releases it when the descriptor closes, however the process ends.
+/// An advisory `flock`. The kernel releases it when the descriptor closes, even if the process crashes.
 struct RealLock {
     _file: fs::File,
 }
@@ -116,14 +116,15 @@ impl Lock for RealLock {}
 
 struct RealFile {
     file: fs::File,
-    /// Length as this handle knows it. Another handle may have made the file longer: looked up when a view misses.
+    /// The cached length. Another handle may have extended the file, so a view beyond this length refreshes it.
     len: AtomicU64,
     /// `maps[c]` covers the first `2^(c + SMALLEST_MAP_LOG2)` bytes, whether or not the file is that long yet.
     maps: [OnceLock<GuardedMap>; MAP_CLASSES],
     direct: Mutex<Direct>,
-    /// Written to through the page cache since `direct` was used last.
+    /// Whether the file was written through the page cache since `direct` was last used.
     cached: AtomicBool,
-    /// The error of a write-out, 0 for none. The kernel tells it once per handle, and the next sync would know nothing of it.
+    /// The errno of a failed `write_out`, or 0. The kernel reports it only once per handle, so the next sync would miss
+    /// it.
     lost: AtomicI32,
 }
 
@@ -142,14 +143,14 @@ impl RealFile {
             return Ok(map);
         }
         let len = usize::try_from(1u64 << log2).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        // SAFETY: the map is read only and outlives every slice lent from it. Bytes past the file's end are never
-        // touched (`view` checks the length first), and owners neither cut a file nor overwrite bytes that are
-        // being viewed (module comment).
+        // SAFETY: the map is read-only and outlives every slice borrowed from it. Bytes past the end of the file are
+        // never accessed, because `view` checks the length first. Owners neither truncate a file nor overwrite bytes
+        // while they are being viewed (see the module documentation).
         let made = unsafe { MmapOptions::new().len(len).map(&self.file)? };
-        // Records are read at random places: the kernel must not read 128 KiB around each of them. Whoever reads in
-        // order says so (`read_ahead`). A kernel that does not know the advice costs only time.
+        // Records are accessed randomly, so stop the kernel from reading 128 KiB around each one. Sequential readers
+        // call `read_ahead`. If the kernel rejects the advice, only performance suffers.
         let _ = made.advise(Advice::Random);
-        // Two threads may both make one; the second is dropped.
+        // If two threads race to create the map, the second map is dropped.
         Ok(slot.get_or_init(|| GuardedMap::new(made)))
     }
 }
@@ -206,15 +207,15 @@ impl File for RealFile {
         use std::os::fd::AsRawFd as _;
 
         let all = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-        // SAFETY: takes a descriptor that is open and numbers.
+        // SAFETY: the call takes only an open file descriptor and integers.
         let done = unsafe { libc::sync_file_range(self.file.as_raw_fd(), offset as i64, len as i64, all) };
         if done == 0 {
             return;
         }
         match io::Error::last_os_error().raw_os_error() {
-            // Not to be had here: then the sync does it all.
+            // The call is unavailable or was interrupted, so the final sync does all the work.
             None | Some(libc::ENOSYS | libc::EPERM | libc::ESPIPE | libc::EINTR) => {}
-            // The disk's own, of which there are many: ENODATA for a bad medium, ETIMEDOUT, ENOSPC, ...
+            // Any other error comes from the disk: ENODATA for a bad medium, ETIMEDOUT, ENOSPC and many more.
             Some(error) => self.lost.store(error, Ordering::Release),
         }
     }
@@ -265,7 +266,7 @@ impl File for RealFile {
 
     #[cfg(target_os = "linux")]
     fn read_ahead(&self, offset: u64, len: u64) {
-        // A hint that fails costs only time.
+        // A failed hint affects only performance.
         let _ = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
     }
 
@@ -275,7 +276,7 @@ impl File for RealFile {
         let Ok(map) = self.map(file_len) else { return };
         #[cfg(target_arch = "x86_64")]
         for line in map[offset as usize..end as usize].chunks(64) {
-            // SAFETY: a prefetch has no effect but on the caches, whatever the address.
+            // SAFETY: a prefetch affects only the CPU caches, for any address.
             unsafe { std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(line.as_ptr().cast()) };
         }
         #[cfg(not(target_arch = "x86_64"))]
@@ -320,7 +321,7 @@ mod tests {
         assert_eq!(view(&*file, 0, 1).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
         file.write_at(&[b"ab", b"", b"cde"], 3).unwrap();
         assert_eq!(view(&*file, 0, 8).unwrap(), b"\0\0\0abcde");
-        // Growth past the first map's class, seen through the same handle and through another.
+        // Grow the file beyond the first map's size, and read it through both handles.
         let other = RealVfs.open(&path).unwrap();
         let many: Vec<&[u8]> = vec![b"xy"; 100_000];
         file.write_at(&many, 8).unwrap();
@@ -353,7 +354,7 @@ mod tests {
         drop(lock);
     }
 
-    /// As where the medium is bad: the kernel has no bytes for a page that somebody reads.
+    /// Simulates a bad medium, where the kernel cannot supply a page that is being read.
     #[test]
     fn what_the_disk_does_not_give_back_reads_as_zeros() {
         let dir = tempfile::tempdir().unwrap();

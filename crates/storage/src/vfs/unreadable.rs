@@ -1,8 +1,9 @@
-//! Pages of mapped files that the disk does not give back.
+//! Handles pages of memory-mapped files that the disk cannot read.
 //!
-//! Touching one raises SIGBUS, which would end the process, and the next one as soon as it reads the same place. Instead the
-//! page is replaced by zeros. What is stored is checksummed, and zeros pass for nothing: the reader finds damage, as it
-//! would behind a bit that turned over, and the member is mended like any other that has some.
+//! Accessing such a page raises SIGBUS, which would kill the process, and kill it again after a restart as soon as it
+//! read the same page. The handler replaces the page with zeros instead. Stored data is checksummed and zeros are never
+//! a valid record, so the reader reports corruption, as it would for a flipped bit, and the member is repaired as
+//! usual.
 
 use std::ffi::c_int;
 use std::ptr;
@@ -11,21 +12,22 @@ use std::sync::{Once, OnceLock};
 
 use memmap2::Mmap;
 
-/// Maps that are looked after at most; a signal in any other one ends the process.
+/// Maximum number of guarded maps. A SIGBUS in any further map kills the process.
 const MAPS_MAX: usize = 1 << 14;
 
-/// Each map as its address, which ends in zeros, with the binary logarithm of its length there; 0 for a free place.
+/// The guarded maps. Each entry is a page-aligned address with the base-2 logarithm of the length in its low bits, or 0
+/// for a free slot.
 static MAPS: [AtomicUsize; MAPS_MAX] = [const { AtomicUsize::new(0) }; MAPS_MAX];
 
-/// Where the last free place was found.
+/// The index at which a free slot was last found.
 static HINT: AtomicUsize = AtomicUsize::new(0);
 
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// What SIGBUS did before: Rust's own handler tells of a stack that is used up.
+/// The previous SIGBUS action. Rust installs its own handler to report stack overflows.
 static BEFORE: OnceLock<libc::sigaction> = OnceLock::new();
 
-/// A map of a power of two of bytes, which reads as zeros where the disk fails.
+/// A map whose length is a power of two and whose unreadable pages appear as zeros.
 pub(super) struct GuardedMap {
     map: Mmap,
     place: Option<&'static AtomicUsize>,
@@ -53,7 +55,7 @@ impl std::ops::Deref for GuardedMap {
 }
 
 impl Drop for GuardedMap {
-    /// Before the map goes: its addresses may be another's right after.
+    /// Unregisters the map before it is unmapped, because its addresses may be reused immediately.
     fn drop(&mut self) {
         if let Some(place) = self.place {
             place.store(0, Ordering::Release);
@@ -62,8 +64,8 @@ impl Drop for GuardedMap {
 }
 
 fn install() {
-    // SAFETY: a question about the system; and a handler that lives as long as the process, for a signal that nobody else
-    // here takes.
+    // SAFETY: `sysconf` only queries the system. The handler is valid for the life of the process, and no other Cetera
+    // code handles this signal.
     unsafe {
         PAGE_BYTES.store(libc::sysconf(libc::_SC_PAGESIZE) as usize, Ordering::Release);
         let mut before: libc::sigaction = std::mem::zeroed();
@@ -76,10 +78,10 @@ fn install() {
     }
 }
 
-/// Runs in place of the instruction that read; that is tried again when this returns. Nothing here takes a lock or memory.
+/// Handles SIGBUS. The faulting instruction is retried when this returns. Must not lock or allocate.
 extern "C" fn on_bus_error(signal: c_int, info: *mut libc::siginfo_t, _: *mut libc::c_void) {
-    // SAFETY: the kernel hands over a valid `info`. The page that is replaced lies in a map of ours that is alive, since
-    // somebody is reading it, and is only ever read.
+    // SAFETY: the kernel passes a valid `info`. The replaced page belongs to a registered, read-only map, which is
+    // alive because the faulting thread is reading it.
     unsafe {
         let at = (*info).si_addr() as usize;
         let is_ours = |map: &AtomicUsize| {
@@ -95,7 +97,7 @@ extern "C" fn on_bus_error(signal: c_int, info: *mut libc::siginfo_t, _: *mut li
                 return;
             }
         }
-        // As without this handler: the instruction raises it once more.
+        // Restore the previous action, which handles the signal when the instruction faults again.
         if let Some(before) = BEFORE.get() {
             libc::sigaction(signal, before, ptr::null_mut());
         }

@@ -1,7 +1,8 @@
-//! Random lives of a log on a disk that loses power, fails and restarts, against a model that is just a list.
+//! Runs random workloads with power failures, I/O errors and restarts, and compares the log with a simple model.
 //!
-//! The model keeps the whole log after every batch. After each stop the log must equal one of these, none older than
-//! the last whose sync returned. That covers lost, invented, reordered and stale entries and hard states at once.
+//! The model records the entire log after every batch. After each stop, the recovered log must equal one of these
+//! states, no older than the last successful sync. This detects lost, spurious, reordered and stale entries and hard
+//! states.
 
 use cetera_rng::Rng;
 
@@ -40,9 +41,9 @@ struct Life {
     vfs: MemoryVfs,
     rng: Rng,
     term: u64,
-    /// The durable checkpoint.
+    /// Index of the durable checkpoint.
     after: u64,
-    /// `moments[0]` and up to `synced` are durable; the last may include a batch whose append failed.
+    /// The states up to index `synced` are durable. The last one may include a batch whose append failed.
     moments: Vec<Moment>,
     synced: usize,
     lying: bool,
@@ -59,7 +60,7 @@ impl Life {
         Self { vfs, rng: Rng::new(seed), term: 1, after: 0, moments: vec![Moment::default()], synced: 0, lying }
     }
 
-    /// Opens (or creates) the log and holds it against the model.
+    /// Opens or creates the log and compares it with the model.
     fn open(&mut self) -> Result<Option<Wal>, String> {
         let vfs: Arc<dyn Vfs> = Arc::new(self.vfs.clone());
         let dir = Path::new(DIR);
@@ -101,7 +102,7 @@ impl Life {
                 self.moments[self.synced..].iter().map(|m| (m.state.clone(), shape(m))).collect::<Vec<_>>()
             ));
         };
-        // What is below the checkpoint is that of the log too, without a gap.
+        // Entries below the checkpoint must also match the model, without gaps.
         let (first, last) = wal.reader().range();
         let held = moment.entries.iter().filter(|entry| entry.index >= first);
         if first <= last && !held.eq(&wal.reader().read_after(first - 1).map_err(|error| error.to_string())?) {
@@ -144,7 +145,7 @@ impl Life {
         batch
     }
 
-    /// Some random steps. Ends early when the machine or the log stops.
+    /// Performs random operations, ending early if the machine stops or the log fails.
     fn steps(&mut self, wal: &mut Wal, steps: u64) -> Result<(), String> {
         let mut jobs = Vec::new();
         for _ in 0..steps {
@@ -177,7 +178,7 @@ impl Life {
         let next = self.moments[self.moments.len() - 1].apply(&batch);
         let at_once = self.rng.coin();
         let done = if at_once { wal.append_synced(&batch) } else { wal.append(&batch) };
-        // A batch that was refused for want of space must never be seen again; any other failure leaves it open.
+        // A batch rejected for lack of space must never reappear. After any other failure, it may or may not survive.
         if !matches!(done, Err(WalError::NoSpace)) {
             self.moments.push(next);
         }
@@ -202,7 +203,7 @@ impl Life {
         self.vfs.fail(Fault::once(on, error).after(self.rng.below(4)));
     }
 
-    /// The machine loses power, or only the process ends.
+    /// Simulates a power failure or a process exit.
     fn stop(&mut self, power: bool) {
         if power {
             self.vfs = self.vfs.crash(self.rng.next_u64());
@@ -213,7 +214,7 @@ impl Life {
     }
 }
 
-/// A machine that stopped is no fault of the log.
+/// Accepts errors that are caused by the simulated machine stopping.
 fn stopped<T>(error: &WalError) -> Result<Option<T>, String> {
     match error {
         WalError::Io { error, .. } if MemoryVfs::is_crash(error) => Ok(None),
@@ -221,7 +222,7 @@ fn stopped<T>(error: &WalError) -> Result<Option<T>, String> {
     }
 }
 
-/// Four lives of one log; each may end at a random operation.
+/// Opens one log four times. Each run may end at a random operation.
 fn run(seed: u64, lying: bool) -> Result<(), String> {
     let mut life = Life::new(seed, lying);
     for _ in 0..4 {
@@ -233,13 +234,13 @@ fn run(seed: u64, lying: bool) -> Result<(), String> {
             let steps = 10 + life.rng.below(60);
             life.steps(&mut wal, steps)?;
         }
-        // A machine that has stopped lost power; else both can happen.
+        // A stopped machine has lost power. Otherwise, choose either kind of stop.
         let dead = life.vfs.has_stopped();
         let power = dead || life.rng.coin();
         life.stop(power);
     }
     life.vfs.crash_after(u64::MAX);
-    // Reading twice, with a power failure in between, is the same as reading once.
+    // Recovery must be idempotent across a power failure.
     life.open()?.ok_or("stopped")?;
     life.stop(true);
     life.open()?.ok_or("stopped")?;
@@ -262,7 +263,7 @@ fn no_operation_is_a_bad_one_to_stop_at() {
             let mut life = Life::new(seed, false);
             let begun = life.vfs.ops();
             life.vfs.crash_after(stop_after.map_or(u64::MAX, |ops| begun + ops));
-            // Two processes, so that opening is stopped at each of its operations too.
+            // Run two processes, so that every operation of `open` is interrupted too.
             for _ in 0..2 {
                 if let Some(mut wal) = life.open()? {
                     life.steps(&mut wal, 50)?;

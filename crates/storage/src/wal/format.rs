@@ -1,4 +1,4 @@
-//! The bytes of segment headers and batches (laid out in the essay of `wal.rs`). Pure: no files.
+//! Encodes and decodes segment headers and batches without any I/O. `wal.rs` documents the layout.
 
 use bytes::Bytes;
 use cetera_plant::{Bug, is_planted};
@@ -6,28 +6,28 @@ use cetera_plant::{Bug, is_planted};
 use super::WalEntry;
 use crate::crc;
 
-/// Batches start at multiples of this.
+/// Alignment of batches, in bytes.
 pub(super) const ALIGN: u64 = 8;
 pub(super) const BATCH_HEADER_BYTES: u64 = 64;
-/// The batch that an open or a create writes first.
+/// Marks the first batch that `open` or `create` writes.
 pub(super) const FLAG_OPEN: u32 = 1;
-/// The first batch of its segment.
+/// Marks the first batch of a segment.
 pub(super) const FLAG_FIRST: u32 = 2;
-/// The log begins anew: everything before this batch is void, and its payload begins with the index to go on behind.
+/// Marks a restart, which invalidates everything before this batch. The payload starts with the restart index.
 pub(super) const FLAG_RESTART: u32 = 4;
 
 const FORMAT: u32 = 1;
 pub(crate) const SEGMENT_MAGIC: &[u8; 8] = b"cetera-w";
 const SEGMENT_FIXED_BYTES: usize = 40;
-/// Header lengths are multiples of this, so that no batch shares a page with a header.
+/// Alignment of header lengths, so that no batch shares a page with a header.
 const HEADER_ALIGN: u64 = 4096;
 const BATCH_MAGIC: &[u8; 4] = b"cwb1";
 const ENTRY_HEADER_BYTES: usize = 20;
 const RESTART_BYTES: usize = 8;
-/// Longer data is handed to the write as it is; shorter data is copied between the headers.
+/// Entry data shorter than this is copied into the header buffer. Longer data is written without copying.
 const COPY_BELOW_BYTES: usize = 4096;
 
-/// A place in the log. Ordered as the log is.
+/// A position in the log. Positions sort in log order.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) struct Position {
     pub(super) sequence: u64,
@@ -45,7 +45,7 @@ pub(super) enum HeaderFault {
     Newer(u32),
 }
 
-/// Length of the header of a segment with this metadata; batches begin behind it.
+/// Returns the length of a segment header with this metadata, which is also the offset of the first batch.
 pub(super) fn header_bytes(metadata: &[u8]) -> u64 {
     ((SEGMENT_FIXED_BYTES + metadata.len()) as u64).next_multiple_of(HEADER_ALIGN)
 }
@@ -94,14 +94,14 @@ impl SegmentHeader {
     }
 }
 
-/// What a batch says about itself, besides lengths and checksum.
+/// The fields of a batch header, except for the lengths and the checksum.
 #[derive(Clone, Copy)]
 pub(super) struct BatchHeader {
     pub(super) sequence: u64,
     pub(super) offset: u32,
     pub(super) epoch: u32,
     pub(super) previous_crc: u32,
-    /// The claim: everything below was durable when this was written.
+    /// The claim: everything before this position was durable when the batch was written.
     pub(super) synced: Position,
     pub(super) last_index: u64,
     pub(super) flags: u32,
@@ -111,13 +111,13 @@ pub(super) struct BatchHeader {
 pub(super) struct Encoded {
     /// Headers and short data.
     buf: Vec<u8>,
-    /// Long data, and where in `buf` it belongs.
+    /// Long data, with the offset in `buf` at which it belongs.
     long: Vec<(usize, Bytes)>,
     crc: u32,
     end: u64,
 }
 
-/// Length of a payload.
+/// Returns the length of a batch's payload.
 pub(super) fn payload_bytes(restart: Option<u64>, state: Option<&Bytes>, entries: &[WalEntry]) -> u64 {
     let entries: usize = entries.iter().map(|entry| ENTRY_HEADER_BYTES + entry.data.len()).sum();
     (restart.map_or(0, |_| RESTART_BYTES) + state.map_or(0, Bytes::len) + entries) as u64
@@ -177,7 +177,7 @@ impl Encoded {
         encoded
     }
 
-    /// The bytes in the order of the file. The first slice holds at least the batch header.
+    /// Returns the bytes in file order. The first slice contains at least the batch header.
     pub(super) fn slices(&self) -> Vec<&[u8]> {
         let mut slices = Vec::with_capacity(self.long.len() * 2 + 1);
         let mut from = 0;
@@ -194,13 +194,13 @@ impl Encoded {
         self.crc
     }
 
-    /// Offset behind the batch.
+    /// Returns the offset of the end of the batch.
     pub(super) fn end(&self) -> u64 {
         self.end
     }
 }
 
-/// A batch that was read and whose checksum holds.
+/// A decoded batch with a valid checksum.
 pub(super) struct Batch<'a> {
     pub(super) header: BatchHeader,
     pub(super) crc: u32,
@@ -210,18 +210,18 @@ pub(super) struct Batch<'a> {
     payload: &'a [u8],
 }
 
-/// Reads the batch at `at` of a segment, if there is a whole one that belongs there.
+/// Reads the batch at offset `at` of a segment, if it is intact and has the expected sequence number and offset.
 pub(super) fn read_batch(segment: &[u8], at: u64, sequence: u64, salt: u64) -> Option<Batch<'_>> {
     read_batch_at(segment.get(usize::try_from(at).ok()?..)?, at, sequence, salt)
 }
 
-/// Length of the batch whose first bytes these are, header and padding counted; no checksum is looked at.
+/// Returns the length of the batch that starts `bytes`, including header and padding, without verifying its checksum.
 pub(super) fn batch_bytes(bytes: &[u8]) -> Option<u64> {
     read_batch_header(bytes)?;
     Some(BATCH_HEADER_BYTES + u64::from(u32_at(bytes, 20)).next_multiple_of(ALIGN))
 }
 
-/// The same for bytes of the segment from offset `at` on.
+/// Like [`read_batch`], but `bytes` starts at offset `at` of the segment.
 pub(super) fn read_batch_at(bytes: &[u8], at: u64, sequence: u64, salt: u64) -> Option<Batch<'_>> {
     let header =
         read_batch_header(bytes).filter(|header| header.sequence == sequence && u64::from(header.offset) == at)?;
@@ -245,7 +245,7 @@ pub(super) fn read_batch_at(bytes: &[u8], at: u64, sequence: u64, salt: u64) -> 
     })
 }
 
-/// What the bytes say if they were a batch header; no checksum is looked at.
+/// Parses a batch header without verifying its checksum.
 pub(super) fn read_batch_header(bytes: &[u8]) -> Option<BatchHeader> {
     if bytes.len() < BATCH_HEADER_BYTES as usize || &bytes[..4] != BATCH_MAGIC {
         return None;
@@ -262,13 +262,14 @@ pub(super) fn read_batch_header(bytes: &[u8]) -> Option<BatchHeader> {
 }
 
 impl Batch<'_> {
-    /// The index behind which the log begins anew, if it does.
+    /// Returns the index after which the log restarts, if this is a restart batch.
     pub(super) fn restart(&self) -> Option<u64> {
         let restarts = self.header.flags & FLAG_RESTART != 0 && self.payload.len() >= RESTART_BYTES;
         restarts.then(|| u64_at(self.payload, 0))
     }
 
-    /// Hands out the state and the entries; `None` if the payload is not as long as its parts say.
+    /// Passes each entry to `entry` and returns the hard state. Returns `None` if the payload's lengths are
+    /// inconsistent.
     pub(super) fn contents(&self, mut entry: impl FnMut(u64, u64, &[u8])) -> Option<Option<Bytes>> {
         let restart = if self.header.flags & FLAG_RESTART != 0 { RESTART_BYTES } else { 0 };
         let (state, mut rest) = self.payload.get(restart..)?.split_at_checked(self.state_len.unwrap_or(0))?;
@@ -287,9 +288,9 @@ fn salted(salt: u64) -> u32 {
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("slice has four bytes"))
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("slice has eight bytes"))
 }

@@ -28,7 +28,7 @@ pub struct WalContents {
     pub state: Option<Bytes>,
     /// The epoch of the last open.
     pub epoch: u32,
-    /// Segment and offset of the end of the log. The later of two copies has the greater one.
+    /// The segment and offset of the end of the log. Of two copies, the more recent one has the greater value.
     pub end: (u64, u64),
     /// The entries.
     pub reader: WalReader,
@@ -41,14 +41,12 @@ impl Wal {
         let names = list_if_present(vfs, dir).map_err(|error| failed(dir, error))?;
         for name in names.iter().filter(|name| segment::sequence_of(name).is_some()) {
             let file = dir.join(name);
-            // A running member may have released the segment meanwhile.
+            // A running member may have released the segment since it was listed.
             let Some(start) = read_file(vfs, &file).map_err(|error| failed(&file, error))? else { continue };
             return match SegmentHeader::decode(&start) {
                 Ok(SegmentHeader { salt, metadata, .. }) => Ok(Some(WalIdentity { salt, metadata })),
                 Err(HeaderFault::Newer(format)) => Err(WalError::NewerFormat { file, format }),
-                Err(HeaderFault::Bad) => {
-                    Err(WalError::Damaged { file, offset: 0, reason: "the segment header cannot be read" })
-                }
+                Err(HeaderFault::Bad) => Err(WalError::Damaged { file, offset: 0, reason: "invalid segment header" }),
             };
         }
         Ok(None)

@@ -1,4 +1,4 @@
-//! Making the next segment ahead of time: writing a segment of zeros takes longer than any append may wait.
+//! Creates the next segment in advance, because filling a segment with zeros takes too long to do during an append.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::vfs::Vfs;
 
-/// Makes the next segment; see `Wal::prepare_job`. Independent of the log while it runs.
+/// A job that creates the next segment independently of the log; see `Wal::prepare_job`.
 pub struct PrepareJob {
     pub(super) vfs: Arc<dyn Vfs>,
     pub(super) dir: PathBuf,
@@ -24,8 +24,8 @@ pub struct Prepared {
 }
 
 impl PrepareJob {
-    /// Does the work: a recycled file costs two syncs, a new one is filled with zeros first, piece by piece. `rest` is
-    /// called after each: the log needs the disk, and the segment only later.
+    /// Runs the job. Recycling a file costs two syncs; a new file is first filled with zeros in pieces. Calls `rest`
+    /// after each piece, so that the caller can yield the disk to the log's more urgent writes.
     pub fn run(self, mut rest: impl FnMut()) -> Prepared {
         let Self { vfs, dir, header, segment_bytes, spare } = self;
         Prepared { segment: segment::make(&*vfs, &dir, &header, segment_bytes, spare, Fill::Zeros(&mut rest)) }

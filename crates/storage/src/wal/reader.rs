@@ -1,9 +1,9 @@
-//! Entries by index from the files of the log: for members that lag further than memory reaches.
+//! Reads entries by index from the log's files, for members that need entries that are no longer in memory.
 //!
-//! The log keeps a sparse index of what it holds, a few words for every [`SPARSE_BYTES`]: entries below a later override,
-//! or below a place where the log began anew, are not in it. A reader takes what it needs of the index under a lock, and
-//! reads the files without one, while the log goes on. What was let go of in the meantime (a released file is written
-//! over) does not pass its checks, and is reported as missing.
+//! The log keeps a sparse index with a few words for every [`SPARSE_BYTES`]. It excludes entries that were overridden
+//! or that precede a restart. A reader copies the part of the index that it needs under a lock, and then reads the
+//! files without the lock while appends continue. If a segment is released and overwritten in the meantime, its batches
+//! fail validation and the entries are reported as missing.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,25 +21,25 @@ use super::{
 };
 use crate::vfs::{File, Vfs, copy_file};
 
-/// The index has one place for about so many bytes of the log.
+/// Approximate number of log bytes per sparse index entry.
 pub(super) const SPARSE_BYTES: u64 = 64 << 10;
-/// What an entry takes in memory besides its data, about, for whoever reads and decodes it: small entries count too.
+/// Approximate memory overhead of a decoded entry, so that small entries also count toward a read's limit.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// Reads entries of a log that is open. Clones read the same log.
+/// Reads entries from an open log. Clones read the same log.
 #[derive(Clone)]
 pub struct WalReader(Arc<Mutex<Map>>);
 
-/// What a log holds, and where.
+/// The sparse index of the log's entries.
 #[derive(Default)]
 pub(super) struct Map {
     pub(super) salt: u64,
-    /// Index before the first entry.
+    /// The index that precedes the first entry.
     base: u64,
     last: u64,
-    /// Ascending; each reaches to the next, and none out of its file.
+    /// In ascending order. Each extent ends where the next begins, and none spans files.
     extents: VecDeque<Extent>,
-    /// Index and term, wherever the term changes.
+    /// The first index and the term of each run of entries with the same term.
     terms: VecDeque<(u64, u64)>,
     files: BTreeMap<u64, Held>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Map {
 #[derive(Clone, Copy)]
 struct Extent {
     first: u64,
-    /// Of the batch that holds the first.
+    /// Position of the batch that contains entry `first`.
     at: Position,
 }
 
@@ -59,7 +59,7 @@ struct Held {
 }
 
 impl Map {
-    /// Of an empty log.
+    /// Creates the index of an empty log.
     pub(super) fn new(salt: u64) -> Self {
         Self { salt, ..Self::default() }
     }
@@ -68,7 +68,7 @@ impl Map {
         self.files.insert(sequence, Held { path, file, end: 0 });
     }
 
-    /// The batch at `at`, which ends at `end`, was written. `entries`: indexes and terms.
+    /// Records the batch that starts at `at` and ends at `end`. `entries` yields its indexes and terms.
     pub(super) fn append(&mut self, at: Position, end: u64, entries: impl Iterator<Item = (u64, u64)>) {
         let mut first = true;
         for (index, term) in entries {
@@ -94,7 +94,7 @@ impl Map {
         }
     }
 
-    /// Makes `index` the one after the last. Whether something had to give way.
+    /// Makes `index` the next index. Returns whether that overrode entries or restarted the index after a gap.
     fn cut(&mut self, index: u64) -> bool {
         if index > self.last + 1 {
             self.restart(index - 1);
@@ -108,7 +108,7 @@ impl Map {
         overrides
     }
 
-    /// The log goes on behind `index`, and what was before is void.
+    /// Discards all entries and continues after `index`.
     pub(super) fn restart(&mut self, index: u64) {
         self.extents.clear();
         self.terms.clear();
@@ -116,7 +116,7 @@ impl Map {
         self.last = index;
     }
 
-    /// Files below `sequence` are gone.
+    /// Drops the segments with sequence numbers below `sequence`.
     pub(super) fn release(&mut self, sequence: u64) {
         self.files = self.files.split_off(&sequence);
         while self.extents.front().is_some_and(|extent| extent.at.sequence < sequence) {
@@ -136,7 +136,7 @@ impl Map {
         Some(self.terms[at.checked_sub(1)?].1).filter(|_| index <= self.last)
     }
 
-    /// Whether an entry of this index and term is followed by what is here.
+    /// Returns whether the log continues from the entry with this index and term.
     pub(super) fn continues(&self, index: u64, term: u64) -> bool {
         match self.term(index) {
             Some(known) => known == term,
@@ -144,7 +144,7 @@ impl Map {
         }
     }
 
-    /// Whether no entry above `index` is missing, up to the last.
+    /// Returns whether all entries from `index + 1` to the last one are present.
     pub(super) fn reaches_back_to(&self, index: u64) -> bool {
         self.base <= index
     }
@@ -164,19 +164,19 @@ impl WalReader {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The first and the last index that are there; the first is one above the last if there are none.
+    /// Returns the first and last available index. If the log is empty, the first is the last plus one.
     pub fn range(&self) -> (u64, u64) {
         let map = self.map();
         (map.base + 1, map.last)
     }
 
-    /// The terms of all entries that are there as runs, (first index, term), ascending. The first run begins at the
-    /// first entry, or at the one before it if its term is known.
+    /// Returns the terms of the available entries as ascending runs of (first index, term). The first run starts at the
+    /// first entry, or at the preceding one if its term is known.
     pub fn terms(&self) -> Vec<(u64, u64)> {
         self.map().terms.iter().copied().collect()
     }
 
-    /// Bytes of the files that hold the entry at `index` and all after it, from the first of these on.
+    /// Returns the approximate number of log bytes from the entry at `index` to the end.
     pub fn bytes_from(&self, index: u64) -> u64 {
         let map = self.map();
         let at = map.extents.partition_point(|extent| extent.first <= index);
@@ -185,16 +185,16 @@ impl WalReader {
         map.files.range(from..).map(|(_, held)| held.end).sum::<u64>().saturating_sub(extent.at.offset)
     }
 
-    /// Whether the log holds the entry with this index and term, or begins right after it.
+    /// Returns whether the log contains the entry with this index and term, or begins right after it.
     pub fn continues(&self, index: u64, term: u64) -> bool {
         self.map().continues(index, term)
     }
 
-    /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Appends may go on meanwhile, but
-    /// no segment may be released.
+    /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Concurrent appends are
+    /// allowed, but no segment may be released.
     ///
     /// # Errors
-    /// The file system failed.
+    /// A file system operation failed.
     pub fn copy_to(&self, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
         let files: Vec<Held> = self.map().files.values().filter(|held| held.end > 0).cloned().collect();
         files.iter().try_for_each(|held| {
@@ -202,19 +202,19 @@ impl WalReader {
         })
     }
 
-    /// All entries above `index`.
+    /// Returns all entries above `index`.
     ///
     /// # Errors
-    /// As [`WalReader::read`].
+    /// See [`WalReader::read`].
     pub fn read_after(&self, index: u64) -> Result<Vec<WalEntry>, WalError> {
         let (_, last) = self.range();
         if index >= last { Ok(Vec::new()) } else { self.read(index + 1, last + 1, usize::MAX) }
     }
 
-    /// Entries from `low` to below `high`, as many as `max_bytes` of memory allow and at least one.
+    /// Returns the entries in `low..high`, stopping once they use `max_bytes` of memory. Returns at least one entry.
     ///
     /// # Errors
-    /// As [`WalReader::scan`].
+    /// See [`WalReader::scan`].
     pub fn read(&self, low: u64, high: u64, max_bytes: usize) -> Result<Vec<WalEntry>, WalError> {
         let (mut found, mut bytes) = (Vec::new(), 0);
         self.scan(low, high, |entry| {
@@ -225,11 +225,11 @@ impl WalReader {
         Ok(found)
     }
 
-    /// Hands on the entries from `low` to below `high` until `each` breaks; what it broke with. Blocks on the disk, and
-    /// holds [`SPARSE_BYTES`] of the log, or one batch.
+    /// Passes the entries in `low..high` to `each` until it breaks, and returns the break value. Blocks on disk I/O,
+    /// and buffers [`SPARSE_BYTES`] or one batch, whichever is larger.
     ///
     /// # Errors
-    /// [`WalError::Gap`]: they are not there, or not any more. Others: the disk.
+    /// [`WalError::Gap`] if the entries are not, or are no longer, in the log. Other errors come from the disk.
     pub fn scan<B>(
         &self,
         low: u64,
@@ -278,7 +278,7 @@ fn gone(index: u64) -> WalError {
     WalError::Gap { expected: index, found: 0 }
 }
 
-/// A part of a file in memory: small batches are not worth a read each.
+/// A read buffer that avoids a separate read for each small batch.
 #[derive(Default)]
 struct Window {
     start: Position,
@@ -286,7 +286,7 @@ struct Window {
 }
 
 impl Window {
-    /// The bytes of the batch at `at`, as many as its header says, and what is at hand behind them.
+    /// Returns the batch at `at`, with the length given in its header, followed by any other buffered bytes.
     fn batch(&mut self, held: &Held, at: Position) -> Result<&[u8], WalError> {
         if self.from(at).len() < BATCH_HEADER_BYTES as usize {
             self.read(held, at, SPARSE_BYTES)?;

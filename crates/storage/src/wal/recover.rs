@@ -1,8 +1,8 @@
-//! Reading a log. Changes nothing on disk.
+//! Reads and validates a log during recovery, without changing anything on disk.
 //!
-//! Segments are read in the order of their numbers. Batches are followed as long as each fits the one before it;
-//! where that ends, the rest of the file is searched for batches that are whole, only for what they claim to have
-//! been synced. At the end the highest claim must lie inside of what could be followed.
+//! Segments are read in sequence order, following the chain of batches for as long as each one continues the previous
+//! one. Where the chain ends, the rest of the file is searched for intact batches, only to collect their claims. The
+//! highest claim must lie within the chain; otherwise, synced data has been lost.
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +30,7 @@ pub(super) struct Found {
     path: PathBuf,
     file: Arc<dyn File>,
     len: u64,
-    /// Behind the last batch that belongs to the log, or behind the header.
+    /// The end of the last batch that belongs to the log, or of the header if there is none.
     end: u64,
     highest_index: u64,
 }
@@ -51,21 +51,21 @@ impl Found {
 pub(super) struct Recovery {
     pub(super) metadata: Bytes,
     pub(super) salt: u64,
-    /// The log's segments, oldest first; at least one.
+    /// The log's segments, oldest first. Never empty.
     pub(super) chain: Vec<Found>,
     /// Files with a segment's name that are not part of the log.
     pub(super) strays: Vec<Found>,
     pub(super) end: Position,
     /// Checksum of the last batch.
     pub(super) end_crc: u32,
-    /// The highest epoch met anywhere.
+    /// The highest epoch in any intact batch.
     pub(super) epoch: u32,
     /// The highest claim.
     pub(super) synced: Position,
     pub(super) last_index: u64,
     pub(super) state: Option<Bytes>,
     pub(super) torn: Option<TornTail>,
-    /// Where everything is.
+    /// The sparse index of the entries.
     pub(super) map: Map,
 }
 
@@ -78,7 +78,7 @@ pub(super) enum Access {
 
 pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Result<Recovery, WalError> {
     let names = vfs.list(dir).map_err(WalError::io("list", dir))?;
-    // Names have a fixed width: their order is the order of the numbers.
+    // Names have a fixed width, so they sort in numeric order.
     let sequences = names.iter().filter_map(|name| Some((segment::sequence_of(name)?, name)));
     let mut reader = Reader { after, ..Reader::default() };
     let mut data = Vec::new();
@@ -91,7 +91,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
         let file = file.map_err(WalError::io("open", &path))?;
         let len = file.len().map_err(WalError::io("read", &path))?;
         if len > MAX_SEGMENT_BYTES {
-            return Err(damaged(&path, 0, "the file is longer than any segment"));
+            return Err(damaged(&path, 0, "the file exceeds the maximum segment size"));
         }
         data.resize(len as usize, 0);
         let read = file.read_at(&mut data, 0).map_err(WalError::io("read", &path))?;
@@ -108,25 +108,25 @@ fn damaged(file: &Path, offset: u64, reason: &'static str) -> WalError {
 #[derive(Default)]
 struct Reader {
     after: u64,
-    /// Salt and metadata, the same in all segments.
+    /// The salt and metadata, which must be the same in all segments.
     identity: Option<(u64, Bytes)>,
     chain: Vec<Found>,
     strays: Vec<Found>,
     cursor: Option<Cursor>,
     /// Last index of the log before the oldest segment of the chain, if an older one existed.
     released_index: Option<u64>,
-    /// Where the log began anew last.
+    /// The index of the most recent restart.
     restarted: u64,
     map: Map,
     /// The highest claim per segment.
     claims: BTreeMap<u64, u64>,
     max_epoch: u32,
     state: Option<Bytes>,
-    /// Remains of writes behind the end of the last segment of the chain, and in later files.
+    /// Partial writes after the end of the chain's last segment and in later files.
     torn: Vec<TornTail>,
 }
 
-/// The end of what could be followed so far.
+/// The end of the chain of batches read so far.
 #[derive(Clone, Copy)]
 struct Cursor {
     at: Position,
@@ -136,7 +136,7 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// Whether `batch` was written right behind this place, in this or a later epoch.
+    /// Returns whether `batch` was written directly after this position, in this or a later epoch.
     fn continues(&self, batch: &Batch<'_>) -> bool {
         let epoch = batch.header.epoch == self.epoch
             || (batch.header.epoch > self.epoch && batch.header.flags & FLAG_OPEN != 0);
@@ -147,11 +147,11 @@ impl Cursor {
 impl Reader {
     fn segment(&mut self, mut found: Found, data: &[u8]) -> Result<(), WalError> {
         let header = SegmentHeader::decode(data).map_err(|fault| match fault {
-            HeaderFault::Bad => damaged(&found.path, 0, "the segment header cannot be read"),
+            HeaderFault::Bad => damaged(&found.path, 0, "invalid segment header"),
             HeaderFault::Newer(format) => WalError::NewerFormat { file: found.path.clone(), format },
         })?;
         if header.sequence != found.sequence {
-            return Err(damaged(&found.path, 16, "the segment bears another one's name"));
+            return Err(damaged(&found.path, 16, "the sequence number does not match the file name"));
         }
         found.end = header_bytes(&header.metadata);
         let identity = (header.salt, header.metadata);
@@ -188,25 +188,25 @@ impl Reader {
         Ok(())
     }
 
-    /// Decides how a segment that has a first batch goes with what was read so far.
+    /// Links a segment that has a first batch to the chain read so far.
     fn link(&mut self, found: &Found, first: &Batch<'_>) -> Result<(), WalError> {
         let previous = first.header.synced;
         match self.cursor {
             Some(cursor) if cursor.at == previous && cursor.continues(first) => return Ok(()),
             Some(cursor) if previous.sequence == cursor.at.sequence && previous.offset > cursor.at.offset => {
-                // The older segment was synced to its end, yet it could not be followed that far.
+                // The older segment was synced to its end, but its chain of batches stops earlier.
                 let older = self.chain.last().map_or(&found.path, |older| &older.path);
-                return Err(damaged(older, cursor.at.offset, "bytes that had been synced cannot be read"));
+                return Err(damaged(older, cursor.at.offset, "previously synced data is corrupt or missing"));
             }
             Some(cursor) if previous.sequence <= cursor.at.sequence => {
-                return Err(damaged(&found.path, found.end, "the segment does not continue the one before it"));
+                return Err(damaged(&found.path, found.end, "the segment does not continue the previous one"));
             }
-            // Either the first one, or the one before it is gone: then the older ones are what an interrupted
-            // release left behind. Whether it was right to release them shows at the end.
+            // Either this is the first segment, or its predecessor is gone and the older segments are leftovers from an
+            // interrupted release. `finish` checks that the checkpoint covers their entries.
             _ => {}
         }
         if let Some(older) = self.strays.iter().find(|stray| stray.sequence == previous.sequence) {
-            return Err(damaged(&older.path, older.end, "bytes that had been synced cannot be read"));
+            return Err(damaged(&older.path, older.end, "previously synced data is corrupt or missing"));
         }
         self.strays.append(&mut self.chain);
         self.map = Map::new(self.map.salt);
@@ -247,7 +247,7 @@ impl Reader {
         let leaves_out = terms.windows(2).any(|pair| pair[0].0.checked_add(1) != Some(pair[1].0));
         let state = state
             .filter(|_| before != u64::MAX && terms.iter().all(|(index, _)| possible(*index)) && !leaves_out)
-            .ok_or_else(|| damaged(&found.path, found.end, "a batch contradicts itself"))?;
+            .ok_or_else(|| damaged(&found.path, found.end, "a batch has inconsistent lengths or indexes"))?;
         if state.is_some() {
             self.state = state;
         }
@@ -269,8 +269,8 @@ impl Reader {
         self.max_epoch = self.max_epoch.max(batch.header.epoch);
     }
 
-    /// Looks for whole batches behind `found.end`: they are not part of the log, but their claims are true. Also
-    /// notes what is left of writes of `epoch` or later.
+    /// Searches for intact batches after `found.end`. They are not part of the log, but their claims are valid. Also
+    /// records torn writes from `epoch` or later.
     fn search(&mut self, found: &Found, data: &[u8], salt: u64, epoch: u32) {
         let mut written = found.end;
         let mut at = found.end;
@@ -303,7 +303,7 @@ impl Reader {
         };
         let (Some(cursor), Some(last)) = (self.cursor, self.chain.last()) else {
             let file = self.strays.first().expect("a segment was read, and it is not in the chain");
-            return Err(damaged(&file.path, file.end, "the first batch cannot be read"));
+            return Err(damaged(&file.path, file.end, "the first batch is corrupt or missing"));
         };
         let (sequence, offset) = self.claims.last_key_value().expect("a batch was read, and each has a claim");
         let synced = Position { sequence: *sequence, offset: *offset };
@@ -316,11 +316,11 @@ impl Reader {
                 }
                 _ => (&last.path, cursor.at.offset),
             };
-            return Err(damaged(file, offset, "bytes that had been synced cannot be read"));
+            return Err(damaged(file, offset, "previously synced data is corrupt or missing"));
         }
-        // Each open takes the next one; nobody opens a log so often.
+        // Each open increments the epoch, so a real log never reaches the maximum.
         if self.max_epoch == u32::MAX {
-            return Err(damaged(&last.path, 0, "a batch of the last epoch there can be"));
+            return Err(damaged(&last.path, 0, "a batch has an out-of-range epoch"));
         }
         if self.released_index.is_some_and(|index| index > self.after)
             || self.restarted > self.after

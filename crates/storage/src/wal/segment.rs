@@ -1,6 +1,7 @@
-//! Segment files: their names, and how one comes to be. Order matters here: a file gets a segment's name only after
-//! its header is durable, and a released file loses its name durably before its header is overwritten. So whatever
-//! bears a segment's name has a good header.
+//! Names, creates and recycles segment files.
+//!
+//! Two ordering rules ensure that every file with a segment's name has a valid header. A file gets that name only after
+//! its header is durable, and a released file's rename is made durable before its header is overwritten.
 
 use std::{
     io,
@@ -14,13 +15,13 @@ use super::{
 };
 use crate::vfs::{File, Vfs};
 
-/// Zeros written at a time. What is written at once the page cache may keep as one folio (ext4 does since Linux 6.16), and
-/// then every later write into it, and every sync of that, walks all its blocks.
+/// Number of zeros per write. The page cache may keep a single write as one folio (ext4 does since Linux 6.16), and
+/// every later write or sync of that folio then walks all of its blocks.
 const ZERO_CHUNK_BYTES: u64 = 16 << 10;
-/// Zeros handed to the disk at a time: what the log syncs meanwhile stands behind no more than that.
+/// Number of zeros written back at a time. A concurrent sync of the log waits for at most this much.
 const ZERO_PIECE_BYTES: u64 = 64 << 10;
 
-/// A segment of the log, or one made ready for it.
+/// A segment that is part of the log or ready to join it.
 #[derive(Clone)]
 pub(super) struct Segment {
     pub(super) sequence: u64,
@@ -28,30 +29,31 @@ pub(super) struct Segment {
     pub(super) file: Arc<dyn File>,
     /// Length of the file.
     pub(super) len: u64,
-    /// Where the next batch goes.
+    /// Offset of the next batch.
     pub(super) end: u64,
-    /// The highest index of all entries in it, overridden ones included.
+    /// The highest index of any entry in the segment, including overridden entries.
     pub(super) highest_index: u64,
 }
 
-/// A file that is to become a segment.
+/// A file that will become a segment.
 pub(super) struct Spare {
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
     pub(super) len: u64,
-    /// The directory was synced since the file lost its segment name.
+    /// Whether the directory has been synced since the file lost its segment name.
     pub(super) name_synced: bool,
 }
 
-/// How room is made in a new file.
+/// How to allocate space in a new file.
 pub(super) enum Fill<'a> {
-    /// Zeros are written: slow to make, later syncs are fast. Called after each piece, for whoever lets the disk rest.
+    /// Writes zeros, which is slow but makes later syncs fast. The callback runs after each piece and can throttle the
+    /// writes.
     Zeros(&'a mut dyn FnMut()),
-    /// Room is reserved: fast to make, later syncs write metadata too.
+    /// Preallocates the space, which is fast but makes later syncs write metadata too.
     Reserve,
 }
 
-/// The sequence number of a segment's name.
+/// Parses the sequence number from a segment's name.
 pub(super) fn sequence_of(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".wal")?;
     let sequence = u64::from_str_radix(digits, 16).ok()?;
@@ -66,7 +68,7 @@ pub(super) fn is_spare(name: &str) -> bool {
     name.starts_with("spare-")
 }
 
-/// The number in the name of any file of the log.
+/// Parses the number from the name of a segment or spare.
 pub(super) fn number_of(name: &str) -> Option<u64> {
     sequence_of(name).or_else(|| u64::from_str_radix(name.strip_prefix("spare-")?, 16).ok())
 }
@@ -79,7 +81,7 @@ fn segment_name(sequence: u64) -> String {
     format!("{sequence:016x}.wal")
 }
 
-/// Makes the segment of `header`, named and durable, out of `spare` or a new file of `len` bytes.
+/// Creates a durable, named segment for `header`, from `spare` or from a new file of `len` bytes.
 pub(super) fn make(
     vfs: &dyn Vfs,
     dir: &Path,
@@ -124,14 +126,14 @@ impl Spare {
             Fill::Zeros(rest) => write_zeros(&*file, len, rest),
         };
         if let Err(error) = filled {
-            // Best effort: the next open removes what is left.
+            // Best effort: the next open removes any leftover file.
             let _ = vfs.remove(&path);
-            return Err(WalError::io("make room in", &path)(error));
+            return Err(WalError::io("allocate space for", &path)(error));
         }
         Ok(Self { path, file, len, name_synced: true })
     }
 
-    /// Writes the header (and the first batch, if given), makes both durable, then the name.
+    /// Writes and syncs the header and the first batch, if any. Then renames the file and syncs the directory.
     pub(super) fn into_segment(
         self,
         vfs: &dyn Vfs,
@@ -139,7 +141,7 @@ impl Spare {
         header: &SegmentHeader,
         first: Option<&Encoded>,
     ) -> Result<Segment, WalError> {
-        assert!(self.name_synced, "a header is overwritten only in a file whose old name is gone");
+        assert!(self.name_synced, "a spare's rename must be durable before its header is overwritten");
         let path = dir.join(segment_name(header.sequence));
         let end = header_bytes(&header.metadata);
         let made = (|| {
@@ -152,7 +154,7 @@ impl Spare {
             vfs.sync_dir(dir).map_err(WalError::io("sync", dir))
         })();
         if let Err(error) = made {
-            // Best effort, under whichever name it has: the next open removes what is left.
+            // Best effort, under both possible names: the next open removes any leftover file.
             let _ = vfs.remove(&self.path);
             let _ = vfs.remove(&path);
             return Err(error);
@@ -169,7 +171,7 @@ impl Spare {
 }
 
 impl Segment {
-    /// Takes the segment's name away. Durable once the directory is synced.
+    /// Renames the segment to a spare. The rename is durable once the directory is synced.
     pub(super) fn into_spare(self, vfs: &dyn Vfs, dir: &Path) -> Result<Spare, WalError> {
         let path = dir.join(format!("spare-{:016x}", self.sequence));
         vfs.rename(&self.path, &path).map_err(WalError::io("rename", &self.path))?;

@@ -32,7 +32,7 @@ fn new_log() -> (MemoryVfs, Wal) {
     (vfs, wal)
 }
 
-/// What an opened log holds above a checkpoint.
+/// The contents of an opened log above a checkpoint.
 #[derive(Debug)]
 struct Found {
     metadata: Bytes,
@@ -123,7 +123,7 @@ fn an_append_that_failed_to_become_durable_is_the_last() {
 fn an_append_without_room_leaves_the_log_as_it_was() {
     let (vfs, mut wal) = new_log();
     wal.append_synced(&batch([entry(1, 1, 9)])).unwrap();
-    // The one step is refused, and then the first of the two.
+    // Fail the combined write and sync, and then the fallback write.
     vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
     vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
     assert!(matches!(wal.append_synced(&batch([entry(2, 1, 9)])), Err(WalError::NoSpace)));
@@ -141,10 +141,10 @@ fn later_entries_override() {
     assert_eq!(wal.last_index(), 6);
     let (_, recovered) = open(&vfs, 3).unwrap();
     assert_eq!(indexes(&recovered), [(4, 1), (5, 2), (6, 2)]);
-    // An override below the checkpoint still takes the old suffix away.
+    // An override below the checkpoint still discards the old suffix.
     let (mut wal, recovered) = open(&vfs, 5).unwrap();
     assert_eq!(indexes(&recovered), [(6, 2)]);
-    // A snapshot was installed at 20, and entries go on behind it.
+    // A snapshot was installed at index 20, and entries continue after it.
     wal.append(&batch([entry(21, 4, 9)])).unwrap();
     wal.sync().unwrap();
     let (_, recovered) = open(&vfs, 20).unwrap();
@@ -255,7 +255,7 @@ fn segments_roll_are_released_and_recycled() {
     assert_eq!(names.iter().filter(|name| name.starts_with("spare-")).count(), MAX_SPARES);
     let (_, recovered) = open(&vfs.crash(1), 58).unwrap();
     assert_eq!(recovered.state.as_deref(), Some(&b"first"[..]), "the hard state outlives its segment");
-    // Recycled files hold whole batches of their former life right behind the new ones.
+    // Recycled files contain intact stale batches directly after the new ones.
     fill(&mut wal, 61..=70);
     assert!(wal.spares.len() < MAX_SPARES);
     for seed in 0..20 {
@@ -312,7 +312,7 @@ fn a_failed_sync_is_for_ever() {
     assert!(matches!(wal.append(&batch([entry(4, 1, 1)])), Err(WalError::Failed)));
     assert!(matches!(wal.release(1), Err(WalError::Failed)));
     drop(wal);
-    // A new process finds entry 3 in the page cache. What it is told must survive a power failure from then on.
+    // A new process finds entry 3 in the page cache. Whatever `open` returns must survive a later power failure.
     let (_, recovered) = open(&vfs, 0).unwrap();
     assert_eq!(recovered.entries.len(), 3);
     for seed in 0..20 {
@@ -329,7 +329,7 @@ fn no_space_is_told_apart_and_survived() {
     wal.append(&batch([entry(3, 2, 8)])).unwrap();
     wal.sync().unwrap();
     assert_eq!(indexes(&open(&vfs.crash(0), 0).unwrap().1), [(1, 1), (2, 1), (3, 2)]);
-    // No room for a next segment: what does not fit is refused, what fits is taken.
+    // Without space for another segment, only batches that fit in the active one are accepted.
     let (vfs, mut wal) = new_log();
     vfs.set_capacity(8192 + 100);
     fill(&mut wal, 1..=6);
@@ -339,7 +339,7 @@ fn no_space_is_told_apart_and_survived() {
     wal.append(&batch([entry(7, 1, 5)])).unwrap();
     wal.sync().unwrap();
     assert_eq!(vfs.list(Path::new(DIR)).unwrap().len(), 1, "no half-made segment is left");
-    // A full disk can be opened again and again: room for that is reserved.
+    // The reserved space allows the log to be opened repeatedly on a full disk.
     drop(wal);
     for _ in 0..3 {
         assert_eq!(open(&vfs, 0).unwrap().1.entries.len(), 7);
@@ -354,12 +354,12 @@ fn no_space_is_told_apart_and_survived() {
 fn a_refused_batch_does_not_come_back() {
     let (vfs, mut wal) = new_log();
     fill(&mut wal, 1..=2);
-    // Half of the write is there, which holds the whole first batch header.
+    // Half of the write succeeds, including the entire batch header.
     vfs.fail(Fault::once(Op::Write, FaultError::Enospc));
     assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::NoSpace)));
     let (_, recovered) = open(&vfs, 0).unwrap();
     assert_eq!((recovered.entries.len(), recovered.torn), (2, None));
-    // If it cannot be taken away, the log stops.
+    // If the header cannot be erased, the log fails permanently.
     vfs.fail(Fault::always(Op::Write, FaultError::Enospc));
     assert!(matches!(wal.append(&batch([entry(3, 1, 700)])), Err(WalError::Failed)));
     vfs.clear_faults();
@@ -416,7 +416,7 @@ fn batches_cut_off_never_come_back() {
     vfs.flip(&wal.active().path, end + 100, 1);
     let (mut wal, recovered) = open(&vfs, 0).unwrap();
     assert!(recovered.entries.is_empty());
-    // The open wrote a batch without payload: this one ends just where the old second batch begins.
+    // `open` wrote an empty batch, so this one ends exactly where the old second batch begins.
     wal.append(&batch([entry(1, 2, 500 - BATCH_HEADER_BYTES as usize)])).unwrap();
     wal.sync().unwrap();
     assert_eq!(wal.active().end, end + 584, "the old batch is right behind");
@@ -450,7 +450,7 @@ fn damage_below_a_claim_refuses_and_names_the_place() {
                 other => panic!("flipped {at} of {}: {other:?}", path.display()),
             }
         }
-        // A whole sector that reads as zeros, and a file cut short.
+        // Zero an entire sector, and then truncate the file.
         let disk = vfs.crash(0);
         disk.open(path).unwrap().write_at(&[&[0; 512]], 4608).unwrap();
         assert!(matches!(open(&disk, 0), Err(WalError::Damaged { .. })));
@@ -471,7 +471,7 @@ fn a_missing_segment_refuses() {
         let gone = &wal.segments[missing];
         disk.remove(&gone.path).unwrap();
         assert!(matches!(open(&disk, 0), Err(WalError::Gap { expected: 1, .. })), "segment {missing}");
-        // With a checkpoint above all of it, it is just a release that was interrupted.
+        // If the checkpoint covers the missing segment, this is just an interrupted release.
         let (_, recovered) = open(&disk, gone.highest_index).unwrap();
         assert_eq!(recovered.entries.last().unwrap().index, 30);
     }
@@ -500,7 +500,7 @@ fn other_logs_and_versions_are_refused() {
     let newer = vfs.crash(0);
     newer.open(&path).unwrap().write_at(&[&[2]], 8).unwrap();
     let error = open(&newer, 0).err().unwrap();
-    assert_eq!(error.to_string(), "wal: /wal/0000000000000001.wal has format 2, written by a later version");
+    assert_eq!(error.to_string(), "wal: /wal/0000000000000001.wal has format 2, which requires a newer release");
     let renamed = vfs.crash(0);
     renamed.rename(&path, &Path::new(DIR).join("0000000000000002.wal")).unwrap();
     assert!(matches!(open(&renamed, 0), Err(WalError::Damaged { offset: 16, .. })));
@@ -523,7 +523,7 @@ fn nonsense_never_panics() {
                     file.write_at(&[&noise], rng.below(5000)).unwrap();
                 }
                 2 => {
-                    // Bytes of one place at another: whole batches where they do not belong.
+                    // Copy bytes to another offset, to put intact batches in the wrong place.
                     let mut copy = vec![0; rng.below(3000) as usize];
                     let n = file.read_at(&mut copy, 4096 + rng.below(500) * 8).unwrap();
                     file.write_at(&[&copy[..n]], 4096 + rng.below(400) * 8).unwrap();
@@ -536,7 +536,7 @@ fn nonsense_never_panics() {
             assert_eq!(recovered.entries, expected, "seed {seed}");
         }
     }
-    // Nothing but noise, also behind a good magic.
+    // Use random bytes, including after a valid magic number.
     for seed in 0..2000 {
         let mut rng = Rng::new(seed);
         let disk = MemoryVfs::new();

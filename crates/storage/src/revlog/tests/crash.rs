@@ -1,16 +1,16 @@
-//! Power failures at random moments of a random life: what a published checkpoint describes comes back exactly.
+//! Injects power failures into random workloads and checks that recovery restores exactly the published checkpoint.
 
 use super::*;
 
 const SEGMENT: u64 = 900;
 const LIVES: u64 = 4;
 
-/// What a checkpoint holds: the manifest and the index.
+/// The contents of a checkpoint: the manifest and the index.
 #[derive(Clone, Default)]
 struct Checkpoint {
     manifest: Vec<u8>,
     live: History,
-    /// Everything ever appended up to here, live or not.
+    /// Every record appended so far, live or not.
     all: History,
 }
 
@@ -123,7 +123,7 @@ impl World {
     }
 }
 
-/// The log holds what is live, nothing that was never written, nothing beyond its end.
+/// Checks that the log contains every live record, no record that was never written, and nothing beyond its end.
 fn check_history(seen: &History, live: &History, all: &History, end: Revision) {
     for (revision, (content, _)) in live.range(..=end) {
         assert_eq!(seen.get(revision).map(|(content, _)| content), Some(content), "{revision:?}");
@@ -138,7 +138,7 @@ fn is_crash(error: &LogError) -> bool {
     matches!(error, LogError::Io { source, .. } if MemoryVfs::is_crash(source)) || matches!(error, LogError::Failed)
 }
 
-/// Several lives on one disk, each ended by a power failure. Returns how many rewrites were installed.
+/// Runs several workloads on one disk, each ending in a power failure. Returns the number of rewrites installed.
 fn run(seed: u64) -> u64 {
     let mut rng = Rng::new(seed);
     let mut vfs = MemoryVfs::new();
@@ -202,7 +202,7 @@ fn the_last_durable_checkpoint_comes_back_exactly() {
 
 #[test]
 fn a_disk_that_does_not_sync_is_found_out() {
-    // Shows that the test above can fail: without syncs, some crash loses what a checkpoint names.
+    // Shows that the test above can fail: without syncs, some crash loses data that a checkpoint refers to.
     let lost = (0..20).any(|seed| {
         let vfs = MemoryVfs::new();
         vfs.ignore_syncs();

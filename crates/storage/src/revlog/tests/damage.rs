@@ -1,4 +1,4 @@
-//! Flipped bits are found and named.
+//! Tests that flipped bits are detected and reported with their file and offset.
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn every_flipped_byte_is_found_by_read_scan_verify_scrub_and_rewrite() {
             vfs.flip(&dir().join(&name), at, 1 << (at % 8));
             let expected = (name.clone(), u64::from(location.offset));
             assert_eq!(damage(log.read(*location, |_| ()).unwrap_err()), expected);
-            // A fresh open has no sparse entries: it meets the record by its headers first.
+            // A newly opened log has no sparse entries, so it first reaches the record by walking the headers.
             let log = RevLog::open(Arc::new(vfs.clone()), &dir(), options(1 << 10), &manifest).unwrap();
             let reader = log.reader();
             let whole = reader.scan(Revision::default(), &mut |_, _| ControlFlow::Continue(()));
@@ -41,7 +41,7 @@ fn every_flipped_byte_is_found_by_read_scan_verify_scrub_and_rewrite() {
                     Err(error) => break damage(error),
                 }
             };
-            // A step of the scrub starts from a sparse entry; a header that lies is then named by its checksum.
+            // A scrub step starts at a sparse entry, and the checksum then identifies a corrupt header.
             assert_eq!(found, expected);
             vfs.flip(&dir().join(&name), at, 1 << (at % 8));
         }
@@ -113,7 +113,7 @@ fn a_rewrite_stops_at_damage_and_leaves_no_files() {
     let error = plan.run(&mut |_, _, _, _| true).err().unwrap();
     assert_eq!(damage(error), (segment::file_name(0), u64::from(victim.offset)));
     assert_eq!(vfs.list(&dir()).unwrap(), before);
-    // What cannot be read stays, and the garbage of others is not kept for it.
+    // The corrupt segment stays, but does not block garbage collection in other segments.
     assert!(log.plan_rewrite(u64::MAX).is_none());
     fill(&mut log, &mut Rng::new(10), &mut history, 40, 60);
     log.flush().unwrap();

@@ -1,4 +1,4 @@
-//! A disk that is full, refuses writes or fails to sync.
+//! Tests the log on a disk that is full or that fails writes or syncs.
 
 use super::*;
 use crate::vfs::memory::{Fault, FaultError, Op};
@@ -108,7 +108,7 @@ fn a_rewrite_without_room_gives_up_and_is_planned_again() {
         assert!(plan.run(&mut |revision, _, _, _| history.contains_key(&revision)).err().unwrap().is_no_space());
         assert_eq!(vfs.list(&dir()).unwrap(), files);
     }
-    // Done but dropped before it was installed: the same.
+    // Dropping a finished rewrite without installing it also removes its files.
     let plan = log.plan_rewrite(u64::MAX).unwrap();
     let done = plan.run(&mut |revision, _, _, _| history.contains_key(&revision)).unwrap();
     assert!(vfs.list(&dir()).unwrap().len() > files.len());

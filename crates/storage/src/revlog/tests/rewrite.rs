@@ -1,8 +1,8 @@
-//! Rewrites keep what is live, give the rest back, and disturb no reader.
+//! Tests that rewrites keep live records, reclaim the rest and do not affect readers.
 
 use super::*;
 
-/// Runs one rewrite from plan to finish against an index of live records. Returns whether there was one.
+/// Runs one complete rewrite against an index of live records. Returns false if none was planned.
 fn rewrite_once(log: &mut RevLog, live: &mut History) -> bool {
     let Some(plan) = log.plan_rewrite(u64::MAX) else { return false };
     let mut before = None;
@@ -111,7 +111,7 @@ fn both_places_are_readable_while_the_index_moves_and_records_die() {
     assert!(replaced.iter().all(|id| older.names(*id) && !mixed.names(*id)));
     for start in (0..relocation.len()).step_by(50) {
         kill(&mut log, &mut live, &mut rng, 1);
-        // A checkpoint now: the manifest names the new segments, translated locations agree with it.
+        // At this point, a checkpoint's manifest lists the new segments, and translated locations agree with it.
         for (_, location) in live.values() {
             let location = relocation.translate(*location).unwrap_or(*location);
             assert!(mixed.names(location.segment));
@@ -127,7 +127,7 @@ fn both_places_are_readable_while_the_index_moves_and_records_die() {
     assert_eq!(log.remove_retired(&mixed).unwrap().len(), replaced.len());
     assert!(log.retired().is_empty());
     check_reads(&live, |location| log.read(location, own));
-    // The reader made before keeps its files, unlinked as they are.
+    // The earlier reader can still read its unlinked files.
     assert!(log.pinned_bytes() > 0);
     check_reads(&before, |location| old_reader.read(location, own));
     let seen = scan(&old_reader, Revision::default());
@@ -171,7 +171,7 @@ fn a_plan_is_bounded() {
     assert_eq!(count(&mut log, u64::MAX), REWRITE_MAX_SEGMENTS);
     assert_eq!(count(&mut log, 8 << 10), 2);
     assert_eq!(count(&mut log, 1), 1);
-    // Retired files that no checkpoint lets go hold further plans back.
+    // Retired files block further rewrites until a checkpoint releases them.
     let mut plans = 0;
     while let Some(plan) = log.plan_rewrite(u64::MAX) {
         let done = plan.run(&mut |_, _, _, _| false).unwrap();
@@ -185,8 +185,8 @@ fn a_plan_is_bounded() {
     assert!(log.plan_rewrite(u64::MAX).is_some());
 }
 
-/// Overwrites `keys` keys at random for a long time with checkpoints between; returns the most disk the log took over
-/// its live bytes, and how many bytes were written again for each byte appended.
+/// Overwrites `keys` keys at random, with periodic checkpoints. Returns the peak disk overhead, the live bytes, and the
+/// number of bytes rewritten per byte appended.
 fn churn(keys: u64, writes: u64, segment_bytes: u64, skewed: bool) -> (u64, u64, f64) {
     let (_, mut log) = memory_log(segment_bytes);
     let mut rng = Rng::new(15);
@@ -229,7 +229,7 @@ fn disk_use_is_bounded_under_endless_overwrites() {
     let segment = 8 << 10;
     for (keys, skewed) in [(20, false), (1500, false), (1500, true)] {
         let (over, live, again) = churn(keys, 12_000, segment, skewed);
-        // Beyond 3/2 of the live bytes: the active segment, one of slack, and what waits for a checkpoint.
+        // The overhead beyond 3/2 of the live bytes is the active segment, one of slack, and retired files.
         assert!(over <= 8 * segment, "{keys} keys: {over} bytes over 3/2 of {live}");
         assert!(again < 2.5, "{keys} keys: {again} bytes copied for each one appended");
     }

@@ -1,5 +1,5 @@
-//! One directory of the simulated disk. Names become durable by `sync_dir` only; before it each change may have
-//! been lost or kept, except that a change stands on the earlier changes of the same names.
+//! Simulates a directory. Only `sync_dir` makes its entries durable. Until then, a crash may lose or keep each change,
+//! but keeps one only if it also keeps the earlier changes to the same names.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ pub(super) enum Node {
     Dir(DirRef),
 }
 
-/// Names set (or, with `None`, removed) in one atomic step.
+/// Entries that are set, or removed if `None`, in one atomic step.
 type Change = Vec<(String, Option<Node>)>;
 
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl DirState {
         }
     }
 
-    /// The directory, and all below it, as a power failure at this moment could leave it.
+    /// Returns a recursive copy of the directory as a power failure could leave it.
     pub(super) fn crashed(&self, rng: &mut Rng, done: &mut CrashedFiles) -> DirState {
         let mut names = self.durable.clone();
         let mood = rng.below(4);
@@ -63,7 +63,7 @@ impl DirState {
         DirState { durable: entries.clone(), entries, pending: Vec::new() }
     }
 
-    /// Bytes of all files below.
+    /// Returns the total size of the files in the directory and its subdirectories.
     pub(super) fn bytes(&self) -> u64 {
         self.entries
             .values()
@@ -75,7 +75,7 @@ impl DirState {
     }
 }
 
-/// Files met so far, so that a file with two names stays one file.
+/// The files visited so far, so that hard links still share one file after a crash.
 pub(super) type CrashedFiles = BTreeMap<*const Mutex<FileState>, FileRef>;
 
 fn crashed_node(node: &Node, rng: &mut Rng, done: &mut CrashedFiles) -> Node {
@@ -97,7 +97,7 @@ fn apply(names: &mut BTreeMap<String, Node>, change: &Change) {
     }
 }
 
-/// A test that panics while it holds a lock has failed already; the data is still whole.
+/// Locks `mutex`, ignoring poisoning: a test that panics under a lock has already failed, and the data is still valid.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,11 +1,11 @@
-//! Scripted failures of the simulated disk.
+//! Defines the faults that can be injected into the simulated disk.
 
 use std::{fmt, io};
 
-/// What a caller asked the disk to do.
+/// A disk operation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Op {
-    /// `Vfs::create`, and `Vfs::lock` where it creates the file.
+    /// `Vfs::create`, and `Vfs::lock` when it creates the file.
     Create,
     /// `Vfs::open`.
     Open,
@@ -21,9 +21,9 @@ pub enum Op {
     SyncDir,
     /// `File::read_at` and `File::view`.
     Read,
-    /// `File::write_at`. A failing write leaves a prefix behind.
+    /// `File::write_at`. A failed write leaves a prefix of its data in the file.
     Write,
-    /// `File::sync_data`. A failing sync may lose dirty data for good, whatever later syncs say.
+    /// `File::sync_data`. A failed sync may lose dirty data permanently, even if later syncs succeed.
     Sync,
     /// `File::set_len`.
     SetLen,
@@ -37,7 +37,7 @@ impl Op {
     }
 }
 
-/// Which error a fault returns.
+/// The error that a fault returns.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum FaultError {
     /// Input/output error.
@@ -55,28 +55,28 @@ impl From<FaultError> for io::Error {
     }
 }
 
-/// One scripted failure.
+/// An injected fault.
 #[derive(Clone, Debug)]
 pub struct Fault {
     /// The operation that fails.
     pub on: Op,
-    /// Matching calls that still succeed before it.
+    /// Number of matching calls that succeed before the fault triggers.
     pub after: u64,
     /// The error returned.
     pub error: FaultError,
     /// Whether all later matching calls fail too.
     pub sticky: bool,
-    /// Only paths that contain this.
+    /// Restricts the fault to paths that contain this string.
     pub path_contains: Option<String>,
 }
 
 impl Fault {
-    /// The next `on` fails once, whatever the path.
+    /// Creates a fault that fails the next `on` operation on any path.
     pub fn once(on: Op, error: FaultError) -> Self {
         Self { on, after: 0, error, sticky: false, path_contains: None }
     }
 
-    /// Every `on` fails from now, whatever the path.
+    /// Creates a fault that fails every `on` operation on any path.
     pub fn always(on: Op, error: FaultError) -> Self {
         Self { sticky: true, ..Self::once(on, error) }
     }
@@ -86,13 +86,13 @@ impl Fault {
         Self { after: calls, ..self }
     }
 
-    /// Only for paths that contain `part`.
+    /// Restricts the fault to paths that contain `part`.
     pub fn path(self, part: &str) -> Self {
         Self { path_contains: Some(part.to_owned()), ..self }
     }
 }
 
-/// The error of every operation after the machine stopped; see `MemoryVfs::crash_after`.
+/// The error that every operation returns after the machine has stopped; see `MemoryVfs::crash_after`.
 #[derive(Debug)]
 pub(super) struct Crashed;
 

@@ -1,8 +1,8 @@
-//! One file of the simulated disk: what programs see, what the platter holds, and the changes in between.
+//! Simulates a file: its cached contents, its durable contents, and the unsynced changes between them.
 //!
-//! Changes reach the platter sector by sector. Between two syncs any subset of the touched sectors may have been
-//! written, each in any of the states it went through (a page cache writes a sector as it is at that moment, so a
-//! newer state includes the older changes of the same sector). The length is one more such value of its own.
+//! Changes reach the disk one sector at a time. Between two syncs, any subset of the dirty sectors may be written, each
+//! in any state that it passed through. A page cache writes a sector's current contents, so a newer state includes the
+//! older changes to that sector. The file's length is persisted independently in the same way.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -10,7 +10,7 @@ use cetera_rng::Rng;
 
 use super::image::{Image, SECTOR};
 
-/// A change the platter has not been told of.
+/// A change that has not been synced.
 enum Change {
     Write {
         offset: u64,
@@ -24,7 +24,7 @@ enum Change {
 }
 
 impl Change {
-    /// The bytes whose contents change.
+    /// Returns the range of bytes whose contents change.
     fn bytes(&self) -> Range<u64> {
         match self {
             Change::Write { offset, data } => *offset..*offset + data.len() as u64,
@@ -62,9 +62,9 @@ impl Change {
 
 #[derive(Default)]
 pub(super) struct FileState {
-    /// What reads see: the page cache.
+    /// The contents that reads see, as in the page cache.
     pub(super) volatile: Image,
-    /// What the platter holds for certain.
+    /// The contents that are guaranteed to be on disk.
     durable: Image,
     pending: Vec<Change>,
 }
@@ -100,8 +100,8 @@ impl FileState {
         }
     }
 
-    /// A sync that failed: some of the dirty sectors were written, and the kernel now takes all of them for clean.
-    /// The others reach the platter only if somebody writes them anew.
+    /// Simulates a failed sync: only some dirty sectors are written, but the kernel marks all of them clean. The others
+    /// reach the disk only if they are written again.
     pub(super) fn sync_failed(&mut self, rng: &mut Rng) {
         let durable_len = self.durable.len();
         for change in std::mem::take(&mut self.pending) {
@@ -114,7 +114,7 @@ impl FileState {
         self.durable.set_len(if rng.coin() { durable_len } else { self.volatile.len() });
     }
 
-    /// The file as a power failure at this moment could leave it.
+    /// Returns a copy of the file as a power failure could leave it.
     pub(super) fn crashed(&self, rng: &mut Rng) -> FileState {
         let image = self.crashed_image(rng);
         FileState { volatile: image.clone(), durable: image, pending: Vec::new() }
@@ -126,7 +126,7 @@ impl FileState {
             return image;
         }
         let mood = rng.below(4);
-        // For each sector the last change that reached it.
+        // Maps each sector to the last change that reached the disk.
         let mut reached = BTreeMap::new();
         for (i, change) in self.pending.iter().enumerate() {
             let fate = match mood {

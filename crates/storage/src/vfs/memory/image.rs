@@ -1,4 +1,4 @@
-//! The bytes of one file as shared pages: copying an image is a walk over pointers.
+//! Stores a file's bytes in copy-on-write pages, so that cloning an image copies only pointers.
 
 use std::{
     ops::Range,
@@ -7,7 +7,7 @@ use std::{
 
 const PAGE: usize = 4096;
 
-/// What a disk writes whole or not at all.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;
 
 type Page = [u8; PAGE];
@@ -38,7 +38,8 @@ impl Image {
         n
     }
 
-    /// The page that holds all of `[offset, offset + len)`, and the range inside it, if one does.
+    /// Returns the page that contains `[offset, offset + len)` and the range within it, or `None` if the range spans
+    /// pages.
     pub(super) fn page_of(&self, offset: u64, len: usize) -> Option<(Arc<Page>, Range<usize>)> {
         let (page, within) = place(offset);
         (within + len <= PAGE).then(|| (self.pages[page].clone(), within..within + len))
@@ -85,7 +86,7 @@ impl Image {
         }
     }
 
-    /// Copies the sector at `sector * SECTOR` from `source`, growing as needed but never past `source`.
+    /// Copies the sector at `sector * SECTOR` from `source`, growing as needed but never beyond the length of `source`.
     pub(super) fn copy_sector(&mut self, source: &Image, sector: u64) {
         let mut buf = [0; SECTOR as usize];
         let n = source.read(&mut buf, sector * SECTOR);

@@ -182,7 +182,7 @@ fn locks_names_and_views() {
     let file = vfs.create(Path::new("/f")).unwrap();
     file.write_at(&[&[7; 5000]], 0).unwrap();
     file.view(4000, 1000, &mut |bytes| assert_eq!(bytes, [7; 1000])).unwrap();
-    // The lent bytes are lent without a lock.
+    // The callback runs without a lock held.
     file.view(0, 1, &mut |_| assert_eq!(file.len().unwrap(), 5000)).unwrap();
     assert_eq!(file.view(4999, 2, &mut |_| ()).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     file.view(5000, 0, &mut |bytes| assert!(bytes.is_empty())).unwrap();
