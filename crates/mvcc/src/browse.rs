@@ -1,5 +1,7 @@
-//! What a person wants to see of millions of keys: one level of folders at a time, keys by a part of their name, and what
-//! became of one key. A folder is nothing that is stored: all keys with one prefix that ends with the delimiter.
+//! Supports interactive browsing of large keyspaces: listing one level of folders, searching keys by substring, and
+//! listing a key's changes.
+//!
+//! Folders are not stored. A folder is the set of keys that share a prefix ending in the delimiter.
 
 use std::ops::ControlFlow;
 
@@ -9,26 +11,26 @@ use crate::past::KeyRevision;
 use crate::tree::{KeyEnd, Totals};
 use crate::view::View;
 
-/// Delimiters looked at below a folder that holds a single folder.
+/// Maximum number of levels collapsed when each folder contains only one subfolder.
 pub(crate) const CHAIN_MAX: usize = 64;
 
-/// A key, or all keys with a prefix.
+/// An entry in a folder listing: a key or a subfolder.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Child {
-    /// The whole key, or the prefix with the delimiter at its end.
+    /// The full key, or the subfolder's prefix including the trailing delimiter.
     pub name: Vec<u8>,
-    /// The key; `None` for a prefix.
+    /// The key's newest revision, or `None` for a subfolder.
     pub key: Option<KeyRevision>,
-    /// Live keys, and the bytes of their records.
+    /// The number of live keys and the size of their records.
     pub totals: Totals,
 }
 
-/// What a piece of a search has found.
+/// One page of search results.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Found {
-    /// Keys, in order.
+    /// The matching keys, in order.
     pub keys: Vec<Vec<u8>>,
-    /// Where the rest begins; `None` if there is none.
+    /// The key at which to resume, or `None` if the search is complete.
     pub rest: Option<Vec<u8>>,
 }
 
@@ -57,14 +59,14 @@ impl Cursor {
     }
 }
 
-/// What keys are to contain.
+/// A substring to search for in keys.
 pub struct Needle {
     finder: memmem::Finder<'static>,
     ignore_case: bool,
 }
 
 impl Needle {
-    /// `ignore_case`: of ASCII letters.
+    /// Creates a needle. `ignore_case` applies only to ASCII letters.
     pub fn new(text: &[u8], ignore_case: bool) -> Needle {
         let text = if ignore_case { text.to_ascii_lowercase() } else { text.to_vec() };
         Needle { finder: memmem::Finder::new(&text).into_owned(), ignore_case }
@@ -81,7 +83,7 @@ impl Needle {
     }
 }
 
-/// Where the keys with this prefix end.
+/// Returns the exclusive upper bound of the keys with `prefix`, or `None` if there is no upper bound.
 pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let len = prefix.iter().rposition(|byte| *byte != u8::MAX)? + 1;
     let mut end = prefix[..len].to_vec();
@@ -94,18 +96,19 @@ pub(crate) fn key_end(end: Option<&Vec<u8>>) -> KeyEnd<'_> {
 }
 
 impl View {
-    /// Live keys with a prefix, and the bytes of their records. O(log n).
+    /// Returns the number of live keys with `prefix` and the size of their records. O(log n).
     pub fn totals_of_prefix(&self, prefix: &[u8]) -> Totals {
         self.index.totals(prefix, key_end(prefix_end(prefix).as_ref()))
     }
 
-    /// The same of those before `end`.
+    /// Like [`View::totals_of_prefix`], but for the keys from `prefix` up to `end`.
     pub fn totals_before(&self, prefix: &[u8], end: &[u8]) -> Totals {
         self.index.totals(prefix, KeyEnd::Before(end))
     }
 
-    /// What stands below `prefix`, in order, from behind the child `after` on (empty: from the first). A folder that holds
-    /// nothing but one folder is told as that one. O(log n) for each, however many keys there are.
+    /// Returns the children of `prefix` in order, starting after the child `after`, or at the first if `after` is
+    /// empty. A folder that contains only one subfolder is reported as that subfolder. Each child costs O(log n),
+    /// regardless of how many keys it contains.
     pub fn children<'a>(
         &'a self,
         prefix: &'a [u8],
@@ -138,7 +141,8 @@ impl View {
         })
     }
 
-    /// Looks at `keys_max` keys with a prefix, from `start` on, for those that contain `needle`; ends with the `found_max`th.
+    /// Searches the keys with `prefix` for `needle`, starting at `start`. Stops after examining `keys_max` keys or
+    /// finding `found_max` matches.
     pub fn find(&self, prefix: &[u8], start: &[u8], needle: &Needle, keys_max: usize, found_max: usize) -> Found {
         let end = prefix_end(prefix);
         let mut found = Found::default();
@@ -159,8 +163,8 @@ impl View {
         found
     }
 
-    /// What is kept of the changes of a key, newest first; of several in one transaction the last. The oldest may lie before
-    /// the last compaction: its value can be read at the revision of that.
+    /// Returns the retained changes of a key, newest first, with only the last change of each transaction. The oldest
+    /// change may precede the last compaction; its value can then be read at the compaction revision.
     pub fn changes(&self, key: &[u8]) -> impl Iterator<Item = KeyRevision> + '_ {
         let mut last = i64::MAX;
         let mut is_over = false;
@@ -172,7 +176,7 @@ impl View {
     }
 }
 
-/// The folder below a prefix of this length that a key is in; `None` if it is directly there.
+/// Returns the subfolder that contains `key`, given the length of the parent's prefix, or `None` for a direct child.
 fn folder<'a>(prefix: usize, delimiter: &[u8], key: &'a [u8]) -> Option<&'a [u8]> {
     if delimiter.is_empty() {
         return None;
@@ -181,7 +185,7 @@ fn folder<'a>(prefix: usize, delimiter: &[u8], key: &'a [u8]) -> Option<&'a [u8]
     Some(&key[..prefix + at + delimiter.len()])
 }
 
-/// Where the next child begins. `key` starts with `prefix`.
+/// Returns the lower bound of the next child. `key` must start with `prefix`.
 fn behind(prefix: &[u8], delimiter: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     match folder(prefix.len(), delimiter, key) {
         Some(folder) => prefix_end(folder),

@@ -1,21 +1,23 @@
-//! The store in a checkpoint: its scalars, the manifest of the log, and the index in key order with all history.
-//! Payloads are not in it; they stay in the segments the manifest names.
+//! Writes the store to a checkpoint and restores it. A checkpoint holds the store's scalars, the log's manifest, and
+//! the index in key order with its full history. Payloads stay in the segments that the manifest lists.
 //!
-//! A [`StoreCheckpoint`] is a snapshot made on the writer's thread and written on another. It first syncs the log:
-//! a checkpoint must never name a record that a power failure can still take away. What was written of the index is let
-//! go of at once: the writer copies only what it changes ahead of that.
+//! A [`StoreCheckpoint`] is a snapshot taken on the writer's thread and written on another thread. It syncs the log
+//! first, because a checkpoint must never refer to a record that a power failure could lose. It releases each index
+//! leaf as soon as it is written, so the writer copies only the leaves that it changes before the checkpoint reaches
+//! them.
 //!
-//! Chunks (integers are varints unless said otherwise):
+//! The chunks have the following layout. Integers are varints unless noted.
 //!
 //! ```text
 //! SCALARS   version | current | watermark + 1 | finished + 1 | flags | pass: target, next main, next sub
-//!           | sum u64 | dropped u64 (both little endian)
+//!           | sum u64 | dropped u64 (both little-endian)
 //! MANIFEST  LogManifest::encode
 //! GARBAGE   locations
-//! INDEX     parts, by key ascending and newest revisions first over all chunks; shared is 0 at the start of a chunk:
-//!           shared bytes with the key before | rest length | rest | 2 * revisions + (another part of this key follows)
-//!           | revisions
-//! revision  main (the part's first) or distance to the main before it | sub | version | age (main - created; live only) | location
+//! INDEX     parts, in ascending key order across all chunks, with each key's newest revisions first
+//! part      bytes shared with the previous key (0 at the start of a chunk) | suffix length | suffix
+//!           | 2 * revisions + (1 if another part of this key follows) | revisions
+//! revision  main (first in a part) or distance from the previous main | sub | version
+//!           | age (main - created; omitted for tombstones) | location
 //! location  segment | offset | length
 //! ```
 
@@ -35,28 +37,28 @@ use crate::{
     tree::{KeyEntry, Tree},
 };
 
-/// Kinds of the store's chunks; others in the same checkpoint belong to others.
+/// The store's chunk kinds. Other kinds in the same checkpoint belong to other components.
 const SCALARS: u8 = 0x10;
 const MANIFEST: u8 = 0x11;
 const GARBAGE: u8 = 0x12;
 const INDEX: u8 = 0x13;
 
 const VERSION: u64 = 1;
-/// A chunk ends behind the part that brings it past this size. Bytes.
+/// A chunk ends after the part that takes it to this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Revisions in one part: a long history must not make an endless chunk.
+/// Maximum number of revisions in one part, so that a long history cannot produce an unbounded chunk.
 const PART_REVISIONS: usize = 1 << 14;
-/// The pass has its target recorded.
+/// A compaction pass is in progress, and its target is recorded.
 const FLAG_PASS: u64 = 1;
 /// The pass has records left to visit.
 const FLAG_NEXT: u64 = 2;
-/// The manifest's live bytes are to be counted anew.
+/// The manifest's live bytes must be recomputed.
 const FLAG_RECOUNT: u64 = 4;
 const ALL_FLAGS: u64 = FLAG_PASS | FLAG_NEXT | FLAG_RECOUNT;
 
-/// Where a checkpoint's chunks go.
+/// A destination for a checkpoint's chunks.
 pub trait ChunkSink {
-    /// Takes one chunk; chunks come back in the order they were written.
+    /// Writes one chunk. Chunks must be read back in the order in which they were written.
     fn chunk(&mut self, kind: u8, data: &[u8]) -> io::Result<()>;
 }
 
@@ -66,21 +68,21 @@ impl<F: FnMut(u8, &[u8]) -> io::Result<()>> ChunkSink for F {
     }
 }
 
-/// Why a checkpoint was not written.
+/// An error from writing a checkpoint.
 #[derive(Debug)]
 pub enum WriteError {
     /// The log could not be synced.
     Log(LogError),
-    /// The sink refused.
+    /// The sink failed.
     Sink(io::Error),
 }
 
-/// Why a store was not restored.
+/// An error from restoring a store.
 #[derive(Debug)]
 pub enum RestoreError {
     /// The log could not be opened.
     Log(LogError),
-    /// The chunks are not a store's: what is wrong.
+    /// The chunks are malformed, for the given reason.
     Malformed(&'static str),
 }
 
@@ -99,14 +101,14 @@ impl fmt::Display for RestoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RestoreError::Log(error) => error.fmt(f),
-            RestoreError::Malformed(what) => write!(f, "checkpoint: bad store chunk: {what}"),
+            RestoreError::Malformed(what) => write!(f, "checkpoint: invalid store chunk: {what}"),
         }
     }
 }
 
 impl std::error::Error for RestoreError {}
 
-/// The store at one moment, to be written on a background thread.
+/// A snapshot of the store, to be written on a background thread.
 pub struct StoreCheckpoint {
     index: Tree,
     current: i64,
@@ -115,19 +117,20 @@ pub struct StoreCheckpoint {
     garbage: Garbage,
     manifest: LogManifest,
     sync: SyncJob,
-    /// The index may hold old locations of a rewrite; the manifest names the new segments.
+    /// Set during a relocation, when the index may hold old locations but the manifest lists only the new segments.
     relocation: Option<Relocation>,
 }
 
 impl Store {
-    /// Flushes the log and takes what syncs it. To be done before a checkpoint is made, so that the checkpoint does not
-    /// hold the index, which is copied where it changes, through the sync of all that was written since the last one.
+    /// Flushes the log and returns a job that syncs it. Run the job before taking a checkpoint. Otherwise the
+    /// checkpoint holds its index snapshot during a long sync, and the writer must copy every node that it changes
+    /// meanwhile.
     pub fn sync_ahead(&mut self) -> Result<SyncJob, LogError> {
         self.log.flush()?;
         Ok(self.log.sync_job())
     }
 
-    /// Flushes the log and takes what a checkpoint needs: a few reference counts and the queue of garbage.
+    /// Flushes the log and takes a snapshot for a checkpoint. This copies only a few references and the garbage queue.
     pub fn checkpoint(&mut self) -> Result<StoreCheckpoint, LogError> {
         self.log.flush()?;
         Ok(StoreCheckpoint {
@@ -144,17 +147,17 @@ impl Store {
 }
 
 impl StoreCheckpoint {
-    /// What the checkpoint will say of the log: once it is durable, [`Store::remove_retired`] wants it.
+    /// Returns the checkpoint's manifest. Pass it to [`Store::remove_retired`] once the checkpoint is durable.
     pub fn manifest(&self) -> &LogManifest {
         &self.manifest
     }
 
-    /// Revision of the store in this checkpoint.
+    /// Returns the store's revision in this checkpoint.
     pub fn revision(&self) -> i64 {
         self.current
     }
 
-    /// Syncs the log, then writes the store's chunks. Blocks on the disk.
+    /// Syncs the log and then writes the store's chunks. Blocks on disk I/O.
     pub fn write(self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         let mut out = Vec::new();
         self.put_scalars(&mut out);
@@ -207,7 +210,7 @@ impl StoreCheckpoint {
     }
 }
 
-/// The parts of one key; `last` is the key before it. Chunks that are full go to `put`.
+/// Encodes the parts of one key, passing full chunks to `put`. `last` is the previous key.
 fn put_entry(
     out: &mut Vec<u8>,
     last: &mut Vec<u8>,
@@ -264,7 +267,7 @@ fn put_revisions(
     }
 }
 
-/// Collects a checkpoint's chunks and becomes a store.
+/// Rebuilds a store from a checkpoint's chunks.
 #[derive(Default)]
 pub struct StoreRestore {
     scalars: Option<Scalars>,
@@ -281,20 +284,21 @@ struct Scalars {
 }
 
 impl StoreRestore {
-    /// Nothing collected yet.
+    /// Creates a restore with no chunks.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes one chunk of the checkpoint, in the order they were written. Ok(false): not one of the store's.
+    /// Adds the next chunk, in the order written. Returns `Ok(false)` if the chunk does not belong to the store.
     pub fn chunk(&mut self, kind: u8, data: Vec<u8>) -> Result<bool, RestoreError> {
         match kind {
-            SCALARS => self.scalars = Some(scalars(&data).ok_or(RestoreError::Malformed("scalars"))?),
+            SCALARS => self.scalars = Some(scalars(&data).ok_or(RestoreError::Malformed("malformed scalars"))?),
             MANIFEST => self.manifest = Some(LogManifest::decode(&data).map_err(RestoreError::Log)?),
             GARBAGE => {
                 let mut input = &data[..];
                 while !input.is_empty() {
-                    self.garbage.push(take_location(&mut input).ok_or(RestoreError::Malformed("garbage"))?);
+                    self.garbage
+                        .push(take_location(&mut input).ok_or(RestoreError::Malformed("malformed garbage queue"))?);
                 }
             }
             INDEX => self.index.push(data),
@@ -303,22 +307,22 @@ impl StoreRestore {
         Ok(true)
     }
 
-    /// The log as the checkpoint recorded it, once its chunk was taken.
+    /// Returns the log's manifest, if its chunk has been added.
     pub fn manifest(&self) -> Option<&LogManifest> {
         self.manifest.as_ref()
     }
 
-    /// Builds the store over the log that `open` opens with the recorded manifest.
+    /// Builds the store, calling `open` to open the log with the recorded manifest.
     pub fn finish(self, open: impl FnOnce(&LogManifest) -> Result<RevLog, LogError>) -> Result<Store, RestoreError> {
-        let scalars = self.scalars.ok_or(RestoreError::Malformed("no scalars"))?;
-        let manifest = self.manifest.ok_or(RestoreError::Malformed("no manifest"))?;
+        let scalars = self.scalars.ok_or(RestoreError::Malformed("missing scalars"))?;
+        let manifest = self.manifest.ok_or(RestoreError::Malformed("missing manifest"))?;
         if manifest.last().is_some_and(|last| last.main > scalars.current) {
-            return Err(RestoreError::Malformed("a log ahead of the store"));
+            return Err(RestoreError::Malformed("the revision log is ahead of the store"));
         }
         let mut entries = Entries::new(&self.index, scalars.current);
         let index = Tree::from_sorted(&mut entries);
         if entries.malformed {
-            return Err(RestoreError::Malformed("index"));
+            return Err(RestoreError::Malformed("malformed index"));
         }
         let log = open(&manifest).map_err(RestoreError::Log)?;
         let mut store = Store::assemble(log, index, scalars.current);
@@ -326,7 +330,7 @@ impl StoreRestore {
         store.sum = scalars.sum;
         store.garbage = Garbage::restored(self.garbage);
         if store.compaction.watermark == store.compaction.finished && !store.garbage.is_empty() {
-            return Err(RestoreError::Malformed("garbage without a compaction"));
+            return Err(RestoreError::Malformed("garbage is queued but no compaction is in progress"));
         }
         if scalars.recount {
             let living = store.index.iter().flat_map(|(_, entry)| entry.revisions()).map(|found| found.location);
@@ -369,14 +373,14 @@ fn take_u32(input: &mut &[u8]) -> Option<u32> {
     u32::try_from(take_varint(input)?).ok()
 }
 
-/// The entries of the index chunks, ascending; ends early, and says so, where the bytes make no sense.
+/// Decodes the entries of the index chunks in key order. On malformed input, it sets `malformed` and ends early.
 struct Entries<'a> {
     chunks: std::slice::Iter<'a, Vec<u8>>,
     chunk: &'a [u8],
     key: Vec<u8>,
-    /// Revisions of the key at hand, newest first.
+    /// The revisions of the current key, newest first.
     revisions: Vec<KeyRevision>,
-    /// Revision of the store; no key has a later one.
+    /// The store's revision, which no key may exceed.
     current: i64,
     any: bool,
     malformed: bool,
@@ -402,7 +406,7 @@ impl<'a> Entries<'a> {
         Some((self.key.clone(), KeyEntry::new(*newest, past)))
     }
 
-    /// Reads a key and some of its revisions. Whether more follow.
+    /// Reads a key and some of its revisions. Returns whether another part of the key follows.
     fn part(&mut self) -> Option<bool> {
         let input = &mut self.chunk;
         let shared = usize::try_from(take_varint(input)?).ok()?;
@@ -410,7 +414,7 @@ impl<'a> Entries<'a> {
         let (rest, behind) = input.split_at_checked(rest)?;
         *input = behind;
         let last = self.key.get(shared..)?;
-        // The first part of a key brings a new one, the others repeat it.
+        // A key's first part must have a greater key than the previous part, and its other parts must repeat it.
         let in_order = if self.revisions.is_empty() { !self.any || rest > last } else { rest == last };
         self.key.truncate(shared);
         self.key.extend_from_slice(rest);
@@ -425,7 +429,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// One revision, older than `newer`; the first of a part tells its own main revision, not a distance.
+/// Reads one revision, which must be older than `newer`. The first in a part stores its main revision, not a distance.
 fn take_revision(input: &mut &[u8], newer: Option<Revision>, first: bool) -> Option<KeyRevision> {
     let main = i64::try_from(take_varint(input)?).ok()?;
     let main = newer.filter(|_| !first).map_or(Some(main), |newer| newer.main.checked_sub(main))?;

@@ -1,7 +1,7 @@
-//! The bytes of `mvccpb.KeyValue`, exactly as Go writes them: fields in ascending order, zero and empty ones omitted.
-//! HashKV and snapshots depend on every one of these bytes (contract D-3).
+//! Encodes and decodes `mvccpb.KeyValue` payloads without building protobuf messages.
 //!
-//! Reads and writes payloads without building messages. Knows no store and does no I/O.
+//! The encoding matches Go's byte for byte: fields are in ascending order, and zero or empty fields are omitted. HashKV
+//! and snapshots depend on this (contract D-3).
 
 use bytes::{BufMut, BytesMut};
 use cetera_proto::wire::{bytes_key, int_field_len, int_key, put_int_field, put_varint, take_varint, varint_len};
@@ -30,16 +30,16 @@ fn put_bytes_field(out: &mut BytesMut, tag: u8, value: &[u8]) {
     }
 }
 
-/// One key-value pair, borrowing key and value from its encoded bytes (or from whoever encodes it).
+/// A key-value pair that borrows its key and value.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct KeyValueRef<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// Revision at which the key was created in its present life.
+    /// The revision at which the key was most recently created.
     pub create_revision: i64,
     /// Revision of this change.
     pub mod_revision: i64,
-    /// Puts since creation, 1 for the first.
+    /// Number of puts since the key was created, starting at 1.
     pub version: i64,
     /// The value.
     pub value: &'a [u8],
@@ -48,7 +48,7 @@ pub struct KeyValueRef<'a> {
 }
 
 impl<'a> KeyValueRef<'a> {
-    /// Length of the encoding.
+    /// Returns the length of the encoding.
     pub(crate) fn encoded_len(&self) -> usize {
         bytes_field_len(self.key.len())
             + int_field_len(self.create_revision as u64)
@@ -68,7 +68,7 @@ impl<'a> KeyValueRef<'a> {
         put_int_field(out, LEASE, self.lease as u64);
     }
 
-    /// Reads an encoded `mvccpb.KeyValue`; unknown fields are skipped. None if the bytes are not one.
+    /// Decodes an `mvccpb.KeyValue`, skipping unknown fields. Returns `None` if it is malformed.
     pub fn decode(payload: &'a [u8]) -> Option<Self> {
         let mut kv = KeyValueRef::default();
         walk(payload, |field, bytes, int| match field {
@@ -83,16 +83,16 @@ impl<'a> KeyValueRef<'a> {
         Some(kv)
     }
 
-    /// [`KeyValueRef::decode`] of a payload of the revision log.
+    /// Decodes a payload from the revision log.
     ///
     /// # Panics
-    /// If the bytes are not a KeyValue: the log verified their checksum, and only this crate writes them.
+    /// If the payload is not a KeyValue. The log has verified its checksum, and only this crate writes payloads.
     pub(crate) fn of_payload(payload: &'a [u8]) -> Self {
         Self::decode(payload).expect("a checksummed payload of the revision log is a KeyValue")
     }
 }
 
-/// The key of a payload, without looking at the rest: it is the first field (and absent only if empty).
+/// Returns a payload's key without decoding the rest. The key is the first field, and is absent only if it is empty.
 pub(crate) fn key_of_payload(payload: &[u8]) -> &[u8] {
     let mut rest = payload;
     if rest.first() != Some(&KEY) {
@@ -104,7 +104,7 @@ pub(crate) fn key_of_payload(payload: &[u8]) -> &[u8] {
         .expect("a checksummed payload of the revision log begins with its key")
 }
 
-/// Splits a payload at its value field: the bytes before it and those after it (contract KV-5).
+/// Returns the bytes before and after a payload's value field (contract KV-5).
 pub(crate) fn around_value(payload: &[u8]) -> (&[u8], &[u8]) {
     let kv = KeyValueRef::of_payload(payload);
     if kv.value.is_empty() {
@@ -115,7 +115,7 @@ pub(crate) fn around_value(payload: &[u8]) -> (&[u8], &[u8]) {
     (&payload[..start], &payload[end..])
 }
 
-/// Calls `f(field number, bytes, integer)` for each field of a message. None if it is malformed.
+/// Calls `f(field number, bytes, integer)` for each field of a message. Returns `None` if the message is malformed.
 fn walk<'a>(mut input: &'a [u8], mut f: impl FnMut(u64, &'a [u8], u64)) -> Option<()> {
     while !input.is_empty() {
         let tag = take_varint(&mut input)?;

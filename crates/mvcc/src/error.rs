@@ -1,22 +1,22 @@
-//! What a read of the store can answer besides data.
+//! Defines the errors that reads and compactions can return.
 
 use std::fmt;
 
 use cetera_storage::revlog::LogError;
 
-/// Why a read or a compaction was refused.
+/// An error from a read or a compaction.
 #[derive(Debug)]
 pub enum MvccError {
-    /// The revision lies below the compaction watermark (etcd `mvcc.ErrCompacted`).
+    /// The revision is below the compaction watermark (etcd `mvcc.ErrCompacted`).
     Compacted,
-    /// The revision lies above the current one (etcd `mvcc.ErrFutureRev`).
+    /// The revision is above the current revision (etcd `mvcc.ErrFutureRev`).
     FutureRevision,
     /// The revision log could not be read.
     Log(LogError),
 }
 
 impl MvccError {
-    /// Whether every member that applies the same log gets the same refusal.
+    /// Returns whether every member that applies the same log gets the same error.
     pub fn is_deterministic(&self) -> bool {
         !matches!(self, MvccError::Log(_))
     }

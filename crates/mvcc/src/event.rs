@@ -1,4 +1,4 @@
-//! One change of the store, as the watch hub and the history of a key hand it on: encoded once, sent many times.
+//! Encodes the store's changes as watch events. Each event is encoded once and shared by all watchers.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_proto::wire::{bytes_key, int_key, put_varint, varint_len};
@@ -10,26 +10,26 @@ const TYPE: u8 = int_key(1);
 const TYPE_DELETE: u8 = 1;
 const KV: u8 = bytes_key(2);
 
-/// One change, as the watch hub and history hand it on.
+/// A change to one key, as delivered to the watch hub or read from history.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct EventRec {
-    /// Where the change stands in the history.
+    /// The revision of the change.
     pub revision: Revision,
     /// Whether the key was deleted.
     pub tombstone: bool,
-    /// Whether the key began with this change (etcd `IsCreateEvent`).
+    /// Whether this change created the key (etcd `IsCreateEvent`).
     pub creates: bool,
     /// The key.
     pub key: Bytes,
-    /// The encoded `mvccpb.Event` without `prev_kv`: a put omits its type (0) and carries the whole KeyValue, a
-    /// delete has type 1 and a KeyValue of key and mod_revision.
+    /// The encoded `mvccpb.Event`, without `prev_kv`. A put omits its type (0) and carries the full KeyValue. A delete
+    /// has type 1 and a KeyValue with only the key and `mod_revision`.
     pub event: Bytes,
-    /// The live predecessor at mod_revision - 1, for `prev_kv` (W-9). Locations move when the log is rewritten: a
-    /// reader that may be newer than this event asks [`View::previous`](crate::View::previous) instead.
+    /// The location of the key's live record at `mod_revision - 1`, for `prev_kv` (W-9). Rewrites move records, so a
+    /// reader that may be newer than this event must use [`View::previous`](crate::View::previous) instead.
     pub previous: Option<Location>,
 }
 
-/// Appends an Event of type PUT around `payload_len` bytes that `payload` appends. Returns where the payload begins.
+/// Appends a PUT event for `kv`. Returns the offset of its KeyValue.
 pub(crate) fn encode_put(out: &mut BytesMut, kv: &KeyValueRef<'_>) -> usize {
     let len = kv.encoded_len();
     out.reserve(1 + varint_len(len as u64) + len);
@@ -40,7 +40,7 @@ pub(crate) fn encode_put(out: &mut BytesMut, kv: &KeyValueRef<'_>) -> usize {
     start
 }
 
-/// Appends an Event of type PUT around an encoded KeyValue. Returns where the payload begins.
+/// Appends a PUT event for an encoded KeyValue. Returns the offset of the KeyValue.
 pub(crate) fn encode_put_payload(out: &mut BytesMut, payload: &[u8]) -> usize {
     out.reserve(1 + varint_len(payload.len() as u64) + payload.len());
     out.put_u8(KV);
@@ -50,7 +50,7 @@ pub(crate) fn encode_put_payload(out: &mut BytesMut, payload: &[u8]) -> usize {
     start
 }
 
-/// Appends an Event of type DELETE. Returns where its KeyValue begins.
+/// Appends a DELETE event. Returns the offset of its KeyValue.
 pub(crate) fn encode_delete(out: &mut BytesMut, key: &[u8], mod_revision: i64) -> usize {
     let kv = KeyValueRef { key, mod_revision, ..Default::default() };
     let len = kv.encoded_len();
@@ -62,7 +62,7 @@ pub(crate) fn encode_delete(out: &mut BytesMut, key: &[u8], mod_revision: i64) -
     start
 }
 
-/// Where the key lies inside a KeyValue that begins at `payload`: behind its tag and its length.
+/// Returns the range of the key, which follows its tag and length, in a KeyValue that starts at offset `payload`.
 pub(crate) fn key_range(payload: usize, key_len: usize) -> std::ops::Range<usize> {
     let start = payload + if key_len == 0 { 0 } else { 1 + varint_len(key_len as u64) };
     start..start + key_len

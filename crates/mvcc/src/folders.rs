@@ -1,4 +1,4 @@
-//! Where the space goes: folders of keys, down to some depth, each with all that is kept of the keys in it.
+//! Reports storage usage by folder, down to a given depth, including the retained history of each key.
 
 use memchr::memmem::Finder;
 
@@ -6,31 +6,31 @@ use crate::browse::{CHAIN_MAX, Cursor, key_end, prefix_end};
 use crate::tree::{Records, Totals};
 use crate::view::View;
 
-/// All keys with a prefix, those included of which only history is left.
+/// The keys with a common prefix, including deleted keys that still have history.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Folder {
-    /// The prefix, with the delimiter at its end.
+    /// The prefix, including the trailing delimiter.
     pub name: Vec<u8>,
-    /// How deep it lies below what was asked for: 1 is directly there.
+    /// The depth below the requested prefix. Direct children have depth 1.
     pub depth: usize,
-    /// Live keys.
+    /// Totals of the live keys.
     pub live: Totals,
-    /// All revisions, those of the live keys too.
+    /// Totals of all revisions, including the current ones.
     pub all: Records,
 }
 
-/// A piece of a walk over folders.
+/// One page of a folder traversal.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Folders {
-    /// All that was asked for, as the innermost folder that holds it.
+    /// The totals of the requested prefix, named after the innermost folder that contains all of its keys.
     pub total: Folder,
-    /// In order, each before those in it.
+    /// The folders in key order, with parents before their children.
     pub folders: Vec<Folder>,
-    /// The rest is behind this; `None` if there is none.
+    /// The position after which to resume, or `None` if the traversal is complete.
     pub rest: Option<Vec<u8>>,
 }
 
-/// A walk: the folders that its last key is in, from the outermost on, as the lengths of their names.
+/// The state of a traversal: the name lengths of the folders that contain the last key, outermost first.
 struct Path<'a> {
     view: &'a View,
     delimiter: Finder<'a>,
@@ -39,13 +39,14 @@ struct Path<'a> {
 }
 
 impl View {
-    /// All revisions that are kept of keys with a prefix, and the bytes of their records. O(log n).
+    /// Returns the number of retained revisions of the keys with `prefix` and the size of their records. O(log n).
     pub fn records_of_prefix(&self, prefix: &[u8]) -> Records {
         self.index.records(prefix, key_end(prefix_end(prefix).as_ref()))
     }
 
-    /// Folders below `prefix`, `depth_max` levels of them, behind `after` (empty: from the first). A folder that holds
-    /// nothing but another one is told as that one, and so is `prefix` itself. Ends with the `folders_max`th, or after it has looked at `keys_max` keys that are in no deeper folder.
+    /// Returns up to `depth_max` levels of folders under `prefix`, starting after `after`, or at the first if `after`
+    /// is empty. A folder that contains only one subfolder is reported as that subfolder; this also applies to
+    /// `prefix`. Stops after `folders_max` folders, or after examining `keys_max` keys that are in no deeper folder.
     pub fn folders(
         &self,
         (prefix, delimiter): (&[u8], &[u8]),
@@ -102,7 +103,7 @@ impl View {
 }
 
 impl Path<'_> {
-    /// Goes out of the folders that `key` is not in.
+    /// Leaves the folders that do not contain `key`.
     fn leave(&mut self, key: &[u8]) {
         while self.lens.len() > 1 && !key.starts_with(&self.name) {
             self.lens.pop();
@@ -110,7 +111,7 @@ impl Path<'_> {
         }
     }
 
-    /// Goes one level deeper to where `key` is, if it is in a folder there.
+    /// Descends one level toward `key`, if it is in a subfolder.
     fn enter(&mut self, key: &[u8]) -> Option<Folder> {
         let len = self.below(key, *self.lens.last()?)?;
         let all = self.view.records_of_prefix(&key[..len]);
@@ -121,12 +122,12 @@ impl Path<'_> {
         Some(Folder { live: self.view.totals_of_prefix(&name), name, depth, all })
     }
 
-    /// Where the folder ends that the walk is in.
+    /// Returns the exclusive upper bound of the current folder.
     fn end(&self) -> Option<Vec<u8>> {
         prefix_end(&self.name)
     }
 
-    /// The innermost folder that still holds all that the first `len` bytes of `key` do.
+    /// Returns the name length of the innermost folder that contains all records with the prefix `key[..len]`.
     fn innermost(&self, key: &[u8], mut len: usize, all: Records) -> usize {
         for _ in 0..CHAIN_MAX {
             match self.below(key, len) {

@@ -1,7 +1,7 @@
-//! Records that the index has let go of and the log has not, in the order in which their turn comes.
+//! Queues the records that have been removed from the index but not yet released from the log.
 //!
-//! What a compaction takes from a key is one list, and stays one until then: a key may have had millions of revisions, and
-//! everybody waits while it is trimmed.
+//! The revisions that compaction removes from a key stay in one linked list until they are released. A key may have
+//! millions of revisions, and trimming it blocks the writer's thread.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -9,17 +9,17 @@ use cetera_storage::revlog::Location;
 
 use crate::past::Past;
 
-/// The queue. A clone shares what is in it.
+/// The garbage queue. Clones share the queued lists.
 #[derive(Clone, Default)]
 pub(crate) struct Garbage {
-    /// As a checkpoint named them, and how many of these are gone. The rest is first.
+    /// Locations restored from a checkpoint, which come first in the queue. `gone` counts those already popped.
     named: Arc<[Location]>,
     gone: usize,
     histories: VecDeque<Arc<Past>>,
 }
 
 impl Garbage {
-    /// What a checkpoint named.
+    /// Creates a queue from the locations in a checkpoint.
     pub(crate) fn restored(named: Vec<Location>) -> Garbage {
         Garbage { named: named.into(), ..Garbage::default() }
     }
@@ -28,7 +28,7 @@ impl Garbage {
         self.gone == self.named.len() && self.histories.is_empty()
     }
 
-    /// All revisions in `history`, newest first.
+    /// Enqueues all revisions in `history`, newest first.
     pub(crate) fn push(&mut self, history: Arc<Past>) {
         self.histories.push_back(history);
     }
@@ -49,12 +49,12 @@ impl Garbage {
         self.entries().map(|(_, location)| location)
     }
 
-    /// Of the first `count` those written before main revision `main`, or nobody knows when.
+    /// Returns those of the first `count` records that were written before revision `main` or at an unknown revision.
     pub(crate) fn written_before(&self, main: i64, count: usize) -> impl Iterator<Item = Location> + '_ {
         self.entries().take(count).filter(move |(written, _)| *written < main).map(|(_, location)| location)
     }
 
-    /// With the main revision that wrote each, or 0.
+    /// Returns each location with the main revision that wrote it, or 0 if that is unknown.
     fn entries(&self) -> impl Iterator<Item = (i64, Location)> + '_ {
         let revisions = self.histories.iter().flat_map(|history| history.iter());
         let named = self.named[self.gone..].iter().map(|&location| (0, location));

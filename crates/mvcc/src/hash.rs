@@ -1,26 +1,33 @@
-//! Hashes of the store: the one etcd members compare, and the one that is always at hand.
+//! Computes the store's two hashes: etcd's HashKV and the incrementally maintained record sum.
 //!
-//! **HashKV** is etcd's: CRC32C over `"key"` and then, for each counted record in revision order, the 17 bytes of its
-//! revision (main big endian, `_`, sub big endian), `t` if it is a tombstone, and its payload. What is counted
-//! (etcd `kvHasher.WriteKeyValue`; contract D-3, M-5) at hash revision R with compaction watermark C:
+//! # HashKV
 //!
-//! * nothing above R; everything in (C, R], tombstones included;
-//! * at or below C only what is the newest state of a live key *at R*: a record that survives the compaction but is
-//!   replaced before R does not count, though it is on the disk;
-//! * except if no key at all is alive at R: etcd then takes its empty keep-set for "no compaction planned" and counts
-//!   all that the compaction kept, that is the newest put of each key alive *at C*;
-//! * never a tombstone exactly at C: old members drop it, new ones keep it, and both must agree.
+//! HashKV is the CRC-32C of `"key"` followed by each included record in revision order. A record contributes its
+//! 17-byte revision (big-endian main, `_`, big-endian sub), `t` if it is a tombstone, and its payload. At hash revision
+//! R with compaction watermark C, these rules select the records (etcd `kvHasher.WriteKeyValue`; contract D-3, M-5):
 //!
-//! All of this is decided by looking keys up in the index, so the answer does not depend on how far the background
-//! pass has come: the log may hold any number of records that compaction has condemned.
+//! * Records above R are excluded. All records in (C, R] are included, even tombstones.
+//! * A record at or below C is included only if it is the newest state of a key that is live *at R*. A record that
+//!   survives the compaction but is superseded by R is excluded, although it is still on disk.
+//! * If no key is live at R, etcd interprets its empty keep-set as "no compaction scheduled" and includes everything
+//!   that the compaction kept: the newest put of each key that is live *at C*.
+//! * A tombstone exactly at C is never included. Older etcd members drop it and newer ones keep it, and both must
+//!   agree.
 //!
-//! A compaction at C also leaves behind the hash at C as it was just before, counted from the previous watermark; the
-//! last ten are answered for their revisions even when these are compacted (D-4). They live in memory only, as in etcd.
-//! The exception above is not made for them: a compaction's keep-set has at least the tombstone at C.
+//! The rules are evaluated by index lookups, so the result does not depend on the progress of the background compaction
+//! pass. The log may still contain any number of compacted records.
 //!
-//! **The record sum** costs nothing to ask: a 64-bit hash of each record not yet dropped by compaction, summed, so
-//! that the order in which records come and go does not matter. A pass keeps what it dropped in a second sum until it
-//! is through: the first one always belongs to a state every member reaches, that of (current, finished watermark).
+//! A compaction at C also records the hash at C as it was just before, using the previous watermark. The last ten of
+//! these hashes are served even after their revisions are compacted (D-4). As in etcd, they are kept only in memory.
+//! The empty keep-set rule does not apply to them, because a compaction's keep-set contains at least the tombstone at
+//! C.
+//!
+//! # Record sum
+//!
+//! The record sum is the sum of a 64-bit hash of every record that compaction has not dropped, so it is free to query
+//! and independent of the order in which records are added and removed. A compaction pass accumulates dropped records
+//! in a second sum until it finishes. The record sum therefore always describes a state that every member reaches, and
+//! two sums are comparable only at the same revision and finished watermark.
 
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -33,11 +40,12 @@ use crate::{
     view::{HashKv, View},
 };
 
-/// Compaction hashes kept (etcd `hashStorageMaxSize`).
+/// Number of compaction hashes retained (etcd `hashStorageMaxSize`).
 const KEPT_HASHES: usize = 10;
 
 impl View {
-    /// HashKV at `revision`, 0 = the latest (contract M-5). Reads the whole log up to there: seconds on a large store.
+    /// Returns HashKV at `revision`, or at the latest revision for 0 (contract M-5). Scans the log up to that revision,
+    /// which takes seconds on a large store.
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, MvccError> {
         if let Some(kept) = self.hashes.iter().find(|kept| kept.hash_revision == revision) {
             return Ok(*kept);
@@ -53,7 +61,8 @@ impl View {
         self.compute_hash(revision, if any_alive { revision } else { self.compacted })
     }
 
-    /// `keep_at`: of what is at or below the watermark, the newest puts of the keys alive at this revision count.
+    /// Computes the hash. At or below the watermark, it includes only the newest puts of the keys that are live at
+    /// `keep_at`.
     fn compute_hash(&self, revision: i64, keep_at: i64) -> Result<HashKv, MvccError> {
         let mut hash = crc::crc32c(b"key");
         self.log.scan(Revision::default(), &mut |_, record| {
@@ -85,8 +94,8 @@ fn append_record(hash: u32, record: &Record<'_>) -> u32 {
     crc::crc32c_append(crc::crc32c_append(hash, key), record.payload)
 }
 
-/// The hash a compaction leaves behind, not computed yet: Send, to be run on a background thread. It holds the store
-/// as it was before the compaction, so run it or drop it soon.
+/// A background job that computes a compaction's hash. It holds a snapshot from before the compaction, so run or drop
+/// it promptly.
 pub struct CompactionHash {
     before: View,
     revision: i64,
@@ -97,14 +106,14 @@ impl CompactionHash {
         Self { before, revision }
     }
 
-    /// Reads the log up to the compacted revision. Hand the result to
+    /// Scans the log up to the compacted revision. Pass the result to
     /// [`Store::remember_hash`](crate::Store::remember_hash).
     pub fn run(self) -> Result<HashKv, MvccError> {
         self.before.compute_hash(self.revision, self.revision)
     }
 }
 
-/// `hashes` with one more, the newest ten by revision (etcd `hashStorage.Store`).
+/// Returns `hashes` with `hash` added, keeping the ten with the highest revisions (etcd `hashStorage.Store`).
 pub(crate) fn remember(hashes: &[HashKv], hash: HashKv) -> Arc<[HashKv]> {
     let mut kept: Vec<_> = hashes.iter().copied().filter(|kept| kept.hash_revision != hash.hash_revision).collect();
     kept.push(hash);
@@ -113,7 +122,7 @@ pub(crate) fn remember(hashes: &[HashKv], hash: HashKv) -> Arc<[HashKv]> {
     kept.into()
 }
 
-/// The hash of one record in the record sum: multiply and fold over eight bytes at a time.
+/// Hashes one record for the record sum, by multiplying and folding 64-bit words.
 pub(crate) fn record_hash(revision: Revision, tombstone: bool, payload: &[u8]) -> u64 {
     const SECRET: [u64; 4] =
         [0xa076_1d64_78bd_642f, 0xe703_7ed1_a0b4_28db, 0x8ebc_6af0_9c88_c6e3, 0x5899_65cc_7537_4cc3];
@@ -132,7 +141,7 @@ pub(crate) fn record_hash(revision: Revision, tombstone: bool, payload: &[u8]) -
     fold(hash ^ payload.len() as u64, SECRET[1])
 }
 
-/// Up to eight bytes as a number, little endian.
+/// Reads up to eight bytes as a little-endian integer.
 fn word(bytes: &[u8]) -> u64 {
     let mut word = [0; 8];
     word[..bytes.len()].copy_from_slice(bytes);

@@ -1,5 +1,5 @@
-//! The past as events: what watchers that catch up read. Scans the log in revision order; the index only tells what
-//! each change replaced.
+//! Reads past changes as events, for watchers that are catching up. It scans the log in revision order, and uses the
+//! index only to find the record that each change replaced.
 
 use std::ops::ControlFlow;
 
@@ -14,16 +14,17 @@ use crate::{
     view::View,
 };
 
-/// A call reads at most this many times the bytes it may answer, so that a watcher of rare keys does not hold its
-/// thread for the whole log.
+/// A call reads at most this multiple of its result limit, so that a watcher of rarely changed keys does not block its
+/// thread for a scan of the entire log.
 const SCAN_FACTOR: usize = 16;
 
 impl View {
-    /// Events of the revisions from `from` on whose key `matches`, in order, whole revisions only. Ends once the
-    /// events have `max_bytes` or sixteen times that were read; at least one revision is read. Returns the events and
-    /// the revision to go on from, which is one above the current when there is nothing left (W-11, W-12).
+    /// Returns the events from revision `from` onward whose keys satisfy `matches`, in order, and the revision at which
+    /// to resume. That revision is the current one plus one if no events remain (W-11, W-12).
     ///
-    /// Compacted if `from` lies below the watermark; the watermark itself is fine (W-6).
+    /// Reads at least one revision and never splits one. Stops once the events total `max_bytes` or sixteen times as
+    /// much has been read. Fails with `Compacted` if `from` is below the watermark; the watermark itself is allowed
+    /// (W-6).
     pub fn history(
         &self,
         from: i64,

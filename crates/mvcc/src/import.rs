@@ -1,7 +1,7 @@
-//! A store from the records of another one, with their own revisions: what a snapshot of etcd holds.
+//! Builds a store from the records of an etcd snapshot, preserving their revisions.
 //!
-//! Nothing is believed: a record that this crate would not have written itself is refused, because later it would be taken
-//! for one. Whether records are missing nobody can tell.
+//! The input is untrusted. A record that this crate would not have written is rejected, because later reads assume that
+//! all records are well formed. Missing records cannot be detected.
 
 use std::fmt;
 
@@ -15,22 +15,22 @@ use crate::past::KeyRevision;
 use crate::store::{Compaction, Store};
 use crate::tree::KeyEntry;
 
-/// Longest payload of a record. Bytes.
+/// Maximum length of a record's payload, in bytes.
 const PAYLOAD_BYTES_MAX: usize = 1 << 30;
-/// Changes of one transaction, and the highest revision: others must have room behind it.
+/// Maximum sub and main revisions. The main limit leaves room for later revisions.
 const SUB_MAX: i64 = i32::MAX as i64;
 const MAIN_MAX: i64 = i64::MAX / 2;
 
-/// Why records did not become a store.
+/// An error from importing records.
 #[derive(Debug)]
 pub enum ImportError {
     /// The revision log failed.
     Log(LogError),
-    /// A record is not one of etcd's.
+    /// A record is invalid.
     Record {
-        /// Which one.
+        /// The record's revision.
         revision: Revision,
-        /// What is wrong with it.
+        /// The reason why it is invalid.
         flaw: &'static str,
     },
 }
@@ -48,22 +48,22 @@ impl fmt::Display for ImportError {
 
 impl std::error::Error for ImportError {}
 
-/// See the module.
+/// Builds a store from validated records.
 pub struct StoreImport {
     store: Store,
     last: Revision,
-    /// A record as this crate writes it.
+    /// The current record, re-encoded by this crate for comparison.
     written: BytesMut,
 }
 
 impl StoreImport {
-    /// Over an empty log.
+    /// Starts an import into an empty log.
     pub fn new(log: RevLog) -> Self {
         Self { store: Store::create(log), last: Revision::default(), written: BytesMut::new() }
     }
 
-    /// Takes the next record, in the order of revisions; returns what it says. One without a payload stands for no key: such
-    /// a record raises the revision of a restored store (`etcdutl snapshot restore --bump-revision`).
+    /// Adds the next record, in revision order, and returns its key-value pair. A record without a payload has no key
+    /// and only raises the revision of a restored store (`etcdutl snapshot restore --bump-revision`).
     pub fn record<'a>(&mut self, record: &Record<'a>) -> Result<KeyValueRef<'a>, ImportError> {
         let Record { revision, tombstone, payload } = *record;
         let pair = self.check(record).map_err(|flaw| ImportError::Record { revision, flaw })?;
@@ -86,36 +86,36 @@ impl StoreImport {
     fn check<'a>(&mut self, record: &Record<'a>) -> Result<KeyValueRef<'a>, &'static str> {
         let Record { revision, tombstone, payload } = *record;
         if revision <= self.last || revision.main < 1 || revision.sub < 0 {
-            return Err("not behind the revision before it");
+            return Err("the revision is not greater than the previous one");
         }
         if revision.sub > SUB_MAX || revision.main > MAIN_MAX {
-            return Err("too high for a revision");
+            return Err("the revision is out of range");
         }
         if payload.len() > PAYLOAD_BYTES_MAX {
-            return Err("too long");
+            return Err("its value is too long");
         }
         let pair = KeyValueRef::decode(payload).ok_or("its value is not a key-value pair")?;
         self.written.clear();
         pair.encode(&mut self.written);
         if self.written != payload {
-            return Err("its key-value pair has fields that are not known, or not written as etcd writes them");
+            return Err("its key-value pair has unknown fields or is not in etcd's encoding");
         }
         let expected = KeyValueRef { key: pair.key, ..KeyValueRef::default() };
         match (pair.key, payload) {
             ([], []) if !tombstone => Ok(pair),
             ([], _) => Err("it has no key"),
-            _ if tombstone && pair != expected => Err("a deletion with more than a key"),
+            _ if tombstone && pair != expected => Err("the tombstone has fields other than the key"),
             _ if tombstone => Ok(pair),
             _ if pair.mod_revision != revision.main => Err("its key-value pair belongs to another revision"),
             _ if !(1..=revision.main).contains(&pair.create_revision) || pair.version < 1 => {
-                Err("its key-value pair contradicts itself")
+                Err("its key-value pair has an invalid create revision or version")
             }
             _ => Ok(pair),
         }
     }
 
-    /// The store at the last revision. `finished`: where the last compaction was that is through; `scheduled`: where the last
-    /// one was asked for. What is left of that is done by the store's passes.
+    /// Returns the store at its last revision. `finished` is the last completed compaction, and `scheduled` the last
+    /// requested one. The store's compaction passes do any remaining work.
     pub fn finish(mut self, finished: Option<i64>, scheduled: Option<i64>) -> Store {
         let finished = finished.filter(|revision| (0..=MAIN_MAX).contains(revision)).unwrap_or(-1);
         let watermark = scheduled.filter(|revision| (0..=MAIN_MAX).contains(revision)).unwrap_or(-1).max(finished);

@@ -1,9 +1,9 @@
-//! The records that are left when the compaction of a view is through, whether or not it is: what etcd's store holds at
-//! this moment, in revision order.
+//! Iterates in revision order over the records that survive a view's compaction, even if its pass has not finished.
+//! These are the records that etcd's store would contain.
 //!
-//! They are gone through as often as one likes, in steps of bounded length. Only the first round asks the index which records
-//! stay; later ones know it from a bit for each record at or below the watermark. So who reads slowly holds the segments of
-//! the revision log, and not an index that the writer has to copy where it changes it.
+//! The records can be traversed any number of times, in bounded steps. Only the first traversal consults the index; it
+//! stores one bit per record at or below the watermark for later ones. A slow reader therefore pins only the log's
+//! segments, and not an index snapshot that would force the writer to copy nodes.
 
 use std::ops::ControlFlow;
 
@@ -14,30 +14,30 @@ use crate::encode::key_of_payload;
 use crate::tree::Tree;
 use crate::view::View;
 
-/// See the module.
+/// A repeatable traversal of the records that survive compaction.
 pub struct KeptRecords {
     log: LogReader,
     compacted: i64,
-    /// Until the first round is over.
+    /// Held only until the first traversal ends.
     index: Option<Tree>,
-    /// Of the records at or below the watermark, in order.
+    /// Whether each record at or below the watermark survives, in order.
     stays: Bits,
-    /// Where the next step begins.
+    /// The revision at which the next step starts.
     next: Revision,
-    /// Records at or below the watermark before that.
+    /// Number of records at or below the watermark that precede `next`.
     passed: usize,
 }
 
 impl KeptRecords {
-    /// Those of this view.
+    /// Creates a traversal of the records in `view`.
     pub fn new(view: View) -> Self {
         let View { index, log, compacted, .. } = view;
         Self { log, compacted, index: Some(index), stays: Bits::default(), next: Revision::default(), passed: 0 }
     }
 
-    /// Goes on with the round for about `bytes_max` bytes of the revision log, and one record. Returns whether there may be
-    /// more; if not, the next step begins another round. `take` may end the step; the record that it did so with counts as
-    /// taken.
+    /// Continues the traversal for at most `bytes_max` bytes of the log plus one record. Returns whether more records
+    /// may remain; if not, the next step starts over. If `take` breaks, the step ends and that record counts as
+    /// consumed.
     pub fn step(
         &mut self,
         bytes_max: u64,
@@ -74,7 +74,7 @@ fn is_kept(index: &Tree, record: &Record<'_>, compacted: i64) -> bool {
     first.is_some_and(|first| record.revision >= first)
 }
 
-/// One bit for each of many records.
+/// A growable bit vector.
 #[derive(Default)]
 struct Bits {
     words: Vec<u64>,

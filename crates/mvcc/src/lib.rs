@@ -1,10 +1,12 @@
-//! The multi-version store: revisions, key index, ranges, compaction, history for watchers.
+//! Implements the multi-version store: revisions, the key index, range reads, compaction and history for watchers.
 //!
-//! Holds every revision of every key since the compaction watermark: payloads in a revision log on the disk, places in
-//! an index in memory. [`Store`] is the one writer, [`View`] a snapshot for any number of readers.
+//! The store keeps every revision of every key since the compaction watermark. Payloads are in a revision log on disk,
+//! and their locations are in an in-memory index. [`Store`] is the single writer, and [`View`] is a snapshot for any
+//! number of readers.
 //!
-//! Promises etcd's results to the byte (contract KV, TX-8 to TX-11, D-1 to D-5). Never starts a thread, reads a clock
-//! or syncs a file: background work comes as jobs to run elsewhere and as steps the writer is given time for.
+//! Results match etcd's byte for byte (contract KV, TX-8 to TX-11, D-1 to D-5). The store uses no async runtime or
+//! socket, and never starts a thread, reads a clock or syncs a file on its own. It exposes background work as jobs to
+//! run on other threads and as bounded steps to run on the writer's thread.
 
 mod browse;
 mod checkpoint;

@@ -1,37 +1,38 @@
-//! The older revisions of one key, newest first, as a persistent list: pushing shares the whole tail, so a snapshot of
-//! the index costs nothing here and the writer never waits for its readers.
+//! Stores a key's older revisions as a persistent linked list, newest first. A push shares the entire tail, so index
+//! snapshots copy nothing here and the writer never waits for readers.
 //!
-//! Every node also points further back ("jump"), by the skew-binary scheme: a push needs a constant number of steps and
-//! the newest revision at or before some main revision is found in O(log n).
+//! Each node also has a skew-binary jump pointer to an older node. A push takes constant time, and finding the newest
+//! revision at or before a given main revision takes O(log n).
 //!
-//! Invariants: revisions strictly fall from a node to its `prev`; a node's jump target lies on its own `prev` chain.
+//! Invariants: revisions strictly decrease from a node to its `prev`, and a node's jump target is on its own `prev`
+//! chain.
 
 use std::sync::Arc;
 
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
 
-/// What one revision made of one key.
+/// The state of a key at one revision.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct KeyRevision {
-    /// The revision itself.
+    /// The revision of the change.
     pub modified: Revision,
-    /// Main revision of the put that (re)created the key, 0 on a tombstone.
+    /// Main revision of the put that most recently created the key, or 0 for a tombstone.
     pub created: i64,
-    /// Puts since the key was (re)created, this one counted; 0 marks a tombstone.
+    /// Number of puts since the key was created, including this one, or 0 for a tombstone.
     pub version: i64,
-    /// Where the record lies in the revision log.
+    /// The record's location in the revision log.
     pub location: Location,
 }
 
 impl KeyRevision {
-    /// Whether this revision deleted the key.
+    /// Returns whether this revision deleted the key.
     pub fn is_tombstone(&self) -> bool {
         self.version == 0
     }
 }
 
-/// One older revision of a key and, behind it, all revisions older than that.
+/// A list node: one older revision of a key, linked to all revisions before it.
 #[derive(Debug)]
 pub struct Past {
     main: i64,
@@ -39,20 +40,20 @@ pub struct Past {
     version: i64,
     sub: u32,
     location: Location,
-    /// Number of revisions behind this one.
+    /// Number of older revisions.
     depth: u32,
-    /// Payload bytes of the records in this list, up to 4 GiB: what fits beside the rest in the memory of a revision.
+    /// Total payload size of the list. Saturates at 4 GiB, because only 32 bits fit without enlarging the node.
     bytes: u32,
     prev: Option<Arc<Past>>,
-    /// None stands for `prev`: half of the nodes jump no further, and an absent pointer needs no reference count.
+    /// `None` means `prev`. Half of the nodes jump no further, and this saves them a reference count.
     jump: Option<Arc<Past>>,
 }
 
 impl Past {
-    /// Puts `newest` in front of `older`.
+    /// Prepends `newest` to `older`.
     ///
     /// # Panics
-    /// If `newest` is not newer than all of `older`, or has a sub revision outside of u32.
+    /// If `newest` is not newer than all of `older`, or its sub revision does not fit in a `u32`.
     pub fn push(older: Option<Arc<Past>>, newest: KeyRevision) -> Arc<Past> {
         let mut depth = 0;
         let mut jump = None;
@@ -79,32 +80,32 @@ impl Past {
         })
     }
 
-    /// The newest revision in this list.
+    /// Returns the newest revision in the list.
     pub fn newest(&self) -> KeyRevision {
         KeyRevision { modified: self.revision(), created: self.created, version: self.version, location: self.location }
     }
 
-    /// The list without its newest revision.
+    /// Returns the list without its newest revision.
     pub fn older(&self) -> Option<&Arc<Past>> {
         self.prev.as_ref()
     }
 
-    /// Number of revisions in the list.
+    /// Returns the number of revisions in the list.
     pub fn count(&self) -> usize {
         self.depth as usize + 1
     }
 
-    /// Payload bytes of the records in the list; of more than 4 GiB it tells that much.
+    /// Returns the total payload size of the records in the list, saturating at 4 GiB.
     pub fn bytes(&self) -> u64 {
         u64::from(self.bytes)
     }
 
-    /// All revisions, newest first.
+    /// Iterates over all revisions, newest first.
     pub fn iter(&self) -> impl Iterator<Item = KeyRevision> + '_ {
         std::iter::successors(Some(self), |node| node.prev.as_deref()).map(Past::newest)
     }
 
-    /// The newest node whose main revision is at most `main`. O(log n).
+    /// Returns the newest node whose main revision is at most `main`. O(log n).
     pub fn at_or_before(&self, main: i64) -> Option<&Past> {
         let mut node = self;
         while node.main > main {
@@ -116,12 +117,12 @@ impl Past {
         Some(node)
     }
 
-    /// Calls `change` with each revision, newest first, and takes the location it answers. Nodes older than the oldest
-    /// changed one stay shared with former copies of the list. Answers how many changed. O(n).
+    /// Calls `change` for each revision, newest first, and stores any new location that it returns. Returns the number
+    /// of changes. Nodes older than the oldest changed one stay shared with earlier copies of the list. O(n).
     pub fn relocate(self: &mut Arc<Self>, change: &mut dyn FnMut(Revision, Location) -> Option<Location>) -> usize {
         let mut newer = Vec::new();
         let mut changed = 0;
-        let mut rebuild = 0; // how many of `newer` must be pushed anew
+        let mut rebuild = 0; // the number of revisions in `newer` to push again
         let mut tail = None;
         let mut next = Some(&*self);
         while let Some(node) = next {
@@ -142,8 +143,8 @@ impl Past {
         changed
     }
 
-    /// Moves the record of one revision to `to`; false if the revision is not in the list. O(log n) to find it, then
-    /// O(revisions newer than it): to move many records of one key, use [`Past::relocate`].
+    /// Sets the location of one revision to `to`. Returns false if the revision is not in the list. Takes O(log n) plus
+    /// time linear in the number of newer revisions, so use [`Past::relocate`] to move many records of one key.
     pub fn relocate_one(self: &mut Arc<Self>, revision: Revision, to: Location) -> bool {
         let mut found = self.at_or_before(revision.main);
         while let Some(node) = found.filter(|node| node.revision() > revision) {
@@ -159,7 +160,7 @@ impl Past {
         true
     }
 
-    /// The newest `keep` revisions, in a list that shares nothing with this one, and all that are older. O(keep).
+    /// Splits the list into an unshared copy of the newest `keep` revisions and the older remainder. O(keep).
     pub(crate) fn split(self: &Arc<Self>, keep: usize) -> (Option<Arc<Past>>, Option<Arc<Past>>) {
         let mut kept = Vec::new();
         let mut rest = Some(self);
@@ -172,7 +173,7 @@ impl Past {
         (rebuilt(None, &kept), rest.cloned())
     }
 
-    /// The list without its newest revision, which is freed if nobody else holds it.
+    /// Returns the list without its newest node, which is freed unless it is shared.
     pub(crate) fn into_older(self: Arc<Self>) -> Option<Arc<Past>> {
         match Arc::try_unwrap(self) {
             Ok(mut newest) => newest.prev.take(),
@@ -180,7 +181,7 @@ impl Past {
         }
     }
 
-    /// The jump chain is one of the list's own, and the depths are right.
+    /// Checks that every jump target is on the list's own chain and that the depths are correct.
     pub fn check_invariants(&self) {
         let mut node = self;
         loop {
@@ -204,17 +205,17 @@ impl Past {
         Revision::new(self.main, i64::from(self.sub))
     }
 
-    /// The oldest node jumps to itself.
+    /// Returns the jump target. The oldest node jumps to itself.
     fn jump_target(self: &Arc<Self>) -> &Arc<Past> {
         self.jump.as_ref().or(self.prev.as_ref()).unwrap_or(self)
     }
 }
 
 impl Drop for Past {
-    /// Follows the chain in a loop: a recursive drop of a long history would overflow the stack.
+    /// Drops the chain iteratively, because a recursive drop of a long history would overflow the stack.
     ///
-    /// A jump target is held by its successor on the chain too, so letting go of the jump first never frees a node; the
-    /// chain itself is then taken apart as long as nobody else holds it.
+    /// A jump target is also held by its successor on the chain, so clearing a jump never frees a node. The loop then
+    /// frees nodes until it reaches a shared one.
     fn drop(&mut self) {
         self.jump = None;
         let mut next = self.prev.take();
@@ -230,9 +231,9 @@ fn rebuilt(tail: Option<Arc<Past>>, newer: &[KeyRevision]) -> Option<Arc<Past>> 
     newer.iter().rev().fold(tail, |list, revision| Some(Past::push(list, *revision)))
 }
 
-/// Sub revisions count the operations of one transaction and are kept in 32 bits.
+/// Narrows a sub revision, which counts the operations of one transaction, to its stored width of 32 bits.
 pub(crate) fn narrow_sub(sub: i64) -> u32 {
-    u32::try_from(sub).unwrap_or_else(|_| panic!("sub revision {sub} does not fit 32 bits"))
+    u32::try_from(sub).unwrap_or_else(|_| panic!("sub revision {sub} does not fit in 32 bits"))
 }
 
 #[cfg(test)]

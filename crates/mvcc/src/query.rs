@@ -1,11 +1,11 @@
-//! What a range asks for: etcd's `RangeRequest` without its protobuf.
+//! Defines range queries, the protobuf-independent form of etcd's `RangeRequest`.
 
 use crate::tree::KeyEnd;
 
-/// Order of the answer (etcd `RangeRequest.SortOrder`).
+/// The sort order of the results (etcd `RangeRequest.SortOrder`).
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum SortOrder {
-    /// Key order; by another target than the key it means ascending (KV-6).
+    /// Key order, or ascending order if the sort target is not the key (KV-6).
     #[default]
     None,
     /// Lowest first.
@@ -14,7 +14,7 @@ pub enum SortOrder {
     Descend,
 }
 
-/// What the answer is ordered by (etcd `RangeRequest.SortTarget`).
+/// The field to sort the results by (etcd `RangeRequest.SortTarget`).
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum SortTarget {
     /// The key's bytes.
@@ -30,7 +30,7 @@ pub enum SortTarget {
     Value,
 }
 
-/// The number on the wire is none of the enum's (contract KV-6: InvalidSortOption).
+/// The error for an unknown sort order or target in a request (contract KV-6: InvalidSortOption).
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct UnknownSortOption;
 
@@ -67,39 +67,39 @@ impl TryFrom<i32> for SortTarget {
 pub struct RangeQuery<'a> {
     /// First key.
     pub key: &'a [u8],
-    /// etcd's convention: empty = that key alone, `"\0"` = every key from `key` on, else the first key not asked for.
+    /// The range end, as in etcd: empty for `key` alone, `"\0"` for all keys from `key`, or else an exclusive bound.
     pub end: &'a [u8],
-    /// 0 or less = the latest.
+    /// The revision to read at, or the latest if 0 or less.
     pub revision: i64,
-    /// Most pairs in the answer, 0 or less = no limit.
+    /// Maximum number of pairs to return, or no limit if 0 or less.
     pub limit: i64,
-    /// Order.
+    /// The sort order.
     pub sort_order: SortOrder,
-    /// What to order by.
+    /// The field to sort by.
     pub sort_target: SortTarget,
-    /// Leave the values out; also the leases unless sorted by value (KV-5).
+    /// Omits values, and also leases unless sorting by value (KV-5).
     pub keys_only: bool,
-    /// Only count.
+    /// Returns only the count.
     pub count_only: bool,
-    /// Drop pairs modified earlier; 0 = off, like the three below.
+    /// Excludes pairs modified before this revision. For all four filters, 0 disables the filter.
     pub min_mod_revision: i64,
-    /// Drop pairs modified later.
+    /// Excludes pairs modified after this revision.
     pub max_mod_revision: i64,
-    /// Drop pairs created earlier.
+    /// Excludes pairs created before this revision.
     pub min_create_revision: i64,
-    /// Drop pairs created later.
+    /// Excludes pairs created after this revision.
     pub max_create_revision: i64,
 }
 
 impl<'a> RangeQuery<'a> {
-    /// Whether key order is what was asked for (etcd `txn.IsDefaultOrdering`). Note the quirk: order NONE with
-    /// another target than the key counts as default, though the answer is sorted by that target.
+    /// Returns whether the query uses the default ordering (etcd `txn.IsDefaultOrdering`). As in etcd, order NONE
+    /// counts as the default for any target, although the results are sorted by that target.
     pub fn is_default_ordering(&self) -> bool {
         self.sort_order == SortOrder::None
             || (self.sort_target == SortTarget::Key && self.sort_order == SortOrder::Ascend)
     }
 
-    /// Whether pairs are dropped by revision (etcd `txn.HasRevisionFilters`).
+    /// Returns whether any revision filter is set (etcd `txn.HasRevisionFilters`).
     pub fn has_revision_filters(&self) -> bool {
         self.min_mod_revision != 0
             || self.max_mod_revision != 0
@@ -107,14 +107,14 @@ impl<'a> RangeQuery<'a> {
             || self.max_create_revision != 0
     }
 
-    /// Pairs to read from the index, if not all: one more than the limit tells whether there are more. Sorting and
-    /// filtering need all of them first (KV-3; etcd `txn.rangeLimit`).
+    /// Returns how many pairs to read from the index, or `None` for all. Reading one more than the limit reveals
+    /// whether more exist. Sorting and filtering need all pairs (KV-3; etcd `txn.rangeLimit`).
     pub(crate) fn fetch_limit(&self) -> Option<u64> {
         let direct = self.is_default_ordering() && !self.has_revision_filters();
         (direct && self.limit > 0).then(|| self.limit as u64 + 1)
     }
 
-    /// Whether the revision filters let a pair through.
+    /// Returns whether a pair passes the revision filters.
     pub(crate) fn accepts(&self, create: i64, modified: i64) -> bool {
         (self.max_mod_revision == 0 || modified <= self.max_mod_revision)
             && (self.min_mod_revision == 0 || modified >= self.min_mod_revision)
@@ -127,12 +127,12 @@ impl<'a> RangeQuery<'a> {
     }
 }
 
-/// etcd's `range_end` convention, decided once.
+/// The parsed form of etcd's `key` and `range_end`.
 #[derive(Copy, Clone)]
 pub(crate) enum Bounds<'a> {
     /// One key.
     Single(&'a [u8]),
-    /// From a key to an end.
+    /// A range of keys.
     Span(&'a [u8], KeyEnd<'a>),
 }
 
@@ -141,7 +141,7 @@ impl<'a> Bounds<'a> {
         match end {
             [] => Bounds::Single(key),
             [0] => Bounds::Span(key, KeyEnd::Open),
-            // An end at or before the start spans nothing.
+            // An end at or before the start gives an empty range.
             end => Bounds::Span(key, KeyEnd::Before(end.max(key))),
         }
     }

@@ -1,8 +1,8 @@
-//! Ranges: index order in, the fields of a `RangeResponse` out. Payloads are copied from the log behind a tag and a
-//! length; nothing is decoded unless the answer is sorted by value.
+//! Executes range queries and encodes the fields of a `RangeResponse`. Each payload is copied from the log after a tag
+//! and a length, and is not decoded unless the query sorts by value.
 //!
-//! One [`Reading`] serves views and write transactions alike: they differ in where payloads come from (flushed
-//! segments, or also what the writer holds back) and in what "now" means.
+//! [`Reading`] serves both views and write transactions. They differ only in their current revision and in their source
+//! of payloads: a view reads flushed segments, while a transaction also sees pending records.
 
 use std::collections::VecDeque;
 
@@ -25,27 +25,28 @@ const KVS: u8 = bytes_key(2);
 const MORE: u8 = int_key(3);
 /// `RangeResponse.count`.
 const COUNT: u8 = int_key(4);
-/// Pairs looked ahead.
+/// Number of pairs to prefetch.
 const LOOKAHEAD: usize = 16;
-/// Most bytes set aside ahead of an answer whose size is known from the index.
+/// Maximum number of bytes to preallocate for a response whose size is known from the index.
 const RESERVE_BYTES: u64 = 64 << 20;
-/// No gRPC message is longer. Pairs behind that are left out, and whoever would send the answer refuses instead.
+/// Maximum size of a gRPC message. Pairs beyond it are omitted, and the caller must fail the request instead of sending
+/// the response.
 pub const ANSWER_BYTES_MAX: usize = i32::MAX as usize;
 
-/// What an answer amounts to.
+/// A summary of a range response.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct RangeTotals {
-    /// All keys in the range, limit and filters aside.
+    /// Number of keys in the range, ignoring the limit and filters.
     pub count: i64,
-    /// Pairs in the answer.
+    /// Number of pairs in the response.
     pub kvs: u64,
-    /// Whether the limit cut the answer short.
+    /// Whether the limit truncated the response.
     pub more: bool,
 }
 
-/// Where payloads come from.
+/// A source of record payloads.
 pub(crate) trait Payloads {
-    /// The record at `location` will be read soon.
+    /// Hints that the record at `location` will be read soon.
     fn prefetch(&self, _location: Location) {}
 
     fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError>;
@@ -67,7 +68,7 @@ impl Payloads for RevLog {
     }
 }
 
-/// The store as one reader sees it.
+/// The store as seen by one reader.
 pub(crate) struct Reading<'a, S> {
     pub(crate) index: &'a Tree,
     pub(crate) source: &'a S,
@@ -75,17 +76,17 @@ pub(crate) struct Reading<'a, S> {
     pub(crate) compacted: i64,
 }
 
-/// One pair of an answer that cannot be written in index order.
+/// A pair of a response that must be filtered or sorted before it is written.
 struct Row<'a> {
     key: &'a [u8],
     live: KeyRevision,
-    /// Sorted by value: where the payload was copied to, and the value inside it.
+    /// When sorting by value, the ranges of the copied payload and of its value in the scratch buffer.
     payload: std::ops::Range<usize>,
     value: std::ops::Range<usize>,
 }
 
 impl<'a, S: Payloads> Reading<'a, S> {
-    /// The revision a request for `revision` reads at (contract KV-2).
+    /// Validates a requested revision and returns the revision to read at (contract KV-2).
     pub(crate) fn resolve(&self, revision: i64) -> Result<i64, MvccError> {
         if revision > self.current {
             return Err(MvccError::FutureRevision);
@@ -94,12 +95,12 @@ impl<'a, S: Payloads> Reading<'a, S> {
         if at < self.compacted { Err(MvccError::Compacted) } else { Ok(at) }
     }
 
-    /// The state of `key` at the end of main revision `at`, None if it was absent.
+    /// Returns the state of `key` at the end of main revision `at`, or `None` if it did not exist.
     pub(crate) fn get(&self, key: &[u8], at: i64) -> Option<KeyRevision> {
         self.index.get(key)?.at(at)
     }
 
-    /// The keys of a span alive at `at`, in order.
+    /// Iterates in order over the keys of a span that are live at revision `at`.
     fn span(
         &self,
         start: &'a [u8],
@@ -109,7 +110,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         self.index.range(start, end).filter_map(move |(key, entry)| entry.at(at).map(|live| (key, live)))
     }
 
-    /// The keys alive at `at`, in order.
+    /// Iterates in order over the keys within `bounds` that are live at revision `at`.
     pub(crate) fn live(
         &self,
         bounds: Bounds<'a>,
@@ -122,7 +123,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         one.into_iter().chain(span.into_iter().flatten())
     }
 
-    /// How many keys are alive at revision `at`; at the current one in O(log n).
+    /// Counts the keys that are live at revision `at`. O(log n) at the current revision.
     pub(crate) fn count(&self, bounds: Bounds<'a>, at: i64) -> u64 {
         match bounds {
             Bounds::Single(key) => u64::from(self.get(key, at).is_some()),
@@ -133,7 +134,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         }
     }
 
-    /// Appends kvs, more and count of the answer to `out`; after an error `out` is as it was.
+    /// Appends the `kvs`, `more` and `count` fields of the response to `out`. On error, `out` is unchanged.
     pub(crate) fn range(&self, query: &RangeQuery<'a>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
         let at = self.resolve(query.revision)?;
         let at = if is_planted(Bug::PastIsPresent) { self.current } else { at };
@@ -174,9 +175,11 @@ impl<'a, S: Payloads> Reading<'a, S> {
         Ok(RangeTotals { count: 1, kvs: 1, more: false })
     }
 
-    /// The common case: key order, no filters. Pairs go out as the index yields them.
+    /// Handles the common case of key order without filters, writing pairs as the index yields them.
     fn in_order(&self, query: &RangeQuery<'a>, at: i64, out: &mut BytesMut) -> Result<RangeTotals, LogError> {
-        let Bounds::Span(start, end) = query.bounds() else { unreachable!("a single key is no span") };
+        let Bounds::Span(start, end) = query.bounds() else {
+            unreachable!("single-key queries are handled separately")
+        };
         let limit = if query.limit > 0 { query.limit as u64 } else { u64::MAX };
         let latest = at == self.current;
         if latest && limit == u64::MAX && !query.keys_only {
@@ -184,7 +187,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         }
         let mut totals = RangeTotals::default();
         let mut live = self.span(start, end, at);
-        // Neighbouring keys lie at random places of the log: the memory is asked for some pairs ahead of the copying.
+        // Adjacent keys are scattered across the log, so prefetch a few records ahead of the copy.
         let mut ahead = VecDeque::with_capacity(LOOKAHEAD);
         loop {
             while ahead.len() < LOOKAHEAD
@@ -208,15 +211,17 @@ impl<'a, S: Payloads> Reading<'a, S> {
         totals.count = match totals.more {
             false => totals.kvs as i64,
             true if latest || is_planted(Bug::CountOfPresent) => self.index.totals(start, end).keys as i64,
-            // The one the limit refused was taken off the iterator.
+            // Add one for the pair that exceeded the limit, which has already been consumed.
             true => totals.kvs as i64 + 1 + (ahead.len() + live.count()) as i64,
         };
         Ok(totals)
     }
 
-    /// Filtered or sorted answers (KV-3, KV-6, KV-7): collected, arranged, cut, written.
+    /// Handles filtered or sorted queries (KV-3, KV-6, KV-7): collects, sorts, truncates and then writes the pairs.
     fn arranged(&self, query: &RangeQuery<'a>, at: i64, out: &mut BytesMut) -> Result<RangeTotals, LogError> {
-        let Bounds::Span(start, end) = query.bounds() else { unreachable!("a single key is no span") };
+        let Bounds::Span(start, end) = query.bounds() else {
+            unreachable!("single-key queries are handled separately")
+        };
         let fetch = query.fetch_limit().map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         let mut seen = 0;
         let mut rows: Vec<Row<'a>> = self
@@ -262,7 +267,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         Ok(())
     }
 
-    /// Writes one pair. Keys alone come from the index, without lease (KV-5), unless sorted by value.
+    /// Writes one pair. Unless sorted by value, a keys-only pair comes from the index and has no lease (KV-5).
     fn put_pair(
         &self,
         query: &RangeQuery<'_>,
@@ -295,7 +300,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
 }
 
 fn reserve(out: &mut BytesMut, totals: Totals) {
-    // Tag and length take at most six bytes of a pair.
+    // The tag and length add at most six bytes per pair.
     out.reserve((totals.bytes + 6 * totals.keys + 16).min(RESERVE_BYTES) as usize);
 }
 
@@ -324,7 +329,7 @@ fn put_totals(out: &mut BytesMut, totals: &RangeTotals) {
     put_int_field(out, COUNT, totals.count as u64);
 }
 
-/// Ties stay in key order; Go's sort leaves them in any (KV-6).
+/// Sorts the rows, keeping ties in key order. Go's sort leaves their order unspecified (KV-6).
 fn sort(rows: &mut [Row<'_>], query: &RangeQuery<'_>, payloads: &[u8]) {
     let descend = query.sort_order == SortOrder::Descend;
     rows.sort_by(|a, b| {

@@ -1,9 +1,12 @@
-//! The store's one writer: revision log, key index, and the revisions that go with them.
+//! Implements the store's single writer, which owns the revision log, the key index and the current revision.
 //!
-//! Promises: an operation is in the index if and only if its record is in the log; a [`View`] is taken between
-//! transactions, so readers see whole revisions only; everything here is a function of the operations applied, never
-//! of time, threads or the disk. The store never syncs anything: what an acknowledgement rests on is the write-ahead
-//! log, and a checkpoint syncs the rest in the background.
+//! # Invariants
+//!
+//! - An operation is in the index if and only if its record is in the log.
+//! - A [`View`] is taken between transactions, so readers see only complete revisions.
+//! - The state is a deterministic function of the applied operations, and never depends on time, threads or the disk.
+//! - The store never syncs. Acknowledgments rely on the write-ahead log, and checkpoints sync the rest in the
+//!   background.
 
 mod compaction;
 mod rewrite;
@@ -30,42 +33,42 @@ pub use self::rewrite::StoreRewrite;
 
 /// Revision of an empty store (contract KV-19).
 const FIRST_REVISION: i64 = 1;
-/// Events are cut from buffers of this size. Bytes.
+/// Size of the buffers that events are allocated from, in bytes.
 pub(crate) const ARENA_BYTES: usize = 64 << 10;
 
-/// The one writer of the store.
+/// The single writer of the store.
 pub struct Store {
     pub(crate) log: RevLog,
     pub(crate) index: Tree,
     /// Revision of the last committed transaction.
     pub(crate) current: i64,
     pub(crate) compaction: Compaction,
-    /// Sum of the hashes of all records that the finished watermark leaves (see `hash`).
+    /// Sum of the hashes of all records that survive the finished watermark (see `hash`).
     pub(crate) sum: u64,
-    /// Records the index has let go of and the log has not.
+    /// Records removed from the index but not yet released from the log.
     pub(crate) garbage: Garbage,
-    /// A rewrite of segments whose records the index still has to follow.
+    /// An installed rewrite whose new locations are still being applied to the index.
     pub(crate) moving: Option<Moving>,
     pub(crate) hashes: Arc<[HashKv]>,
     /// The buffer events are encoded into.
     pub(crate) arena: BytesMut,
-    /// Events of the transaction under way.
+    /// Events of the current transaction.
     pub(crate) events: Vec<EventRec>,
 }
 
 impl Store {
-    /// Whether [`Store::compaction_step`] has something to do.
+    /// Returns whether [`Store::compaction_step`] has work to do.
     pub fn is_compacting(&self) -> bool {
         let Compaction { watermark, finished, pass, .. } = self.compaction;
         !self.garbage.is_empty() || pass.is_some() || watermark > finished
     }
 
-    /// Whether [`Store::rewrite_step`] has something to do.
+    /// Returns whether [`Store::rewrite_step`] has work to do.
     pub fn is_relocating(&self) -> bool {
         self.moving.is_some()
     }
 
-    /// An empty store at revision 1, over an empty log.
+    /// Creates an empty store at revision 1 on an empty log.
     pub fn create(log: RevLog) -> Store {
         Store::assemble(log, Tree::default(), FIRST_REVISION)
     }
@@ -85,28 +88,28 @@ impl Store {
         }
     }
 
-    /// Revision of the last committed transaction.
+    /// Returns the revision of the last committed transaction.
     pub fn revision(&self) -> i64 {
         self.current
     }
 
-    /// The compaction watermark, -1 if the store was never compacted.
+    /// Returns the compaction watermark, or -1 if the store was never compacted.
     pub fn compacted(&self) -> i64 {
         self.compaction.watermark
     }
 
-    /// How many keys there are from `key` to `end` (etcd's convention). O(log n).
+    /// Counts the keys from `key` to `end`, using etcd's range convention. O(log n).
     pub fn key_count(&self, key: &[u8], end: &[u8]) -> u64 {
         self.reading(self.current).count(Bounds::new(key, end), self.current)
     }
 
-    /// The keys as of `current`: the last revision, or that of the transaction under way.
+    /// Returns a reader at revision `current`, which is the last committed revision or that of the open transaction.
     pub(crate) fn reading(&self, current: i64) -> Reading<'_, RevLog> {
         Reading { index: &self.index, source: &self.log, current, compacted: self.compaction.watermark }
     }
 
-    /// Moves the compaction watermark to `revision` and returns: reads below it get Compacted from now on, the space
-    /// comes back through [`Store::compaction_step`] (KV-18).
+    /// Moves the compaction watermark to `revision`. Reads below it fail with `Compacted` immediately, and
+    /// [`Store::compaction_step`] reclaims the space later (KV-18).
     pub fn compact(&mut self, revision: i64) -> Result<(), MvccError> {
         if revision <= self.compaction.watermark {
             return Err(MvccError::Compacted);
@@ -118,20 +121,20 @@ impl Store {
         Ok(())
     }
 
-    /// [`Store::compact`], with the job that computes the hash this compaction leaves behind (contract D-4).
+    /// Like [`Store::compact`], but also returns a job that computes the compaction's hash (contract D-4).
     pub fn compact_hashed(&mut self, revision: i64) -> Result<CompactionHash, MvccError> {
         let before = self.view()?;
         self.compact(revision)?;
         Ok(CompactionHash::new(before, revision))
     }
 
-    /// Keeps a compaction's hash for the views to come; the ten newest stay.
+    /// Stores a compaction's hash for future views. Only the ten newest are kept.
     pub fn remember_hash(&mut self, hash: HashKv) {
         self.hashes = remember(&self.hashes, hash);
     }
 
-    /// Flushes the log to the page cache and takes a snapshot. Fails if the disk is full or broken; on a full disk
-    /// nothing is lost and the call may be repeated.
+    /// Flushes the log to the page cache and returns a snapshot. Fails if the disk is full or faulty. A full disk loses
+    /// no data, and the call can be retried.
     pub fn view(&mut self) -> Result<View, LogError> {
         self.log.flush()?;
         Ok(View {
@@ -143,18 +146,18 @@ impl Store {
         })
     }
 
-    /// The record sum and the finished watermark it belongs to (see the `hash` module). Members that applied the same
+    /// Returns the record sum and its finished watermark (see the `hash` module). Members that have applied the same
     /// entries and finished the same compaction have the same sum.
     pub fn hash_sum(&self) -> (u64, i64) {
         (self.sum, self.compaction.finished)
     }
 
-    /// The revision log, to ask it about its size and health.
+    /// Returns the revision log, for queries about its size and health.
     pub fn log(&self) -> &RevLog {
         &self.log
     }
 
-    /// What must hold between transactions.
+    /// Checks the invariants that hold between transactions.
     pub fn check_invariants(&self) {
         let Compaction { watermark, finished, .. } = self.compaction;
         assert!(finished <= watermark && watermark <= self.current, "{finished} {watermark} {}", self.current);

@@ -1,4 +1,4 @@
-//! Tests of the store as a whole: etcd's recorded hashes, and a naive store as a model.
+//! Tests the store as a whole, against hashes recorded from etcd and against a naive model.
 
 mod basics;
 mod browse;
@@ -22,7 +22,7 @@ fn empty_store(segment_bytes: u64) -> Store {
     Store::create(RevLog::create(vfs, Path::new("log"), RevLogOptions { segment_bytes }).unwrap())
 }
 
-/// Runs `f` in a transaction of its own; returns its events.
+/// Runs `f` in its own transaction and returns the events.
 fn write(store: &mut Store, f: impl FnOnce(&mut WriteTxn<'_>)) -> Vec<EventRec> {
     let mut events = Vec::new();
     let mut txn = store.begin();
@@ -31,7 +31,7 @@ fn write(store: &mut Store, f: impl FnOnce(&mut WriteTxn<'_>)) -> Vec<EventRec> 
     events
 }
 
-/// Lets the compaction pass run to its end.
+/// Runs the compaction pass to completion.
 fn finish_compaction(store: &mut Store, slice: usize) {
     while store.compaction_step(slice).unwrap() {}
     assert_eq!(store.compaction_finished(), store.compacted());

@@ -1,15 +1,15 @@
-//! The key index: an ordered copy-on-write B+tree from keys to what is known of their revisions.
+//! Implements the key index, a copy-on-write B+tree that maps keys to their revisions.
 //!
-//! A clone of the tree is a snapshot: it costs one reference count, and readers on other threads use it while the one
-//! writer goes on. The writer changes nodes in place where no snapshot shares them and copies the path from the root to
-//! the changed leaf where one does, so a batch of writes pays for each touched node once, however many batches readers
-//! still hold.
+//! Cloning the tree takes a snapshot for the cost of one reference count, and other threads can read it while the
+//! single writer continues. The writer modifies unshared nodes in place, and copies the path from the root to a leaf
+//! only if a snapshot shares it. A batch of writes therefore copies each touched node at most once, no matter how many
+//! snapshots readers hold.
 //!
-//! Inner nodes carry the count of live keys and the sum of their record lengths below each child, and the same of all
-//! revisions, so all of it is known for any range in O(log n).
+//! For each child, inner nodes store the count and total record length of its live keys and of all its revisions, so
+//! these totals are available for any range in O(log n).
 //!
-//! It never reads a clock, never allocates per key (but for keys with more than one revision), and knows nothing of
-//! what the keys mean. Tombstones are entries like others until a compaction removes them.
+//! The tree treats keys as opaque bytes, never reads a clock, and allocates per key only for keys with several
+//! revisions. Tombstones are ordinary entries until a compaction removes them.
 
 mod bulk;
 mod check;
@@ -33,12 +33,12 @@ pub use self::range::Range;
 use self::sums::Sums;
 pub use self::sums::{Records, Totals};
 
-/// Where a range of keys ends.
+/// The upper bound of a key range.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum KeyEnd<'a> {
-    /// Before this key.
+    /// The range ends before this key.
     Before(&'a [u8]),
-    /// Behind the last key.
+    /// The range has no upper bound.
     Open,
 }
 
@@ -51,7 +51,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// A tree without entries.
+    /// Creates an empty tree.
     pub fn new() -> Self {
         Tree { root: Arc::new(Node::Leaf(Leaf::new())), sums: Sums::default(), len: 0 }
     }
@@ -59,7 +59,7 @@ impl Tree {
     /// Builds a tree with nearly full nodes.
     ///
     /// # Panics
-    /// If the keys do not strictly ascend.
+    /// If the keys are not strictly ascending.
     pub fn from_sorted<K: AsRef<[u8]>>(entries: impl IntoIterator<Item = (K, KeyEntry)>) -> Self {
         let mut builder = bulk::Builder::new();
         let mut len = 0;
@@ -71,17 +71,17 @@ impl Tree {
         Tree { root: node, sums, len }
     }
 
-    /// Number of entries, tombstones included.
+    /// Returns the number of entries, including tombstones.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is no entry at all, not even a tombstone.
+    /// Returns whether the tree has no entries, not even tombstones.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The entry of `key`; a deleted key may still have one.
+    /// Returns the entry for `key`. A deleted key may still have one.
     pub fn get(&self, key: &[u8]) -> Option<&KeyEntry> {
         let mut node = &*self.root;
         loop {
@@ -92,7 +92,7 @@ impl Tree {
         }
     }
 
-    /// Puts `entry` in the place of the former entry of `key`, which is returned.
+    /// Sets the entry for `key` and returns the previous one.
     pub fn insert(&mut self, key: &[u8], entry: KeyEntry) -> Option<KeyEntry> {
         let mut former = None;
         self.upsert(key, |present| {
@@ -102,7 +102,8 @@ impl Tree {
         former
     }
 
-    /// Replaces the entry of `key`, or makes one, in one descent: `make` gets the present entry and answers the new one.
+    /// Inserts or replaces the entry for `key` in one descent. `make` receives the current entry and returns the new
+    /// one.
     pub fn upsert(&mut self, key: &[u8], make: impl FnOnce(Option<KeyEntry>) -> KeyEntry) {
         let done = edit::upsert(&mut self.root, key, true, make);
         self.sums = self.sums - done.before + done.after;
@@ -114,7 +115,7 @@ impl Tree {
         }
     }
 
-    /// Calls `change` with the entry of `key`. None, and nothing copied, if there is no entry.
+    /// Calls `change` on the entry for `key`. Returns `None`, without copying any node, if there is no entry.
     pub fn update<R>(&mut self, key: &[u8], change: impl FnOnce(&mut KeyEntry) -> R) -> Option<R> {
         self.get(key)?;
         let (before, after, result) = edit::update(&mut self.root, key, change);
@@ -122,13 +123,13 @@ impl Tree {
         Some(result)
     }
 
-    /// Takes the entry of `key` out, history and all. (A delete by a client is an upsert of a tombstone instead.)
+    /// Removes the entry for `key` with its entire history. A client's delete upserts a tombstone instead.
     pub fn remove(&mut self, key: &[u8]) -> Option<KeyEntry> {
         self.get(key)?;
         let removed = edit::remove(&mut self.root, key);
         self.sums = self.sums - removed.sums();
         self.len -= 1;
-        // A root has two children or more before, so one at least is left.
+        // An inner root had at least two children before the removal, so at least one remains.
         while let Node::Inner(inner) = &*self.root
             && let [only] = inner.children.as_slice()
         {
@@ -137,34 +138,35 @@ impl Tree {
         Some(removed)
     }
 
-    /// The entries from `start` on up to `end`, tombstones included, in order; `.rev()` for the reverse. Finding both
-    /// ends is O(log n). An `end` at or before `start` makes an empty range.
+    /// Returns a double-ended iterator over the entries from `start` up to `end`, including tombstones. Finding both
+    /// ends takes O(log n). The range is empty if `end` is at or before `start`.
     pub fn range<'a>(&'a self, start: &[u8], end: KeyEnd<'_>) -> Range<'a> {
         Range::new(&self.root, start, end)
     }
 
-    /// All entries in order.
+    /// Iterates over all entries in order.
     pub fn iter(&self) -> Range<'_> {
         self.range(b"", KeyEnd::Open)
     }
 
-    /// All entries in order, leaf by leaf; what was read is let go of, so that a writer need not copy it any more.
+    /// Consumes the tree leaf by leaf, releasing each leaf once it is read so that the writer no longer has to copy it.
     pub fn into_leaves(self) -> Leaves {
         Leaves::new(self.root)
     }
 
-    /// Live keys in a range and the sum of their records. O(log n).
+    /// Returns the number of live keys in a range and the size of their records. O(log n).
     pub fn totals(&self, start: &[u8], end: KeyEnd<'_>) -> Totals {
         self.sum(start, end, self.sums.live, KeyEntry::totals, |child| child.sums.live)
     }
 
-    /// All revisions of the keys in a range and the sum of their records. O(log n), and slower than [`Tree::totals`]: it
-    /// looks at the histories of some keys.
+    /// Returns the number of revisions in a range and the size of their records. O(log n), but slower than
+    /// [`Tree::totals`] because it reads the histories of some keys.
     pub fn records(&self, start: &[u8], end: KeyEnd<'_>) -> Records {
         self.sum(start, end, self.sums.all, KeyEntry::records, |child| child.sums.all)
     }
 
-    /// The sum over a range, given that over all keys and how to have it of an entry and of what is below a child.
+    /// Computes a sum over a range. `all` is the sum for the entire tree, `of` gives an entry's value, and `below` a
+    /// child's.
     fn sum<S>(&self, start: &[u8], end: KeyEnd<'_>, all: S, of: fn(&KeyEntry) -> S, below: fn(&Child) -> S) -> S
     where
         S: Copy + Default + std::ops::Add<Output = S> + std::ops::Sub<Output = S> + std::iter::Sum,

@@ -1,8 +1,10 @@
-//! Write transactions. Each operation takes effect at once in the index and in the pending part of the log, so that
-//! later operations of the same transaction see it; nobody else can, before the next [`Store::view`].
+//! Implements write transactions.
 //!
-//! There is no rollback: what could refuse a transaction (compacted revisions, missing leases, full quota) is checked
-//! before its first write (contract TX-7), and the writes themselves cannot fail.
+//! Each operation immediately updates the index and the log's pending buffer, so later operations in the transaction
+//! see it. Other readers do not see it until the next [`Store::view`].
+//!
+//! There is no rollback. Everything that could reject a transaction, such as a compacted revision, a missing lease or
+//! the quota, is checked before its first write (contract TX-7), and the writes themselves cannot fail.
 
 use std::cell::Cell;
 
@@ -24,21 +26,21 @@ use crate::{
     tree::KeyEntry,
 };
 
-/// Keys of a range that are copied at a time while it is deleted.
+/// Number of keys copied at a time during a range delete.
 pub(crate) const COPIED_KEYS: usize = 1_000;
 
-/// A transaction under way.
+/// An open write transaction.
 ///
 /// # Panics
-/// If dropped without [`WriteTxn::commit`] once it wrote something, unless the log could not be read: then the store is of
-/// no use any more.
+/// If it is dropped after a write without [`WriteTxn::commit`], unless a read from the log failed. In that case, the
+/// store must not be used again.
 pub struct WriteTxn<'a> {
     store: &'a mut Store,
-    /// Revision the transaction began at; it writes at the next one.
+    /// The revision at which the transaction began. Its writes use the next one.
     begin: i64,
-    /// Operations written so far.
+    /// Number of operations written so far.
     written: i64,
-    /// It could not read what it needed: the store is as good as lost, and what is half written with it.
+    /// Set when a read from the log fails. The store, including any partial writes, is then unusable.
     broken: Cell<bool>,
 }
 
@@ -51,12 +53,12 @@ impl Store {
 }
 
 impl WriteTxn<'_> {
-    /// The revision its reads see: the one it began at, or its own once it changed anything (TX-8).
+    /// Returns the revision that reads see: the starting revision, or the transaction's own once it has written (TX-8).
     pub fn revision(&self) -> i64 {
         self.begin + i64::from(self.written > 0)
     }
 
-    /// Operations written so far.
+    /// Returns the number of operations written so far.
     pub fn written(&self) -> i64 {
         self.written
     }
@@ -65,22 +67,22 @@ impl WriteTxn<'_> {
         self.store.reading(self.revision())
     }
 
-    /// The present state of `key`, its own writes included.
+    /// Returns the current state of `key`, including this transaction's writes.
     pub fn get(&self, key: &[u8]) -> Option<KeyRevision> {
         self.reading().get(key, self.revision())
     }
 
-    /// Has payloads that will be read soon fetched from the disk, all at once.
+    /// Hints that the payloads at `locations` will be read soon, so that they load from disk in parallel.
     pub fn read_ahead(&self, locations: &[Location]) {
         locations.iter().for_each(|location| self.store.log.read_ahead(*location));
     }
 
-    /// The payload at a location this transaction came by.
+    /// Returns a copy of the payload at a location obtained from this transaction.
     pub fn read(&self, location: Location) -> Result<Bytes, LogError> {
         self.noted(self.store.log.read(location, |record| Bytes::copy_from_slice(record.payload)))
     }
 
-    /// Lends the payload at a location this transaction came by, as a KeyValue.
+    /// Decodes the payload at a location obtained from this transaction and passes it to `f`.
     pub fn look<R>(&self, location: Location, f: impl FnOnce(KeyValueRef<'_>) -> R) -> Result<R, LogError> {
         self.noted(self.store.log.read(location, |record| f(KeyValueRef::of_payload(record.payload))))
     }
@@ -90,24 +92,24 @@ impl WriteTxn<'_> {
         read
     }
 
-    /// Whether a range at `revision` would be refused: the check before the first write (TX-7).
+    /// Checks that a range at `revision` would be accepted. Call this before the first write (TX-7).
     pub fn check_revision(&self, revision: i64) -> Result<(), MvccError> {
         self.reading().resolve(revision).map(drop)
     }
 
-    /// Like [`View::range`](crate::View::range); sees its own writes.
+    /// Like [`View::range`](crate::View::range), but includes this transaction's writes.
     pub fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
         let totals = self.reading().range(query, out);
         self.broken.set(self.broken.get() || matches!(totals, Err(MvccError::Log(_))));
         totals
     }
 
-    /// The live keys from `key` to `end` (etcd's convention), in order.
+    /// Iterates in order over the live keys from `key` to `end`, using etcd's range convention.
     pub fn live<'b>(&'b self, key: &'b [u8], end: &'b [u8]) -> impl Iterator<Item = (&'b [u8], KeyRevision)> {
         self.reading().live(Bounds::new(key, end), self.revision())
     }
 
-    /// Writes one pair (KV-13) and returns where the pair it replaces lies.
+    /// Writes one pair (KV-13) and returns the location of the pair that it replaces.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) -> Option<Location> {
         let revision = self.next();
         let begin = self.begin;
@@ -140,8 +142,9 @@ impl WriteTxn<'_> {
         replaced
     }
 
-    /// Deletes the live keys from `key` to `end` (etcd's convention) in key order, each at a sub revision of its own,
-    /// and tells `deleted` each key with the location of its last pair (KV-17). Returns how many there were.
+    /// Deletes the live keys from `key` to `end`, using etcd's range convention, and returns their number. Keys are
+    /// deleted in order, each at its own sub revision, and passed to `deleted` with the location of their last pair
+    /// (KV-17).
     pub fn delete_range(&mut self, key: &[u8], end: &[u8], deleted: &mut dyn FnMut(&[u8], Location)) -> u64 {
         if end.is_empty() {
             let Some(live) = self.get(key) else { return 0 };
@@ -149,7 +152,7 @@ impl WriteTxn<'_> {
             return 1;
         }
         self.expect(self.reading().count(Bounds::new(key, end), self.revision()) as usize);
-        // Keys are copied before they are deleted: the index changes under an iteration otherwise.
+        // Copy the keys first, because the index cannot be modified during iteration.
         let (mut keys, mut found) = (Vec::new(), Vec::new());
         let mut next = key.to_vec();
         let before = self.written;
@@ -163,14 +166,15 @@ impl WriteTxn<'_> {
                 self.delete(&keys[key.clone()], *location, deleted);
             }
             let Some((last, _)) = found.get(COPIED_KEYS - 1) else { return (self.written - before) as u64 };
-            // The first key that can follow the last one.
+            // Resume at the immediate successor of the last key.
             next = [&keys[last.clone()], &[0]].concat();
             keys.clear();
             found.clear();
         }
     }
 
-    /// Makes room for the events of so many more changes: growing by and by costs more than the changes, if they are many.
+    /// Reserves capacity for the events of `changes` more changes. For large transactions, growing incrementally would
+    /// cost more than the changes themselves.
     pub fn expect(&mut self, changes: usize) {
         self.store.events.reserve(changes);
     }
@@ -181,7 +185,7 @@ impl WriteTxn<'_> {
         let begin = self.begin;
         let Store { log, index, arena, events, sum, .. } = &mut *self.store;
         let start = encode_delete(arena, key, revision.main);
-        // The tombstone's payload is the KeyValue of the key alone: the event's without its last field.
+        // A tombstone's payload is a KeyValue with only the key, which is the event's KeyValue without its last field.
         let payload = &arena[start..key_range(start, key.len()).end];
         let location = log.append(revision, true, &[payload]);
         *sum = sum.wrapping_add(record_hash(revision, true, payload));
@@ -196,8 +200,8 @@ impl WriteTxn<'_> {
         deleted(key, last);
     }
 
-    /// Ends the transaction: appends its events to `events` and returns the store's revision, one higher if anything
-    /// was written (TX-10, KV-20).
+    /// Commits the transaction and appends its events to `events`. Returns the store's revision, which is incremented
+    /// only if the transaction wrote something (TX-10, KV-20).
     pub fn commit(mut self, events: &mut Vec<EventRec>) -> i64 {
         let revision = self.revision();
         if events.is_empty() {
@@ -215,7 +219,7 @@ impl WriteTxn<'_> {
     }
 }
 
-/// Takes the event that was just encoded out of the arena. The buffer is shared, not copied.
+/// Splits the most recently encoded event off the arena without copying it.
 fn cut_event(
     arena: &mut BytesMut,
     payload: usize,

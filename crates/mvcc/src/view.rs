@@ -1,5 +1,7 @@
-//! A consistent snapshot for readers on any thread: the index root, the flushed log, and the revisions that go
-//! with them. Never blocks the writer and is never blocked by it.
+//! Provides consistent snapshots of the store for readers on any thread.
+//!
+//! A view consists of an immutable index root, the flushed log and their revisions. Readers and the writer never block
+//! each other.
 
 use std::sync::Arc;
 
@@ -15,18 +17,18 @@ use crate::{
     tree::{Totals, Tree},
 };
 
-/// What looking at a key of the index counts for in [`View::weight`].
+/// The cost in bytes that [`View::weight`] assigns to examining one key in the index.
 const KEY_BYTES: u64 = 64;
 
-/// The store at one revision. Cloning takes a few reference counts; holding a view keeps the index nodes and the
-/// segment files of its moment.
+/// The store at one revision. Cloning increments a few reference counts. A view keeps its index nodes and segment files
+/// alive.
 #[derive(Clone)]
 pub struct View {
     pub(crate) index: Tree,
     pub(crate) log: LogReader,
     pub(crate) current: i64,
     pub(crate) compacted: i64,
-    /// Hashes of the last compactions, answered as long as they are kept (contract D-4).
+    /// Hashes of the most recent compactions, which are served while they are retained (contract D-4).
     pub(crate) hashes: Arc<[HashKv]>,
 }
 
@@ -35,19 +37,19 @@ pub struct View {
 pub struct HashKv {
     /// CRC32C.
     pub hash: u32,
-    /// The revision hashed up to.
+    /// The highest revision included in the hash.
     pub hash_revision: i64,
-    /// The watermark hashed from, -1 if the store was never compacted.
+    /// The compaction watermark, or -1 if the store was never compacted.
     pub compact_revision: i64,
 }
 
 impl View {
-    /// The revision of this snapshot; an empty store is at 1 (KV-19).
+    /// Returns the revision of this snapshot. An empty store is at 1 (KV-19).
     pub fn revision(&self) -> i64 {
         self.current
     }
 
-    /// The compaction watermark: revisions below it are gone. -1 if the store was never compacted.
+    /// Returns the compaction watermark, below which revisions are unreadable, or -1 if the store was never compacted.
     pub fn compacted(&self) -> i64 {
         self.compacted
     }
@@ -56,14 +58,14 @@ impl View {
         Reading { index: &self.index, source: &self.log, current: self.current, compacted: self.compacted }
     }
 
-    /// Appends the fields kvs (2), more (3) and count (4) of the `RangeResponse` to `out` (KV-1 to KV-7). After an
-    /// error `out` is as it was.
+    /// Appends the `RangeResponse` fields `kvs` (2), `more` (3) and `count` (4) to `out` (KV-1 to KV-7). On error,
+    /// `out` is unchanged.
     pub fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
         self.reading().range(query, out)
     }
 
-    /// About as many bytes as the answer to `query` reads, each key that is looked at counted as [`KEY_BYTES`]. What a span
-    /// held at another revision is known only once it is read: `u64::MAX`. O(log n).
+    /// Estimates the number of bytes that `query` reads, counting [`KEY_BYTES`] for each key examined. Returns
+    /// `u64::MAX` for a span at another revision, whose size is unknown until it is read. O(log n).
     pub fn weight(&self, query: &RangeQuery<'_>) -> u64 {
         let (start, end) = match query.bounds() {
             Bounds::Single(key) => return self.index.get(key).map_or(0, |entry| u64::from(entry.location().len)),
@@ -85,14 +87,14 @@ impl View {
         query.fetch_limit().map_or(keys, |limit| keys.min(limit)) * KEY_BYTES + bytes / keys.max(1) * read
     }
 
-    /// The state of `key` at `revision` (0 or less: the latest), from the index alone.
+    /// Returns the state of `key` at `revision` (the latest if 0 or less), using only the index.
     pub fn get(&self, key: &[u8], revision: i64) -> Result<Option<KeyRevision>, MvccError> {
         let reading = self.reading();
         let at = reading.resolve(revision)?;
         Ok(reading.get(key, at))
     }
 
-    /// The encoded KeyValue of `key` at `revision` (0 or less: the latest).
+    /// Returns the encoded KeyValue of `key` at `revision` (the latest if 0 or less).
     pub fn kv(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>, MvccError> {
         match self.get(key, revision)? {
             Some(live) => Ok(Some(self.at(live.location)?)),
@@ -100,10 +102,10 @@ impl View {
         }
     }
 
-    /// The encoded KeyValue a change replaced, for `prev_kv`: looked up at mod_revision - 1, absent for creations and
-    /// once that revision is compacted (W-9).
+    /// Returns the encoded KeyValue at `mod_revision - 1`, for an event's `prev_kv`. Returns `None` if the event
+    /// created the key or that revision is compacted (W-9).
     pub fn previous(&self, event: &EventRec) -> Result<Option<Bytes>, LogError> {
-        // The key may have been there before, and deleted in the same transaction.
+        // The key may have existed at the previous revision and been deleted earlier in the same transaction.
         if event.creates {
             return Ok(None);
         }
@@ -114,17 +116,18 @@ impl View {
         }
     }
 
-    /// The payload at a location that came from this view.
+    /// Returns the payload at a location obtained from this view.
     pub fn at(&self, location: Location) -> Result<Bytes, LogError> {
         self.log.read(location, |record| Bytes::copy_from_slice(record.payload))
     }
 
-    /// The keys from `key` to `end` (etcd's convention) alive at this view's revision, in order.
+    /// Iterates in order over the live keys from `key` to `end`, using etcd's range convention.
     pub fn live<'a>(&'a self, key: &'a [u8], end: &'a [u8]) -> impl Iterator<Item = (&'a [u8], KeyRevision)> {
         self.reading().live(Bounds::new(key, end), self.current)
     }
 
-    /// Live keys and their payload bytes from `key` to `end` (etcd's convention) at this view's revision. O(log n).
+    /// Returns the number and payload size of the live keys from `key` to `end`, using etcd's range convention. O(log
+    /// n).
     pub fn totals(&self, key: &[u8], end: &[u8]) -> Totals {
         match Bounds::new(key, end) {
             Bounds::Span(start, end) => self.index.totals(start, end),

@@ -1,4 +1,4 @@
-//! Lists against a plain vector, and deep ones.
+//! Compares revision lists with a plain vector, and tests very long lists.
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn revision(main: i64, sub: i64) -> KeyRevision {
     }
 }
 
-/// Main revisions 3, 6, 9 ...
+/// Builds a list with main revisions 3, 6, 9 and so on.
 fn list(count: i64) -> Arc<Past> {
     let list = (1..=count).fold(None, |list, n| Some(Past::push(list, revision(3 * n, 0))));
     list.expect("count is positive")
@@ -74,7 +74,7 @@ fn an_older_revision_is_refused() {
 fn a_million_revisions_drop_in_a_small_stack() {
     let drop_all = || {
         let full = list(1_000_000);
-        // A second list shares the tail: the first drop must stop there and leave it sound.
+        // A second list shares the tail, so the first drop must stop there and leave it intact.
         let shared = Past::push(full.older().cloned(), revision(9_000_000, 0));
         drop(full);
         assert_eq!(shared.count(), 1_000_000);

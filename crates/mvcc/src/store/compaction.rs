@@ -1,18 +1,22 @@
-//! Compaction: a watermark that moves at once, and a pass behind it that forgets at its own pace.
+//! Implements compaction as a watermark that moves immediately and an incremental pass that removes old revisions.
 //!
-//! Moving the watermark to C makes everything below C unreadable; nothing else happens then. The pass walks the
-//! records of [finished, C] in revision order, in slices on the writer's thread, and trims the key of each: what a
-//! compaction at C drops (contract D-1) leaves the index, then the record leaves the log's count of live bytes and
-//! the record sum. The file space comes back when segments are rewritten (see `rewrite`).
+//! Moving the watermark to C only makes revisions below C unreadable. The pass then walks the records in the window
+//! [finished, C] in revision order, in slices on the writer's thread, and trims each record's key. The revisions that a
+//! compaction at C drops (contract D-1) are removed first from the index, and then from the log's live bytes and the
+//! record sum. Disk space is reclaimed when segments are rewritten (see `rewrite`).
 //!
-//! Why walking that window is enough: a record at or below C must go if a newer record of its key, also at or below
-//! C, replaces it, or if it is a tombstone below C. Either the record itself lies in the window, or it is older; then
-//! the earlier passes kept it, so it is the newest of its key at `finished`, and its replacement lies in the window.
-//! Only a tombstone exactly at `finished` was kept for no other reason than its place, and the window begins there.
+//! Walking that window is sufficient. A record at or below C must be dropped if a newer record of its key at or below C
+//! supersedes it, or if it is a tombstone below C. If the record is older than the window, earlier passes kept it, so
+//! it is its key's newest record at `finished` and the superseding record is in the window. The only other record that
+//! earlier passes keep is a tombstone exactly at `finished`, which is why the window includes that revision.
 //!
-//! Invariants: `finished <= watermark`. A record is in the index, or in the garbage queue, or gone. The sum of dropped
-//! hashes leaves the record sum only when a pass is through, so that the sum always belongs to a finished watermark.
-//! A checkpoint in the middle holds index, queue and cursor as they were then, so the pass goes on where it was.
+//! # Invariants
+//!
+//! - `finished <= watermark`.
+//! - Every record is in the index, in the garbage queue, or released.
+//! - Dropped hashes are subtracted from the record sum only when a pass finishes, so the sum always corresponds to a
+//!   finished watermark.
+//! - A checkpoint taken during a pass captures the index, queue and cursor, so the pass resumes where it left off.
 
 use std::ops::ControlFlow;
 
@@ -22,20 +26,20 @@ use cetera_storage::{revision::Revision, revlog::LogError};
 use super::Store;
 use crate::{encode::key_of_payload, hash::record_hash};
 
-/// Bytes of records that a slice reads at most, and one record: values may be large, and everything else waits for it.
+/// A slice reads at most this many bytes plus one record, because values can be large and a slice blocks the writer.
 const SLICE_BYTES: u64 = 1 << 20;
 
-/// Revisions of the histories that a slice copies or walks through, and one history: keys may have a long one.
+/// A slice copies or traverses at most this many revisions plus one key's history, because histories can be long.
 pub(crate) const SLICE_REVISIONS: usize = 1 << 16;
 
-/// How far forgetting has come.
+/// The progress of compaction.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Compaction {
-    /// Reads below are refused. -1 = never compacted.
+    /// Reads below this revision are rejected. -1 if the store was never compacted.
     pub(crate) watermark: i64,
-    /// The index and the record sum are those of a compaction here. -1 = none yet.
+    /// The target of the last finished pass, which the index and record sum reflect. -1 if there was none.
     pub(crate) finished: i64,
-    /// The pass under way.
+    /// The pass in progress.
     pub(crate) pass: Option<Pass>,
     /// Sum of the hashes of the records dropped since `finished`.
     pub(crate) dropped: u64,
@@ -43,9 +47,9 @@ pub(crate) struct Compaction {
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Pass {
-    /// The watermark this pass makes true.
+    /// The watermark that this pass compacts to.
     pub(crate) target: i64,
-    /// First record not yet visited; None once the window is walked and only the queue is left.
+    /// The next record to visit, or `None` if the walk is complete and only the garbage queue remains.
     pub(crate) next: Option<Revision>,
 }
 
@@ -56,16 +60,17 @@ impl Default for Compaction {
 }
 
 impl Store {
-    /// The watermark up to which space has been given back; equal to [`Store::compacted`] when no pass is due.
+    /// Returns the watermark of the last finished pass. Equals [`Store::compacted`] when no pass is pending.
     pub fn compaction_finished(&self) -> i64 {
         self.compaction.finished
     }
 
-    /// One slice of the pass: visits or drops about `max_records` records, fewer if they are large. Returns whether
-    /// there is more to do. After an error the pass can be taken up again.
+    /// Runs one slice of the pass, visiting or dropping about `max_records` records, or fewer if they are large.
+    /// Returns whether work remains. The pass can be resumed after an error.
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {
         let more = self.go_on(max_records)?;
-        // The pass has just read the others. Waited for one by one, these would hold everybody up for as long as the disk takes.
+        // Read ahead the garbage that precedes the window; the pass has just read the rest. Faulting these records in
+        // one at a time would block the writer on the disk.
         let mut bytes = 0;
         for location in self.garbage.written_before(self.compaction.finished, max_records) {
             self.log.read_ahead(location);
@@ -100,7 +105,7 @@ impl Store {
         Ok(self.compaction.watermark > self.compaction.finished)
     }
 
-    /// Trims the keys of up to `max_records` records from `from` on; returns where to go on.
+    /// Trims the keys of up to `max_records` records starting at `from`. Returns the revision at which to resume.
     fn visit(&mut self, target: i64, from: Revision, max_records: usize) -> Result<Option<Revision>, LogError> {
         self.log.flush()?;
         let mut keys = Vec::new();
@@ -130,7 +135,7 @@ impl Store {
         Ok(next)
     }
 
-    /// Returns how many revisions it copied: those that stay.
+    /// Trims one key. Returns the number of surviving revisions, which had to be copied.
     fn trim(&mut self, key: &[u8], target: i64) -> usize {
         if !self.index.get(key).is_some_and(|entry| entry.needs_trim(target)) {
             return 0;
@@ -148,7 +153,7 @@ impl Store {
         copied
     }
 
-    /// Takes up to `max_records` queued records out of the log's live bytes and, for the pass's end, the record sum.
+    /// Releases up to `max_records` queued records from the log, and accumulates their hashes for the end of the pass.
     pub(crate) fn drop_garbage(&mut self, max_records: usize) -> Result<usize, LogError> {
         let (mut count, mut bytes) = (0, 0);
         while count < max_records

@@ -1,14 +1,15 @@
-//! Following the revision log when it rewrites its segments (see `cetera_storage::revlog`): which records live on, and
-//! where the index finds them afterwards.
+//! Connects the index to segment rewrites (see `cetera_storage::revlog`): it decides which records are live, and
+//! updates their locations afterward.
 //!
 //! ```text
-//! plan_rewrite -> StoreRewrite::run (background) -> install_rewrite -> rewrite_step until it says no
+//! plan_rewrite -> StoreRewrite::run (background) -> install_rewrite -> rewrite_step until it returns false
 //! ```
 //!
-//! A record lives if the index or the garbage queue refers to it. The rewrite asks snapshots of both taken at the
-//! plan; records that die between that and the step that visits them were copied in vain, and their copies are released
-//! then. Queued garbage is read once more, for the record sum: so the queue is emptied before the old segments are
-//! given up, and what is in it moves too, for a checkpoint in the meantime names the new segments only.
+//! A record is live if the index or the garbage queue refers to it. The rewrite consults snapshots of both, taken when
+//! it was planned. If a record becomes garbage before `rewrite_step` visits it, that step releases the unneeded copy.
+//!
+//! Queued garbage must be read once more for the record sum, so the queue is drained before the old segments are given
+//! up. Queued records are also copied, because a checkpoint taken in the meantime lists only the new segments.
 
 use cetera_storage::{
     revision::Revision,
@@ -22,17 +23,17 @@ use crate::{
     tree::{KeyEntry, Tree},
 };
 
-/// A rewrite the index is following.
+/// The progress of updating the index after a rewrite.
 pub(crate) struct Moving {
     pub(crate) relocation: Relocation,
-    /// Moves visited so far.
+    /// Number of moves visited so far.
     next: usize,
-    /// Of each move whether the index took the new location. It may have done so before the move's turn came, with
-    /// another record of the key; what becomes of the record then is no longer this module's business.
+    /// For each move, whether the index has taken the new location. This can happen before the move is visited, along
+    /// with another record of the same key. From then on, this module is not responsible for releasing the record.
     taken: Vec<bool>,
 }
 
-/// A rewrite to be run on a background thread. Holds a snapshot of the index meanwhile.
+/// A rewrite to run on a background thread. It holds a snapshot of the index until it finishes.
 pub struct StoreRewrite {
     plan: RewritePlan,
     index: Tree,
@@ -40,7 +41,7 @@ pub struct StoreRewrite {
 }
 
 impl StoreRewrite {
-    /// Copies the records the index refers to and makes the copies durable. Blocks on the disk.
+    /// Copies the live records and makes the copies durable. Blocks on disk I/O.
     pub fn run(self) -> Result<RewriteDone, LogError> {
         let StoreRewrite { plan, index, garbage } = self;
         let mut garbage: Vec<_> = garbage.iter().collect();
@@ -54,7 +55,7 @@ impl StoreRewrite {
 }
 
 impl Store {
-    /// A rewrite, if one is worth its cost and none is under way. `max_bytes` bounds what it reads.
+    /// Plans a rewrite that reads at most about `max_bytes`, if one is worthwhile and none is in progress.
     pub fn plan_rewrite(&mut self, max_bytes: u64) -> Option<StoreRewrite> {
         if self.moving.is_some() {
             return None;
@@ -68,16 +69,16 @@ impl Store {
         self.log.set_short_of_room(short);
     }
 
-    /// Takes a finished rewrite in. The index follows in [`Store::rewrite_step`]s.
+    /// Installs a finished rewrite. Call [`Store::rewrite_step`] to update the index.
     pub fn install_rewrite(&mut self, done: RewriteDone) {
-        assert!(self.moving.is_none(), "a rewrite is installed while another is being followed");
+        assert!(self.moving.is_none(), "the previous rewrite's relocation has not finished");
         let relocation = self.log.install_rewrite(done);
         let taken = vec![false; relocation.len()];
         self.moving = Some(Moving { relocation, next: 0, taken });
     }
 
-    /// Follows the moves of about `max_records` records. Returns whether there is more to do; until there is not, the
-    /// old segments stay.
+    /// Updates the index for about `max_records` moved records. Returns whether work remains. The old segments are kept
+    /// until it returns false.
     pub fn rewrite_step(&mut self, max_records: usize) -> Result<bool, LogError> {
         let Some(mut moving) = self.moving.take() else { return Ok(false) };
         let relocation = moving.relocation.clone();
@@ -113,7 +114,7 @@ impl Store {
         Ok(false)
     }
 
-    /// Returns how many revisions it walked through.
+    /// Applies one move to the index. Returns the number of revisions traversed.
     fn follow(&mut self, moving: &mut Moving, moved: Moved) -> Result<usize, LogError> {
         let Moving { relocation, taken, .. } = moving;
         let mut scratch = Vec::new();
@@ -122,7 +123,7 @@ impl Store {
         let count = self.index.get(key).map_or(0, KeyEntry::count);
         match self.index.get(key).and_then(|entry| location_of(entry, moved.revision)) {
             Some(location) if location == moved.old => {
-                // All records of the key at once: one by one, a long history would be copied once for each.
+                // Relocate all of the key's records at once. Doing it one at a time would copy a long history for each.
                 self.index.update(key, |entry| {
                     entry.relocate(&mut |_, old| {
                         let (number, new) = relocation.find(old)?;
@@ -131,7 +132,9 @@ impl Store {
                     })
                 });
             }
-            Some(location) => panic!("{:?} moved from elsewhere, to {location:?}", moved.revision),
+            Some(location) => {
+                panic!("index has unexpected location {location:?} for moved record {:?}", moved.revision)
+            }
             None => {
                 self.log.release(moved.new);
                 return Ok(0);
@@ -140,14 +143,14 @@ impl Store {
         Ok(count)
     }
 
-    /// Unlinks the segments that were replaced and that `durable`, the manifest of the oldest checkpoint recovery may
-    /// still use, does not name. Returns the files removed.
+    /// Unlinks the replaced segments that `durable` does not list, and returns their names. `durable` must be the
+    /// manifest of the oldest checkpoint that recovery may still use.
     pub fn remove_retired(&mut self, durable: &LogManifest) -> Result<Vec<String>, LogError> {
         self.log.remove_retired(durable)
     }
 }
 
-/// Where the index finds the record of exactly `revision`.
+/// Returns the location of the record with exactly this `revision`.
 fn location_of(entry: &KeyEntry, revision: Revision) -> Option<Location> {
     let newest = entry.revision_at(revision.main)?;
     if newest.modified == revision {
@@ -156,7 +159,7 @@ fn location_of(entry: &KeyEntry, revision: Revision) -> Option<Location> {
     if newest.modified.main < revision.main {
         return None;
     }
-    // A key written more than once by one transaction: rare enough to walk.
+    // One transaction wrote the key more than once. This is rare enough for a linear search.
     entry
         .revisions()
         .skip_while(|found| found.modified > revision)

@@ -1,4 +1,4 @@
-//! One rule at a time.
+//! Tests the store's rules individually.
 
 use bytes::BytesMut;
 use cetera_proto::{etcdserverpb::RangeResponse, mvccpb};
@@ -72,7 +72,7 @@ fn a_transaction_reads_its_own_writes_and_nobody_else_does() {
 fn a_long_range_is_deleted_whole_in_order_and_not_beyond_its_end() {
     for count in [COPIED_KEYS - 1, COPIED_KEYS, COPIED_KEYS + 1, 2 * COPIED_KEYS, 2 * COPIED_KEYS + 7] {
         let mut store = empty_store(1 << 20);
-        // Each but the first follows the one before it at once, as nothing could lie between them.
+        // Each key is the immediate successor of the previous one, so no key can sort between them.
         let keys: Vec<Vec<u8>> = (0..count).map(|at| [&b"k"[..], &vec![0; at]].concat()).collect();
         write(&mut store, |txn| {
             for key in &keys {
@@ -208,8 +208,8 @@ fn a_transaction_that_wrote_must_be_committed() {
     store.begin().put(b"k", b"v", 0);
 }
 
-/// All revisions of a key move with the first one that a rewrite's follower meets. What a compaction drops of them before
-/// it comes to them leaves the count of live bytes once.
+/// All revisions of a key are relocated along with the first one visited. If a compaction drops one before its own move
+/// is visited, it must be subtracted from the live bytes only once.
 #[test]
 fn a_record_that_moved_ahead_and_died_is_counted_once() {
     let mut store = empty_store(2_048);
@@ -226,8 +226,8 @@ fn a_record_that_moved_ahead_and_died_is_counted_once() {
     }
     put(&mut store, "last");
     store.view().unwrap();
-    // As after a compaction that took the others and left the history of "long", which needs many more segments to come
-    // about by itself.
+    // Simulate a compaction that drops the other keys but keeps the history of "long". Reaching this state naturally
+    // would take many more segments.
     let index = store.index.clone();
     for (key, entry) in index.iter().filter(|(key, _)| key.starts_with(b"other/")) {
         store.index.remove(key);
@@ -250,7 +250,7 @@ fn a_record_that_moved_ahead_and_died_is_counted_once() {
     assert_eq!(store.log.live_bytes(), live(&store));
 }
 
-/// Else one slice would hold everything up for seconds.
+/// Without this limit, one slice could block the writer for seconds.
 #[test]
 fn a_slice_of_compaction_copies_few_long_histories() {
     const REVISIONS: usize = SLICE_REVISIONS * 2 / 3;
@@ -300,7 +300,7 @@ fn a_range_weighs_what_it_reads() {
     near(&RangeQuery { key: &[b'k', 7], end: b"", ..all }, 1_000);
     near(&RangeQuery { end: b"", ..all }, 0);
     near(&RangeQuery { key: b"l", end: b"m", ..all }, 0);
-    // This looks at every key, whatever the limit.
+    // This query examines every key, regardless of the limit.
     near(&RangeQuery { limit: 10, sort_order: SortOrder::Descend, ..all }, 16_400);
     let by_value = RangeQuery { limit: 10, keys_only: true, sort_target: SortTarget::Value, ..all };
     near(&RangeQuery { sort_order: SortOrder::Descend, ..by_value }, 106_400);

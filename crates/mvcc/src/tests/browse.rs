@@ -1,4 +1,4 @@
-//! Folders, searches and changes, beside what a walk over all keys finds.
+//! Compares folder listings, searches and change lists with a brute-force scan of all keys.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use cetera_rng::Rng;
 use super::{empty_store, finish_compaction, write};
 use crate::{Child, Needle, View};
 
-/// All children, page by page.
+/// Lists all children, page by page.
 fn children(view: &View, prefix: &[u8], delimiter: &[u8], page: usize) -> Vec<Child> {
     let mut found: Vec<Child> = Vec::new();
     loop {
@@ -20,7 +20,7 @@ fn children(view: &View, prefix: &[u8], delimiter: &[u8], page: usize) -> Vec<Ch
     }
 }
 
-/// The same by looking at every key: name, whether it is a prefix, and how many keys it stands for.
+/// Lists the children by brute force. Returns each one's name, whether it is a prefix, and its number of keys.
 fn walked(keys: &[Vec<u8>], prefix: &[u8], delimiter: &[u8]) -> Vec<(Vec<u8>, bool, u64)> {
     let folder = |key: &[u8], from: usize| {
         let at = key[from..].windows(delimiter.len().max(1)).position(|part| part == delimiter)?;
@@ -100,7 +100,7 @@ fn the_changes_of_a_key_are_those_that_can_be_read() {
     put(&mut store, b"3");
     write(&mut store, |txn| _ = txn.delete_range(b"k", b"", &mut |_, _| {}));
     put(&mut store, b"5");
-    // Of one transaction the last counts.
+    // Only the last change in a transaction is reported.
     write(&mut store, |txn| {
         txn.delete_range(b"k", b"", &mut |_, _| {});
         txn.put(b"k", b"6", 0);
@@ -116,7 +116,7 @@ fn the_changes_of_a_key_are_those_that_can_be_read() {
         changes
     };
     assert_eq!(changes(&mut store), [(7, 2), (6, 1), (5, 1), (4, 0), (3, 2), (2, 1)]);
-    // The one that holds at the compaction stays, and can be read there.
+    // The revision that is current at the watermark is kept, and can be read there.
     for (at, kept) in [(3, 5), (4, 3), (6, 2)] {
         store.compact(at).expect("a newer revision");
         assert_eq!(changes(&mut store).len(), kept, "before the background has passed");

@@ -1,4 +1,4 @@
-//! Folders with what is kept in them, beside what a walk over all keys finds.
+//! Compares storage usage by folder with a brute-force scan of all keys.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::{Folder, View};
 
 type Entry = (Vec<u8>, Totals, Records);
 
-/// All folders, page by page, behind the one that holds them.
+/// Lists the enclosing folder and then all folders within it, page by page.
 fn folders(view: &View, at: (&[u8], &[u8]), depth: usize, most: (usize, usize)) -> Vec<Folder> {
     let mut found = vec![view.folders(at, depth, b"", most).total];
     let mut after = Vec::new();
@@ -24,7 +24,7 @@ fn folders(view: &View, at: (&[u8], &[u8]), depth: usize, most: (usize, usize)) 
     }
 }
 
-/// The same by looking at every key.
+/// Computes the same listing by brute force.
 struct Walk<'a> {
     delimiter: &'a [u8],
     depth_max: usize,
@@ -129,7 +129,7 @@ fn folders_are_those_of_a_walk_over_all_keys_and_their_history() {
     }
 }
 
-/// What deletions leave behind is where space goes, until it is compacted.
+/// Deleted keys use space until their history is compacted.
 #[test]
 fn folders_without_a_live_key_are_told_while_their_history_is_kept() {
     let mut store = empty_store(1 << 20);

@@ -1,11 +1,11 @@
-//! HashKV against values recorded from a real etcd (testdata/hashkv-*.txt).
+//! Compares HashKV with values recorded from a real etcd (testdata/hashkv-*.txt).
 
 use std::sync::Arc;
 
 use super::{empty_store, finish_compaction, write};
 use crate::{HashKv, MvccError, Store, WriteTxn};
 
-/// When the background pass runs, and how far: the answers must not depend on it.
+/// How far the background pass runs. The hashes must not depend on this.
 #[derive(Copy, Clone, PartialEq)]
 enum Pass {
     Never,
@@ -33,7 +33,7 @@ fn answer(result: Result<HashKv, MvccError>) -> String {
     }
 }
 
-/// Runs a recorded history; returns how many hashes were compared.
+/// Replays a recorded history and returns the number of hashes compared.
 fn replay(script: &str, pass: Pass) -> usize {
     let mut store: Store = empty_store(4096);
     let mut compared = 0;
@@ -63,7 +63,7 @@ fn replay(script: &str, pass: Pass) -> usize {
                 };
                 assert_eq!(got, want, "line {}: {command}", number + 1);
             }
-            // The hashes of past compactions are in etcd's memory only.
+            // etcd keeps the hashes of past compactions only in memory.
             ["restart"] => store.hashes = Arc::default(),
             _ => {
                 write(&mut store, |txn| {

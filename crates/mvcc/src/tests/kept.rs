@@ -1,4 +1,4 @@
-//! Records that a compaction leaves: the same before its pass, in the middle, and when it is through.
+//! Tests that the surviving records are the same before, during and after a compaction pass.
 
 use std::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use crate::{KeptRecords, Store, View};
 
 type Kept = Vec<(Revision, bool, Vec<u8>)>;
 
-/// One round, in steps of all lengths.
+/// Runs one traversal in steps of random length.
 fn round(records: &mut KeptRecords, rng: &mut Rng) -> Kept {
     let mut all = Vec::new();
     loop {
@@ -33,7 +33,7 @@ fn kept(view: View, rng: &mut Rng) -> Kept {
     first
 }
 
-/// What is in the index once all passes are through.
+/// Returns the records in the index after all passes have finished.
 fn indexed(store: &mut Store) -> Kept {
     let view = store.view().unwrap();
     let mut all = Vec::new();

@@ -1,7 +1,7 @@
-//! The store against a naive one: a map from keys to all their revisions, kept forever.
+//! Compares the store with a naive model that keeps all revisions of all keys forever.
 //!
-//! Each seed runs a random history with compactions, background passes cut into slices, segment rewrites that overlap
-//! with writes, checkpoints, power failures and recoveries by replay. Every answer is compared byte by byte.
+//! Each seed runs a random history with compactions, sliced background passes, segment rewrites that overlap with
+//! writes, checkpoints, power failures and recovery by replay. Every response is compared byte for byte.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -29,7 +29,7 @@ struct Change {
 }
 
 impl Change {
-    /// The record's payload.
+    /// Returns the record's payload.
     fn payload(&self) -> Vec<u8> {
         if self.tombstone {
             mvccpb::KeyValue { key: self.kv.key.clone(), ..Default::default() }.encode_to_vec()
@@ -50,7 +50,7 @@ enum Op {
     Delete(Vec<u8>, Vec<u8>),
 }
 
-/// What recovery replays.
+/// A log entry that recovery replays.
 #[derive(Clone, Debug)]
 enum Entry {
     Txn(Vec<Op>),
@@ -77,7 +77,7 @@ impl Model {
         Model { current: 1, compacted: -1, keys: BTreeMap::new() }
     }
 
-    /// The newest change of a key at `revision`, tombstones included.
+    /// Returns a key's newest change at `revision`, including tombstones.
     fn newest(changes: &[Change], revision: i64) -> Option<&Change> {
         changes.iter().rev().find(|change| change.revision.main <= revision)
     }
@@ -87,7 +87,7 @@ impl Model {
         found.filter_map(|(_, changes)| Self::newest(changes, revision)).filter(|newest| !newest.tombstone).collect()
     }
 
-    /// Applies a transaction; returns its changes in order.
+    /// Applies a transaction and returns its changes in order.
     fn apply(&mut self, ops: &[Op]) -> Vec<Change> {
         let main = self.current + 1;
         let mut written: Vec<Change> = Vec::new();
@@ -128,14 +128,14 @@ impl Model {
         written
     }
 
-    /// All changes in revision order.
+    /// Returns all changes in revision order.
     fn history(&self) -> Vec<&Change> {
         let mut all: Vec<_> = self.keys.values().flatten().collect();
         all.sort_by_key(|change| change.revision);
         all
     }
 
-    /// What a store keeps whose compaction at `watermark` is finished.
+    /// Returns the changes that survive a finished compaction at `watermark`.
     fn retained(&self, watermark: i64) -> Vec<&Change> {
         let kept = |change: &&Change| {
             let newest = Self::newest(&self.keys[&change.kv.key[..]], watermark).map(|newest| newest.revision);
@@ -173,7 +173,7 @@ impl Model {
                 && (filters[2] == 0 || kv.create_revision >= filters[2])
                 && (filters[3] == 0 || kv.create_revision <= filters[3])
         });
-        // Descending as etcd does it: the ascending order's comparison turned round, ties left as they are.
+        // Sort in descending order as etcd does: reverse the comparison and leave ties in place.
         kvs.sort_by(|a, b| {
             let (a, b) = if query.sort_order == SortOrder::Descend { (b, a) } else { (a, b) };
             match query.sort_target {
@@ -197,7 +197,7 @@ impl Model {
         Ok(RangeResponse { header: None, kvs, more, count })
     }
 
-    /// etcd's HashKV, by its keep-set.
+    /// Computes HashKV with a keep-set, as etcd does.
     fn hash_kv(&self, revision: i64) -> u32 {
         let keep =
             |at: i64| -> Vec<Revision> { self.live(b"\0", b"\0", at).iter().map(|change| change.revision).collect() };
@@ -236,7 +236,7 @@ impl ChunkSink for Chunks {
 struct Durable {
     chunks: Vec<(u8, Vec<u8>)>,
     manifest: LogManifest,
-    /// Entries it contains.
+    /// Number of entries that it covers.
     applied: usize,
 }
 
@@ -288,7 +288,7 @@ impl World {
     }
 
     fn key(&mut self) -> Vec<u8> {
-        // Low numbers come often, high ones live long.
+        // Low-numbered keys change often, and high-numbered keys rarely.
         let bound = self.random.below(90) + 1;
         let number = self.random.below(bound);
         match number {
@@ -306,7 +306,7 @@ impl World {
         }
     }
 
-    /// A transaction as the API lets it through: no key is put twice, or put and covered by a delete (TX-3).
+    /// Generates a transaction that the API accepts: no key is put twice, or both put and covered by a delete (TX-3).
     fn ops(&mut self) -> Vec<Op> {
         let mut written: Vec<Vec<u8>> = Vec::new();
         let mut deleted: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
@@ -484,7 +484,7 @@ impl World {
         }
     }
 
-    /// The sum, the index and the live bytes are those of the finished watermark, whatever is under way.
+    /// Checks that the sum, index and live bytes match the finished watermark, whatever work is in progress.
     fn check_accounts(&mut self) {
         self.store.check_invariants();
         let (sum, finished) = self.store.hash_sum();
@@ -541,7 +541,8 @@ impl World {
         }
     }
 
-    /// Power failure: what was not synced is lost or torn; the newest checkpoint and the entries behind it come back.
+    /// Simulates a power failure that loses or tears unsynced data, then restores the newest checkpoint and replays the
+    /// rest.
     fn restart(&mut self) {
         let Some(durable) = &self.durable else { return };
         (self.writing, self.rewrite, self.pinned) = (None, None, None);

@@ -1,4 +1,4 @@
-//! Checkpoints: what is written comes back, and damaged chunks are refused, never a panic.
+//! Tests that checkpoints round-trip, and that corrupt chunks are rejected without a panic.
 
 use std::{path::Path, sync::Arc};
 
@@ -90,7 +90,7 @@ fn a_checkpoint_while_a_rewrite_is_followed_counts_live_bytes_anew() {
     let options = RevLogOptions { segment_bytes: 2000 };
     let disk: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
     let mut store = Store::create(RevLog::create(disk.clone(), Path::new("log"), options).unwrap());
-    // Keys that stay among others that are overwritten: segments get sparse, but none dies whole.
+    // Mix stable keys with overwritten ones, so that segments become sparse but never entirely garbage.
     for number in 0..400 {
         write(&mut store, |txn| {
             let key = if number % 8 == 0 { format!("stay{number:03}") } else { format!("churn{}", number % 3) };
@@ -101,7 +101,7 @@ fn a_checkpoint_while_a_rewrite_is_followed_counts_live_bytes_anew() {
     while store.compaction_step(100).unwrap() {}
     let done = store.plan_rewrite(1 << 20).unwrap().run().unwrap();
     let copied = done.moved();
-    // All that was copied dies before the index can follow.
+    // All copied records become garbage before the index is updated.
     write(&mut store, |txn| {
         txn.delete_range(b"stay", b"stay9", &mut |_, _| {});
     });

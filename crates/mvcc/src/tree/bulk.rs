@@ -1,17 +1,17 @@
-//! Builds a tree from keys in order, bottom up, with leaves nearly full.
+//! Builds a tree bottom-up from sorted keys, with nearly full leaves.
 
 use super::entry::KeyEntry;
 use super::node::{Child, INNER_MAX, Inner, LEAF_MAX, Leaf, Node, separator};
 
-/// Entries put in a leaf: room for two more, so that the first inserts afterwards do not split every leaf.
+/// Entries per leaf. The two free slots keep the first inserts from splitting every leaf.
 const LEAF_FILL: usize = LEAF_MAX - 2;
 const INNER_FILL: usize = INNER_MAX - 1;
 
-/// Collects the leaves, each with the separator before it.
+/// Collects the leaves, each with its preceding separator.
 pub(super) struct Builder {
     done: Vec<(Vec<u8>, Child)>,
     leaf: Leaf,
-    /// Before `leaf`.
+    /// The separator that precedes `leaf`.
     separator: Vec<u8>,
 }
 
@@ -33,7 +33,7 @@ impl Builder {
         self.leaf.insert(self.leaf.entries.len(), key, entry);
     }
 
-    /// The root.
+    /// Builds the inner nodes and returns the root.
     pub(super) fn finish(mut self) -> Child {
         self.finish_leaf();
         let mut level = self.done;

@@ -1,23 +1,23 @@
-//! What must hold of every tree.
+//! Checks the tree's invariants.
 
 use super::node::{INNER_MAX, LEAF_MAX, Node};
 use super::{KeyEntry, Tree};
 
 impl Tree {
-    /// Panics unless keys are in order and between their separators, sums and counts are those of the entries, all
-    /// leaves lie equally deep, no node but an empty root is empty, and every key's history is sound. O(n).
+    /// Panics unless keys are sorted and within their separators, sums and counts match the entries, all leaves have
+    /// the same depth, only the root may be empty, and every key's history is valid. O(n).
     pub fn check_invariants(&self) {
         let mut entries = 0;
         check(&self.root, None, None, &mut entries);
         assert_eq!(self.len, entries, "entry count");
         assert_eq!(self.sums, self.root.sums(), "sums of the root");
         if let Node::Inner(inner) = &*self.root {
-            assert!(inner.children.len() > 1, "a root with one child should be its child");
+            assert!(inner.children.len() > 1, "a root with one child must be collapsed");
         }
     }
 }
 
-/// Answers the height of `node`, whose keys are all in `[low, high)`.
+/// Checks `node`, whose keys must be in `[low, high)`, and returns its height.
 fn check(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>, entries: &mut usize) -> usize {
     match node {
         Node::Leaf(leaf) => {

@@ -1,5 +1,5 @@
-//! Changes: every function here makes its node its own first (a copy only if a snapshot shares it), then changes it in
-//! place and tells its parent what became of the sums and the shape.
+//! Implements tree mutations. Each function copies its node if a snapshot shares it, modifies the node in place, and
+//! reports changed sums and splits to the parent.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use super::Sums;
 use super::entry::KeyEntry;
 use super::node::{Child, INNER_MAX, Inner, LEAF_MAX, Leaf, Node, Split, separator};
 
-/// What an upsert below a node did.
+/// The effects of an upsert on a subtree.
 pub(super) struct Upserted {
     pub(super) before: Sums,
     pub(super) after: Sums,
@@ -15,7 +15,7 @@ pub(super) struct Upserted {
     pub(super) split: Option<Split>,
 }
 
-/// Puts what `make` answers for the present entry of `key` in its place. `last`: `node` is the rightmost of its level.
+/// Replaces the entry for `key` with the result of `make`. `last` is true if `node` is the rightmost on its level.
 pub(super) fn upsert(
     node: &mut Arc<Node>,
     key: &[u8],
@@ -72,7 +72,7 @@ fn insert_leaf(leaf: &mut Leaf, at: usize, key: &[u8], last: bool, entry: KeyEnt
     Some(Split { separator, right: Child::new(Node::Leaf(right)) })
 }
 
-/// Takes the right half of child `at` in, splitting `inner` if it is full.
+/// Inserts the right half of the split child `at`, splitting `inner` if it is full.
 fn adopt(inner: &mut Inner, at: usize, last: bool, split: Split) -> Option<Split> {
     if !inner.is_full() {
         inner.insert(at, split);
@@ -88,7 +88,7 @@ fn adopt(inner: &mut Inner, at: usize, last: bool, split: Split) -> Option<Split
     Some(Split { separator, right: Child::new(Node::Inner(right)) })
 }
 
-/// Calls `change` with the entry of `key`, which is there.
+/// Calls `change` on the entry for `key`, which must exist.
 pub(super) fn update<R>(node: &mut Arc<Node>, key: &[u8], change: impl FnOnce(&mut KeyEntry) -> R) -> (Sums, Sums, R) {
     match Arc::make_mut(node) {
         Node::Leaf(leaf) => {
@@ -108,7 +108,7 @@ pub(super) fn update<R>(node: &mut Arc<Node>, key: &[u8], change: impl FnOnce(&m
     }
 }
 
-/// Takes out the entry of `key`, which is there. May leave `node` empty or with a single child, for the caller to mend.
+/// Removes the entry for `key`, which must exist. The caller rebalances `node` if it ends up empty or with one child.
 pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> KeyEntry {
     match Arc::make_mut(node) {
         Node::Leaf(leaf) => {
@@ -126,7 +126,8 @@ pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> KeyEntry {
     }
 }
 
-/// Drops child `at` if it is empty, merges it with a neighbour if it is less than a quarter full and the two fit well.
+/// Removes child `at` if it is empty. If it is less than a quarter full, merges it with a sibling, provided that the
+/// result is at most three quarters full.
 fn mend(inner: &mut Inner, at: usize) {
     let fill = |node: &Node| match node {
         Node::Leaf(leaf) => (leaf.entries.len(), LEAF_MAX),
@@ -149,7 +150,7 @@ fn mend(inner: &mut Inner, at: usize) {
     }
 }
 
-/// Moves all of child `left + 1` into child `left`.
+/// Merges child `left + 1` into child `left`.
 fn merge(inner: &mut Inner, left: usize) {
     let separator = inner.keys.get(left).to_vec();
     let right = inner.remove(left + 1);
@@ -158,6 +159,6 @@ fn merge(inner: &mut Inner, left: usize) {
     match (Arc::make_mut(&mut child.node), Arc::unwrap_or_clone(right.node)) {
         (Node::Leaf(left), Node::Leaf(right)) => left.append(right),
         (Node::Inner(left), Node::Inner(right)) => left.append(&separator, right),
-        _ => unreachable!("siblings are of one kind"),
+        _ => unreachable!("siblings have the same node type"),
     }
 }

@@ -1,4 +1,4 @@
-//! What the index knows of one key: its newest revision in place, the older ones behind a pointer.
+//! Defines a key's index entry, which stores the newest revision inline and older revisions in a linked list.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use cetera_storage::revlog::Location;
 use super::{Records, Sums, Totals};
 use crate::past::{KeyRevision, Past, narrow_sub};
 
-/// The newest revision of a key, its place in the revision log, and the older revisions not yet compacted.
+/// A key's newest revision, its location in the revision log, and the older revisions that are not yet compacted.
 #[derive(Clone, Debug)]
 pub struct KeyEntry {
     main: i64,
@@ -20,10 +20,10 @@ pub struct KeyEntry {
 }
 
 impl KeyEntry {
-    /// An entry whose newest revision is `newest`, with `past` behind it.
+    /// Creates an entry with the revision `newest` and the older revisions `past`.
     ///
     /// # Panics
-    /// If `past` is not older than `newest`, or the sub revision does not fit 32 bits.
+    /// If `past` is not older than `newest`, or the sub revision does not fit in 32 bits.
     pub fn new(newest: KeyRevision, past: Option<Arc<Past>>) -> Self {
         if let Some(past) = &past {
             let older = past.newest().modified;
@@ -39,76 +39,76 @@ impl KeyEntry {
         }
     }
 
-    /// A put of a key that has no entry.
+    /// Creates the entry for the first put of a key.
     pub fn first_put(modified: Revision, location: Location) -> Self {
         Self::new(KeyRevision { modified, created: modified.main, version: 1, location }, None)
     }
 
-    /// A put of this key: one more version of a live key, or a key created anew after its tombstone.
+    /// Records a put, which adds a version to a live key or recreates a deleted one.
     pub fn put(self, modified: Revision, location: Location) -> Self {
         let (created, version) = if self.is_live() { (self.created, self.version + 1) } else { (modified.main, 1) };
         self.followed_by(KeyRevision { modified, created, version, location })
     }
 
-    /// A delete of this key, which must be live; `location` is the tombstone's record.
+    /// Records a delete of this key, which must be live. `location` refers to the tombstone's record.
     pub fn delete(self, modified: Revision, location: Location) -> Self {
         assert!(self.is_live(), "delete at {modified:?} of a key deleted at {:?}", self.modified());
         self.followed_by(KeyRevision { modified, created: 0, version: 0, location })
     }
 
-    /// What was the newest revision is the one before `newest`.
+    /// Adds `newest` and moves the previous newest revision into the history.
     pub(crate) fn followed_by(self, newest: KeyRevision) -> Self {
         let current = self.newest();
         Self::new(newest, Some(Past::push(self.past, current)))
     }
 
-    /// The newest revision.
+    /// Returns the revision of the last change.
     pub fn modified(&self) -> Revision {
         Revision::new(self.main, i64::from(self.sub))
     }
 
-    /// Main revision at which the live key was created, 0 on a tombstone.
+    /// Returns the main revision at which the key was created, or 0 for a tombstone.
     pub fn created(&self) -> i64 {
         self.created
     }
 
-    /// Puts since creation, 0 on a tombstone.
+    /// Returns the number of puts since creation, or 0 for a tombstone.
     pub fn version(&self) -> i64 {
         self.version
     }
 
-    /// The newest revision's record.
+    /// Returns the location of the newest record.
     pub fn location(&self) -> Location {
         self.location
     }
 
-    /// The older revisions.
+    /// Returns the older revisions.
     pub fn past(&self) -> Option<&Arc<Past>> {
         self.past.as_ref()
     }
 
-    /// Whether the key exists at its newest revision.
+    /// Returns whether the key exists at its newest revision.
     pub fn is_live(&self) -> bool {
         self.version > 0
     }
 
-    /// The newest revision with all that is known of it.
+    /// Returns the key's state at its newest revision.
     pub fn newest(&self) -> KeyRevision {
         KeyRevision { modified: self.modified(), created: self.created, version: self.version, location: self.location }
     }
 
-    /// All revisions, newest first.
+    /// Iterates over all revisions, newest first.
     pub fn revisions(&self) -> impl Iterator<Item = KeyRevision> + '_ {
         std::iter::once(self.newest()).chain(self.past.iter().flat_map(|past| past.iter()))
     }
 
-    /// The key as it was once revision `main` was complete; None if it did not exist then (not yet created, deleted, or
-    /// compacted away). O(log n) in the key's revisions.
+    /// Returns the key's state at the end of revision `main`, or `None` if it was not yet created, was deleted, or has
+    /// been compacted. O(log n) in the number of the key's revisions.
     pub fn at(&self, main: i64) -> Option<KeyRevision> {
         self.revision_at(main).filter(|revision| !revision.is_tombstone())
     }
 
-    /// The newest revision at or before `main`, tombstones included.
+    /// Returns the newest revision at or before `main`, including tombstones.
     pub fn revision_at(&self, main: i64) -> Option<KeyRevision> {
         if self.main <= main {
             return Some(self.newest());
@@ -116,7 +116,7 @@ impl KeyEntry {
         self.past.as_deref()?.at_or_before(main).map(Past::newest)
     }
 
-    /// Whether [`KeyEntry::trim`] at `watermark` would drop anything. Reads only, O(log n).
+    /// Returns whether [`KeyEntry::trim`] would drop anything at `watermark`. O(log n).
     pub fn needs_trim(&self, watermark: i64) -> bool {
         match self.cut(watermark) {
             Cut::None => false,
@@ -125,12 +125,13 @@ impl KeyEntry {
         }
     }
 
-    /// Drops what a compaction at `watermark` drops (contract D-1, etcd's keyIndex.compact): every revision older than
-    /// the newest one at or before the watermark, and that one too if it is a tombstone older than the watermark. A
-    /// tombstone exactly at the watermark stays, and so does all that is newer.
+    /// Drops the revisions that a compaction at `watermark` removes (contract D-1, etcd `keyIndex.compact`). These are
+    /// all revisions older than the newest one at or before the watermark, and that one too if it is a tombstone below
+    /// the watermark. A tombstone exactly at the watermark is kept, as is everything newer.
     ///
-    /// What is dropped, if anything, is handed to `dropped` as one list. False if nothing is left: the caller removes the
-    /// key. (The entry then still holds its newest revision, reported as dropped.) O(kept) if anything is dropped.
+    /// Passes any dropped revisions to `dropped` as one list. Returns false if none remain, in which case the caller
+    /// must remove the key; the entry still holds its newest revision, which was reported as dropped. O(kept) if
+    /// anything is dropped.
     #[must_use]
     pub fn trim(&mut self, watermark: i64, dropped: &mut dyn FnMut(Arc<Past>)) -> bool {
         match self.cut(watermark) {
@@ -150,8 +151,8 @@ impl KeyEntry {
         }
     }
 
-    /// The oldest revision at or before `watermark` that [`KeyEntry::trim`] leaves there, if any: newer ones stay too. Reads
-    /// only, O(log n).
+    /// Returns the oldest revision at or before `watermark` that [`KeyEntry::trim`] keeps, if any. All newer revisions
+    /// are kept too. O(log n).
     pub fn kept_from(&self, watermark: i64) -> Option<Revision> {
         let newest = self.revision_at(watermark)?;
         let tombstones = self.not_newer_than(watermark, newest).filter(|revision| revision.is_tombstone());
@@ -159,16 +160,16 @@ impl KeyEntry {
         oldest.map(|revision| revision.modified)
     }
 
-    /// The one revision at or before `compacted` that HashKV counts when `compacted` is the compaction watermark: none
-    /// if a tombstone lies exactly there (etcd's keyIndex.keep), else the newest one if it is a put.
+    /// Returns the revision at or before the watermark `compacted` that HashKV includes: the newest one if it is a put,
+    /// unless there is a tombstone exactly at the watermark (etcd `keyIndex.keep`).
     pub fn hashed_below(&self, compacted: i64) -> Option<Revision> {
         let newest = self.revision_at(compacted)?;
         let deleted_at_watermark = self.not_newer_than(compacted, newest).any(|r| r.is_tombstone());
         (!newest.is_tombstone() && !deleted_at_watermark).then_some(newest.modified)
     }
 
-    /// Moves the record of one revision to `to`; false if this key has no such revision. Cheap for the newest revision;
-    /// see [`Past::relocate_one`] for older ones.
+    /// Sets the location of one revision to `to`. Returns false if the key has no such revision. This is cheap for the
+    /// newest revision; see [`Past::relocate_one`] for older ones.
     pub fn relocate_one(&mut self, revision: Revision, to: Location) -> bool {
         if self.modified() == revision {
             self.location = to;
@@ -177,7 +178,8 @@ impl KeyEntry {
         self.past.as_mut().is_some_and(|past| past.relocate_one(revision, to))
     }
 
-    /// Calls `change` with each revision, newest first, and takes the location it answers. Answers how many changed.
+    /// Calls `change` for each revision, newest first, and stores any new location that it returns. Returns the number
+    /// of changes.
     pub fn relocate(&mut self, change: &mut dyn FnMut(Revision, Location) -> Option<Location>) -> usize {
         let mut changed = 0;
         if let Some(to) = change(self.modified(), self.location) {
@@ -187,31 +189,35 @@ impl KeyEntry {
         changed + self.past.as_mut().map_or(0, |past| past.relocate(change))
     }
 
-    /// What this entry adds to the sums of the tree.
+    /// Returns this entry's contribution to the tree's sums.
     pub(super) fn sums(&self) -> Sums {
         Sums { live: self.totals(), all: self.records() }
     }
 
-    /// The live key.
+    /// Returns the totals of the key if it is live, or zeros.
     pub(crate) fn totals(&self) -> Totals {
         if self.is_live() { Totals { keys: 1, bytes: u64::from(self.location.len) } } else { Totals::default() }
     }
 
-    /// All revisions.
+    /// Returns the totals of all revisions.
     pub(crate) fn records(&self) -> Records {
         let past = self.past.as_ref().map_or(0, |past| past.bytes());
         Records { revisions: self.count() as u64, bytes: u64::from(self.location.len) + past }
     }
 
     pub(super) fn check_invariants(&self) {
-        assert_eq!(self.version == 0, self.created == 0, "a tombstone has neither version nor creation");
+        assert_eq!(
+            self.version == 0,
+            self.created == 0,
+            "version and create revision must both be zero or both be nonzero"
+        );
         if let Some(past) = &self.past {
             assert!(past.newest().modified < self.modified());
             past.check_invariants();
         }
     }
 
-    /// What stands in a slot while its entry is being changed.
+    /// Returns a placeholder that occupies a slot while its entry is being replaced.
     pub(super) const fn vacant() -> Self {
         let location = Location { segment: 0, offset: 0, len: 0 };
         KeyEntry { main: 0, created: 0, version: 0, past: None, location, sub: 0 }
@@ -221,7 +227,7 @@ impl KeyEntry {
         1 + self.past.as_ref().map_or(0, |past| past.count())
     }
 
-    /// The revisions at main revision `main`, given the newest one at or before it.
+    /// Iterates over the revisions with main revision `main`, given the newest revision at or before it.
     fn not_newer_than(&self, main: i64, newest: KeyRevision) -> impl Iterator<Item = KeyRevision> + '_ {
         let behind = if newest.modified == self.modified() {
             self.past.as_deref()
@@ -243,8 +249,8 @@ impl KeyEntry {
             let node = self.past.as_deref().and_then(|past| past.at_or_before(watermark));
             self.count() - node.expect("found above").count()
         };
-        // One transaction may delete a key and put it again. etcd keeps the oldest tombstone exactly at the watermark and
-        // all generations after it, so count up to the last tombstone met while still at the watermark.
+        // One transaction may delete a key and put it again. etcd keeps the oldest tombstone exactly at the watermark
+        // and all later generations, so keep everything back to that tombstone.
         let at_watermark = self.not_newer_than(watermark, newest).enumerate();
         let tombstone = at_watermark.filter(|(_, r)| r.is_tombstone()).last();
         match tombstone {
@@ -256,12 +262,12 @@ impl KeyEntry {
     }
 }
 
-/// What a compaction leaves of an entry.
+/// The part of an entry that survives a compaction.
 enum Cut {
     /// All revisions are newer than the watermark.
     None,
-    /// No revision stays.
+    /// No revision survives.
     Everything,
-    /// The newest so many revisions stay, at least one.
+    /// This many of the newest revisions survive, at least one.
     Keep(usize),
 }

@@ -1,13 +1,15 @@
-//! The sorted keys of one node, packed: one arena of bytes, the end of each key, and for the search the four bytes of
-//! each key behind the prefix they all share ("head"). No allocation and no reference count per key.
+//! Stores a node's sorted keys without a per-key allocation or reference count.
+//!
+//! The keys share one byte arena, with an array of end offsets. For fast searches, another array holds each key's
+//! *head*: the four bytes that follow the prefix common to all keys.
 
-/// Spare arena bytes left when a node is copied or grows, so that not every insert moves the arena.
+/// Spare arena capacity added when a node is copied or grows, so that not every insert reallocates.
 const ARENA_SLACK: usize = 64;
 
-/// Up to `N` keys, strictly ascending.
+/// Up to `N` keys in strictly ascending order.
 ///
-/// Invariants: `heads[i]` is the head of key `i` behind `prefix` bytes; all keys share at least their first `prefix`
-/// bytes. Equal heads do not make equal keys (a head is padded with zeros).
+/// Invariants: all keys share at least their first `prefix` bytes, and `heads[i]` is the head of key `i` after that
+/// prefix. Equal heads do not imply equal keys, even for short keys, because heads are zero-padded.
 #[derive(Debug)]
 pub(super) struct Keys<const N: usize> {
     len: u32,
@@ -41,7 +43,8 @@ impl<const N: usize> Keys<N> {
         self.get(self.len() - 1)
     }
 
-    /// Where `key` is. Quicker than [`Keys::search`] if it is there: what is equal needs no look at the prefix.
+    /// Returns the index of `key`. Faster than [`Keys::search`] for existing keys, because it skips the prefix
+    /// comparison.
     #[inline]
     pub(super) fn find(&self, key: &[u8]) -> Option<usize> {
         let head = head_of(key.get(self.prefix as usize..)?);
@@ -56,7 +59,7 @@ impl<const N: usize> Keys<N> {
         None
     }
 
-    /// Where `key` is (Ok), or where it belongs (Err).
+    /// Returns `Ok` with the index of `key`, or `Err` with its insertion point.
     #[inline]
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let len = self.len();
@@ -66,7 +69,7 @@ impl<const N: usize> Keys<N> {
         let prefix = self.prefix as usize;
         let shared = &self.arena[..prefix];
         let Some((begin, rest)) = key.split_at_checked(prefix) else {
-            // A key shorter than the prefix is below all keys if it is a part of it.
+            // A key shorter than the prefix sorts before or after all keys.
             return Err(if key <= shared { 0 } else { len });
         };
         match begin.cmp(shared) {
@@ -92,7 +95,7 @@ impl<const N: usize> Keys<N> {
         Err(low)
     }
 
-    /// Makes room at `at` and puts `key` there. The caller keeps the order and the bound `N`.
+    /// Inserts `key` at index `at`. The caller must preserve the order and stay within `N` keys.
     pub(super) fn insert(&mut self, at: usize, key: &[u8]) {
         let len = self.len();
         assert!(len < N && at <= len, "insert at {at} into {len} of {N} keys");
@@ -134,7 +137,7 @@ impl<const N: usize> Keys<N> {
         }
     }
 
-    /// Cuts the keys from `at` on off into a node of their own. Both arenas are cut to size.
+    /// Splits off and returns the keys from index `at` onward. Both arenas are sized to fit.
     pub(super) fn split_off(&mut self, at: usize) -> Self {
         let mut right = Keys::new();
         right.extend_from(self, at..self.len());
@@ -144,7 +147,7 @@ impl<const N: usize> Keys<N> {
         right
     }
 
-    /// Appends the keys `range` of `other`, all of which are greater than those here.
+    /// Appends the keys in `range` of `other`, which must be greater than all existing keys.
     pub(super) fn extend_from(&mut self, other: &Self, range: std::ops::Range<usize>) {
         if range.is_empty() {
             return;
@@ -164,12 +167,12 @@ impl<const N: usize> Keys<N> {
         self.refresh_prefix();
     }
 
-    /// Appends one key, greater than those here.
+    /// Appends a key, which must be greater than all existing keys.
     pub(super) fn push(&mut self, key: &[u8]) {
         self.insert(self.len(), key);
     }
 
-    /// Gives back spare arena bytes of a node that is not expected to grow soon.
+    /// Frees the spare arena capacity of a node that is not expected to grow soon.
     pub(super) fn shrink(&mut self) {
         self.arena.shrink_to_fit();
     }
@@ -211,7 +214,7 @@ impl<const N: usize> Keys<N> {
     }
 }
 
-/// A copy is made to be changed, so it gets room for a key more.
+/// A node is cloned only to be modified, so the clone gets spare capacity for another key.
 impl<const N: usize> Clone for Keys<N> {
     fn clone(&self) -> Self {
         let mut arena = Vec::with_capacity(self.arena.len() + ARENA_SLACK);
@@ -220,7 +223,7 @@ impl<const N: usize> Clone for Keys<N> {
     }
 }
 
-/// The first four bytes as a number that orders as they do, padded with zeros.
+/// Returns the first four bytes, zero-padded, as an integer that sorts in the same order.
 #[inline]
 fn head_of(key: &[u8]) -> u32 {
     if let Some(head) = key.first_chunk::<4>() {
@@ -231,7 +234,7 @@ fn head_of(key: &[u8]) -> u32 {
     u32::from_be_bytes(head)
 }
 
-/// Length of the common prefix.
+/// Returns the length of the common prefix.
 pub(super) fn common(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }

@@ -1,24 +1,24 @@
-//! A snapshot read once, in order, and let go of on the way.
+//! Consumes a snapshot in key order, releasing its nodes along the way.
 //!
-//! A writer copies every leaf that a snapshot shares before it changes it. Whoever reads a whole snapshot slowly, beside
-//! a writer, would in the end have had all of the index copied. Here each leaf is given back as soon as it was read, and
-//! the inner nodes above it before that, so what was read is changed in place again.
+//! The writer must copy a shared leaf before it modifies it, so a slow reader that held a full snapshot could cause the
+//! entire index to be copied. This iterator releases each leaf as soon as it has been read, and the inner nodes above
+//! it even earlier, so the writer can modify them in place again.
 
 use std::sync::Arc;
 
 use super::entry::KeyEntry;
 use super::node::{Child, Node};
 
-/// The leaves of a snapshot in order. Holds what was not read yet, and a few inner nodes' worth of pointers.
+/// An iterator over a snapshot's leaves. It holds only the unread subtrees and a few nodes' worth of pointers.
 #[derive(Debug)]
 pub struct Leaves {
-    /// What is left below the inner nodes on the way to the next leaf, from the root down.
+    /// The unvisited children at each level of the path to the next leaf, starting at the root.
     left: Vec<std::vec::IntoIter<Child>>,
-    /// Of a tree without inner nodes.
+    /// The root, until the first call to `next`.
     root: Option<Arc<Node>>,
 }
 
-/// Neighbouring entries.
+/// The entries of one leaf.
 #[derive(Debug)]
 pub struct Entries(Arc<Node>);
 
@@ -59,9 +59,9 @@ impl Leaves {
 }
 
 impl Entries {
-    /// The entries in order, tombstones included.
+    /// Iterates over the entries in order, including tombstones.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &KeyEntry)> {
-        let Node::Leaf(leaf) = &*self.0 else { unreachable!("only leaves are handed out") };
+        let Node::Leaf(leaf) = &*self.0 else { unreachable!("`Entries` always holds a leaf") };
         leaf.entries.iter().enumerate().map(|(at, entry)| (leaf.keys.get(at), entry))
     }
 }

@@ -1,11 +1,11 @@
-//! The next live key, however many deleted ones lie before it.
+//! Finds the next live key efficiently, no matter how many deleted keys precede it.
 
 use super::entry::KeyEntry;
 use super::node::Node;
 use super::{KeyEnd, Tree};
 
 impl Tree {
-    /// The first live key from `start` on, if it is before `end`. O(log n): what has no live keys is passed over whole.
+    /// Returns the first live key from `start` up to `end`. O(log n), because it skips subtrees without live keys.
     pub fn next_live<'a>(&'a self, start: &[u8], end: KeyEnd<'_>) -> Option<(&'a [u8], &'a KeyEntry)> {
         let found = first_live(&self.root, Some(start))?;
         match end {
@@ -15,7 +15,7 @@ impl Tree {
     }
 }
 
-/// `None` as `start`: from the first key on.
+/// Returns the first live key under `node`, searching from `start`, or from the beginning if that is `None`.
 fn first_live<'a>(node: &'a Node, start: Option<&[u8]>) -> Option<(&'a [u8], &'a KeyEntry)> {
     match node {
         Node::Leaf(leaf) => {
@@ -25,7 +25,7 @@ fn first_live<'a>(node: &'a Node, start: Option<&[u8]>) -> Option<(&'a [u8], &'a
         }
         Node::Inner(inner) => {
             let from = start.map_or(0, |start| inner.child_for(start));
-            // Only the first child has keys before `start`, and so may have live ones and none of them behind it.
+            // Only the first child has keys before `start`, so only it can have live keys and still yield nothing.
             let first = if inner.children[from].sums.live.keys > 0 {
                 first_live(&inner.children[from].node, start)
             } else {
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn is_what_a_walk_over_all_keys_finds() {
-        // Live keys alone, in runs, and none for whole nodes on end.
+        // Cover isolated live keys, runs of live keys, and consecutive nodes without any.
         for every in [1, 2, 7, 900, 5_000] {
             let name = |number: usize| format!("{number:05}").into_bytes();
             let entries = (0..3_000).map(|number| (name(number), entry(number as i64 + 2, number % every == 0)));

@@ -1,4 +1,4 @@
-//! The two kinds of nodes, and what happens inside one of them.
+//! Defines leaf and inner nodes and the operations within a single node.
 
 use std::sync::Arc;
 
@@ -6,13 +6,14 @@ use super::Sums;
 use super::entry::KeyEntry;
 use super::keys::{Keys, common};
 
-/// Entries in a full leaf. A leaf is copied at its first change after a snapshot, so larger leaves cost writes what they
-/// save in memory and scans. Twenty entries are just below 1 KiB, up to which common allocators keep blocks at hand.
+/// Maximum number of entries in a leaf. Larger leaves would save memory and speed up scans, but slow down writes,
+/// because the first change after a snapshot copies the leaf. Twenty entries are just under 1 KiB, the largest size
+/// that common allocators cache.
 pub(super) const LEAF_MAX: usize = 20;
-/// Children of a full inner node. Copying an inner node touches the reference count of each child.
+/// Maximum number of children of an inner node. Copying an inner node updates the reference count of each child.
 pub(super) const INNER_MAX: usize = 16;
 const SEPARATORS_MAX: usize = INNER_MAX - 1;
-/// A leaf's entries grow by so many at once.
+/// Number of spare entries added when a leaf grows.
 const ENTRY_SLACK: usize = 3;
 
 #[derive(Clone, Debug)]
@@ -21,14 +22,15 @@ pub(super) enum Node {
     Inner(Inner),
 }
 
-/// Keys and their entries, side by side.
+/// Keys and their entries, in parallel arrays.
 #[derive(Debug)]
 pub(super) struct Leaf {
     pub(super) keys: Keys<LEAF_MAX>,
     pub(super) entries: Vec<KeyEntry>,
 }
 
-/// Children, parted by separators: `keys[i]` is above all keys of child `i` and at or below all of child `i + 1`.
+/// Children and their separators. `keys[i]` is greater than all keys of child `i`, and at most any key of child `i +
+/// 1`.
 #[derive(Debug)]
 pub(super) struct Inner {
     pub(super) keys: Keys<SEPARATORS_MAX>,
@@ -42,7 +44,7 @@ pub(super) struct Child {
     pub(super) sums: Sums,
 }
 
-/// A node cut off to the right, and the separator before it.
+/// The right half of a split node, and the separator that precedes it.
 pub(super) struct Split {
     pub(super) separator: Vec<u8>,
     pub(super) right: Child,
@@ -95,10 +97,10 @@ impl Leaf {
         entry
     }
 
-    /// Splits this full leaf around an insert at `at`. `last` says that it is the rightmost of the tree.
+    /// Splits this full leaf for an insert at `at`. `last` is true if it is the rightmost leaf.
     pub(super) fn split(&mut self, at: usize, last: bool) -> Leaf {
         let from = match at == LEAF_MAX {
-            // Keys that come in order leave full leaves behind.
+            // Sequential inserts leave full leaves behind.
             true if last => LEAF_MAX,
             true => LEAF_MAX - LEAF_MAX / 8,
             false => LEAF_MAX / 2,
@@ -118,7 +120,7 @@ impl Leaf {
 
 impl Clone for Leaf {
     fn clone(&self) -> Self {
-        // As with the children of an inner node, below.
+        // Prefetch the reference counts, as `Inner::clone` does.
         let pasts = self.entries.iter().filter_map(KeyEntry::past);
         std::hint::black_box(pasts.map(Arc::strong_count).sum::<usize>());
         let room = (self.entries.len() + ENTRY_SLACK).min(LEAF_MAX);
@@ -137,7 +139,7 @@ impl Inner {
         Inner { keys: Keys::new(), children: Vec::with_capacity(children) }
     }
 
-    /// A new root above two nodes.
+    /// Creates a root with two children.
     pub(super) fn root(left: Child, split: Split) -> Self {
         let mut inner = Inner::new();
         inner.children.push(left);
@@ -145,7 +147,7 @@ impl Inner {
         inner
     }
 
-    /// The child that holds `key` if any does.
+    /// Returns the index of the child whose range contains `key`.
     #[inline]
     pub(super) fn child_for(&self, key: &[u8]) -> usize {
         match self.keys.search(key) {
@@ -158,7 +160,7 @@ impl Inner {
         self.children.len() == INNER_MAX
     }
 
-    /// Takes the right half of child `at` in behind it.
+    /// Inserts the right half of the split child `at` after it.
     pub(super) fn insert(&mut self, at: usize, split: Split) {
         self.keys.insert(at, &split.separator);
         if self.children.len() == self.children.capacity() {
@@ -168,7 +170,7 @@ impl Inner {
         self.children.insert(at + 1, split.right);
     }
 
-    /// Takes child `at` out.
+    /// Removes child `at`.
     pub(super) fn remove(&mut self, at: usize) -> Child {
         if self.keys.len() > 0 {
             self.keys.remove(at.saturating_sub(1));
@@ -180,7 +182,7 @@ impl Inner {
         child
     }
 
-    /// Takes child `at` in behind `separator`, which is greater than all keys here.
+    /// Appends `child` after `separator`, which must be greater than all existing keys.
     pub(super) fn push(&mut self, separator: &[u8], child: Child) {
         if !self.children.is_empty() {
             self.keys.push(separator);
@@ -188,9 +190,9 @@ impl Inner {
         self.children.push(child);
     }
 
-    /// Splits this full node around an insert behind child `at`.
+    /// Splits this full node for an insert after child `at`.
     pub(super) fn split(&mut self, at: usize, last: bool) -> (Vec<u8>, Inner) {
-        // As with leaves; an inner node keeps at least two children.
+        // As with leaves, favor sequential inserts, but keep at least two children in each node.
         let from = if last && at + 1 == INNER_MAX { INNER_MAX - 2 } else { INNER_MAX / 2 };
         let mut right = Inner::new();
         right.keys = self.keys.split_off(from);
@@ -202,7 +204,7 @@ impl Inner {
         (separator, right)
     }
 
-    /// Appends the children of `right`, before which `separator` stood.
+    /// Appends the children of `right`, which was preceded by `separator`.
     pub(super) fn append(&mut self, separator: &[u8], mut right: Inner) {
         self.keys.push(separator);
         self.keys.extend_from(&right.keys, 0..right.keys.len());
@@ -213,8 +215,8 @@ impl Inner {
 
 impl Clone for Inner {
     fn clone(&self) -> Self {
-        // The counts of the children lie in as many far places. Reading them all first lets the cache misses overlap,
-        // which the increments that follow would take one after the other.
+        // The children's reference counts are scattered in memory. Reading them first lets the cache misses overlap,
+        // whereas the atomic increments would incur them one at a time.
         std::hint::black_box(self.children.iter().map(|child| Arc::strong_count(&child.node)).sum::<usize>());
         let room = (self.children.len() + 1).min(INNER_MAX);
         let mut children = Vec::with_capacity(room);
@@ -223,7 +225,7 @@ impl Clone for Inner {
     }
 }
 
-/// The shortest key above `left` and at or below `right`.
+/// Returns the shortest key that is greater than `left` and at most `right`.
 pub(super) fn separator(left: &[u8], right: &[u8]) -> Vec<u8> {
     debug_assert!(left < right);
     right[..common(left, right) + 1].to_vec()

@@ -1,10 +1,10 @@
-//! Ordered iteration over a stretch of keys, from either end.
+//! Iterates over a range of keys in either direction.
 
 use super::KeyEnd;
 use super::entry::KeyEntry;
 use super::node::{Inner, Leaf, Node};
 
-/// The entries of a range, tombstones included. Holds only references into the tree.
+/// An iterator over the entries in a range, including tombstones. It only borrows from the tree.
 #[derive(Debug)]
 pub struct Range<'a> {
     /// First entry not yet yielded from the front.
@@ -13,10 +13,10 @@ pub struct Range<'a> {
     back: Position<'a>,
 }
 
-/// A gap between two entries: before entry `at` of `leaf`. The same gap has two names at the border of two leaves.
+/// The position before entry `at` of `leaf`. A position between two leaves has two representations.
 #[derive(Clone, Debug)]
 struct Position<'a> {
-    /// The inner nodes from the root down, each with the child taken.
+    /// The inner nodes from the root down, each with the index of the chosen child.
     path: Vec<(&'a Inner, usize)>,
     leaf: &'a Leaf,
     at: usize,
@@ -100,7 +100,7 @@ impl<'a> Position<'a> {
         }
     }
 
-    /// To the start of the leaf behind; false if there is none.
+    /// Moves to the start of the next leaf. Returns false if there is none.
     #[cold]
     fn next_leaf(&mut self) -> bool {
         let Some(level) = self.path.iter().rposition(|(inner, at)| at + 1 < inner.children.len()) else {
@@ -113,7 +113,7 @@ impl<'a> Position<'a> {
         true
     }
 
-    /// To the end of the leaf before; false if there is none.
+    /// Moves to the end of the previous leaf. Returns false if there is none.
     #[cold]
     fn previous_leaf(&mut self) -> bool {
         let Some(level) = self.path.iter().rposition(|(_, at)| *at > 0) else {
@@ -126,9 +126,9 @@ impl<'a> Position<'a> {
         true
     }
 
-    /// From the end of `path` down to a leaf.
+    /// Descends from the end of `path` to a leaf.
     fn descend(&mut self, choose: impl Fn(&Inner) -> usize) {
-        let (inner, at) = *self.path.last().expect("the path was cut at a level with a sibling");
+        let (inner, at) = *self.path.last().expect("the path was truncated at a level with a sibling");
         let mut node = &*inner.children[at].node;
         loop {
             match node {

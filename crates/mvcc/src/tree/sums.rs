@@ -1,4 +1,4 @@
-//! What is summed up over stretches of keys.
+//! Defines the totals that the tree maintains for key ranges.
 
 use std::iter::Sum;
 use std::ops::{Add, Sub};
@@ -8,20 +8,20 @@ use std::ops::{Add, Sub};
 pub struct Totals {
     /// Number of live keys.
     pub keys: u64,
-    /// Sum of the lengths of their newest records' payloads.
+    /// Total payload size of their newest records.
     pub bytes: u64,
 }
 
-/// Sums over all revisions of the keys of a range: those that live, older ones and tombstones.
+/// Sums over all revisions of the keys in a range, including current ones and tombstones.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Records {
     /// Number of revisions.
     pub revisions: u64,
-    /// Sum of the lengths of their records' payloads.
+    /// Total payload size of their records.
     pub bytes: u64,
 }
 
-/// What the tree keeps for each child.
+/// The sums that the tree stores for each child.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct Sums {
     pub(super) live: Totals,
@@ -56,7 +56,7 @@ impl Sub for Totals {
     type Output = Totals;
 
     /// # Panics
-    /// If `other` is not a part of this sum.
+    /// If `other` exceeds this sum.
     fn sub(self, other: Totals) -> Totals {
         Totals { keys: less(self.keys, other.keys), bytes: less(self.bytes, other.bytes) }
     }
@@ -83,7 +83,7 @@ impl Sub for Sums {
 }
 
 fn less(sum: u64, part: u64) -> u64 {
-    sum.checked_sub(part).expect("a part is not above its sum")
+    sum.checked_sub(part).expect("a partial sum does not exceed the total")
 }
 
 impl Sum for Totals {

@@ -1,4 +1,4 @@
-//! The tree against a `BTreeMap`, entries against etcd's key index told anew, and the memory of both.
+//! Tests the tree against a `BTreeMap`, and its entries against a model of etcd's key index.
 
 mod entries;
 mod model;

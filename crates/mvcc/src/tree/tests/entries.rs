@@ -1,4 +1,4 @@
-//! Key entries against etcd's model of a key: generations that end in tombstones.
+//! Compares key entries with etcd's model of a key, a list of generations that end in tombstones.
 
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
@@ -6,7 +6,7 @@ use cetera_storage::revlog::Location;
 use crate::past::KeyRevision;
 use crate::tree::KeyEntry;
 
-/// (main, sub, put?), oldest first.
+/// Changes as (main, sub, is put), oldest first.
 type Script<'a> = &'a [(i64, i64, bool)];
 
 fn entry(script: Script<'_>) -> KeyEntry {
@@ -25,8 +25,9 @@ fn entry(script: Script<'_>) -> KeyEntry {
     entry
 }
 
-/// The revisions that stay, newest first, by generations: the first one whose tombstone is not below the watermark (or
-/// the last one) gives its newest revision at or below the watermark; all generations behind it stay whole.
+/// Returns the surviving revisions, newest first. The first generation whose tombstone is not below the watermark, or
+/// else the last generation, is kept from its newest revision at or below the watermark. Later generations are kept
+/// whole.
 fn kept_by_generations(script: Script<'_>, watermark: i64) -> Vec<Revision> {
     let mut generations = vec![Vec::new()];
     for (main, sub, put) in script {
@@ -67,7 +68,7 @@ fn check(script: Script<'_>) {
         if stays {
             trimmed.check_invariants();
             assert!(!trimmed.needs_trim(watermark));
-            // Reads at or above the watermark see what they saw.
+            // Reads at or above the watermark are unaffected.
             for at in watermark..=newest + 1 {
                 assert_eq!(trimmed.at(at), whole.at(at), "{script:?} trimmed at {watermark}, read at {at}");
             }
@@ -92,10 +93,10 @@ fn reads_and_compactions_of_one_key() {
 
 #[test]
 fn every_script_of_eight_changes() {
-    // Each change: a new transaction or the same one, a delete where the key lives or a put.
+    // Each change either starts a transaction or joins the current one, and either deletes a live key or puts it.
     for bits in 0..1u32 << 16 {
         if bits % 5 != 0 && bits & 0x5555 != 0x5555 {
-            continue; // a fifth of those with shared transactions is plenty
+            continue; // sample a fifth of the cases with shared transactions
         }
         let (mut main, mut sub, mut live) = (2, 0, false);
         let mut script = Vec::new();

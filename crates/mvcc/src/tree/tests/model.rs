@@ -9,7 +9,7 @@ use crate::tree::{KeyEnd, KeyEntry, Records, Totals, Tree};
 
 type Model = BTreeMap<Vec<u8>, KeyRevision>;
 
-/// Keys and revisions from a seed.
+/// Generates keys and revisions from a seed.
 struct Random(Rng);
 
 impl Random {
@@ -21,7 +21,7 @@ impl Random {
         self.0.below(bound)
     }
 
-    /// Keys that share prefixes, end in zeros, contain one another, and now and then are empty or long.
+    /// Returns keys that share prefixes, end in zeros or contain one another, and are occasionally empty or long.
     fn key(&mut self, space: u64) -> Vec<u8> {
         let n = self.below(space);
         match self.below(8) {
@@ -66,7 +66,7 @@ fn assert_range(tree: &Tree, model: &Model, start: &[u8], end: KeyEnd<'_>) {
     let mut got: Vec<_> = tree.range(start, end).rev().map(|(k, e)| (k, e.newest())).collect();
     got.reverse();
     assert_eq!(got, expected);
-    // From both ends in turn: each entry once, and then none from either.
+    // Iterating from both ends must yield each entry once, and then nothing from either end.
     let mut both = tree.range(start, end);
     let mut count = 0;
     while (if count % 3 == 0 { both.next_back() } else { both.next() }).is_some() {
@@ -81,7 +81,7 @@ fn assert_range(tree: &Tree, model: &Model, start: &[u8], end: KeyEnd<'_>) {
     assert_eq!(tree.records(start, end), Records { revisions: expected.len() as u64, bytes });
 }
 
-/// Random changes, snapshots kept alive, all compared with the model. `grow`: percentage of steps that insert.
+/// Makes random changes and compares the tree and its snapshots with the model. `grow` is the percentage of inserts.
 fn run(seed: u64, steps: u64, space: u64, check_every: u64) {
     let mut random = Random::new(seed);
     let (mut tree, mut model) = (Tree::new(), Model::new());
@@ -170,7 +170,7 @@ fn ascending_and_descending_keys() {
 
 #[test]
 fn bulk_load_of_every_size() {
-    // One, two and three levels exactly full, one less and one more.
+    // Cover sizes that exactly fill one, two and three levels, plus or minus one.
     let edges = [18, 18 * 15, 18 * 15 * 15].into_iter().flat_map(|full| [full - 1, full, full + 1]);
     let sizes = (0..200).chain(edges).chain([20_000]);
     for size in sizes {
@@ -179,7 +179,7 @@ fn bulk_load_of_every_size() {
         let mut tree = Tree::from_sorted(model.iter().map(|(k, r)| (k, KeyEntry::new(*r, None))));
         tree.check_invariants();
         assert_same(&tree, &model);
-        // It is a tree like others.
+        // A bulk-loaded tree supports ordinary changes.
         let revision = random.revision(3);
         tree.insert(b"a/0000000030", KeyEntry::new(revision, None));
         tree.remove(b"a/000000007");
