@@ -1,8 +1,8 @@
-//! Files of bbolt, whatever is in them.
+//! Reads and writes bbolt files, independently of their schema.
 //!
-//! Pages of equal size: two meta pages, a list of free pages, and trees of branch and leaf pages, one for each bucket and
-//! one for the directory of buckets. A page that needs more room goes on over the pages behind it. Numbers are little
-//! endian, keys ascend.
+//! A file consists of equally sized pages: two meta pages, a free list, and trees of branch and leaf pages. There is
+//! one tree for each bucket and one for the directory of buckets. A page that needs more space overflows into the
+//! following pages. Integers are little-endian, and keys are in ascending order.
 
 mod check;
 mod database;
@@ -24,11 +24,11 @@ pub use self::{
     writer::{Plan, Planner, Writer},
 };
 
-/// Longest key (bbolt `MaxKeySize`). Bytes.
+/// Maximum length of a key, in bytes (bbolt `MaxKeySize`).
 pub const KEY_BYTES_MAX: usize = 32 << 10;
-/// Longest value: what Cetera stores for a revision at most. Bytes.
+/// Maximum length of a value, in bytes. This is also Cetera's limit for a revision's payload.
 pub const VALUE_BYTES_MAX: usize = 1 << 30;
-/// Buckets of one file; etcd has ten.
+/// Maximum number of buckets in a file. etcd uses ten.
 pub const BUCKETS_MAX: usize = 1_000;
-/// Bytes of a page, unless told otherwise.
+/// Default page size, in bytes.
 pub const PAGE_BYTES: usize = 4 << 10;

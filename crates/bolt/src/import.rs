@@ -12,11 +12,11 @@ use cetera_storage::revlog::RevLog;
 use crate::file::{Database, ReadAt, ReadError};
 use crate::schema::{Record, Records, Tables};
 
-/// Reads the state in `snapshot` into the empty revision log `log`, for a new cluster that consists of `members`. A `bump`
-/// above zero raises the revision by that much and marks it as compacted.
+/// Reads the state in `snapshot` into the empty revision log `log`, for a new cluster that consists of `members`. A
+/// `bump` above zero raises the revision by that much and marks it as compacted.
 ///
 /// # Errors
-/// The snapshot is damaged or inconsistent, or `bump` overflows the revision.
+/// The snapshot is corrupt or inconsistent, or `bump` overflows the revision.
 pub fn read<S: ReadAt>(
     log: RevLog,
     snapshot: &Database<S>,
@@ -32,7 +32,7 @@ pub fn read<S: ReadAt>(
     }
     let mut scheduled_compact = tables.meta.scheduled_compact;
     if bump > 0 {
-        // As etcdutl does it: a last record without a key, and a compaction there.
+        // As etcdutl does, append a record without a key and schedule a compaction at its revision.
         let raised = i64::try_from(bump).ok().and_then(|bump| last.checked_add(bump));
         let raised = raised.ok_or(Error::BumpTooHigh(bump))?;
         import.record(&Record { revision: Revision::new(raised, 0), tombstone: false, payload: &[] })?;
@@ -52,7 +52,7 @@ pub fn read<S: ReadAt>(
     Ok(import.finish(facts, StateLimits::default())?)
 }
 
-/// Why a snapshot could not be imported.
+/// An error from importing a snapshot.
 #[derive(Debug)]
 pub enum Error {
     /// The snapshot could not be read or stored.
@@ -65,7 +65,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Snapshot(text) => f.write_str(text),
-            Self::BumpTooHigh(bump) => write!(f, "--bump-revision={bump}: too high"),
+            Self::BumpTooHigh(bump) => write!(f, "--bump-revision={bump}: the resulting revision would overflow"),
         }
     }
 }

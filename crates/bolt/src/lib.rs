@@ -1,15 +1,15 @@
-//! etcd's database files: what `member/snap/db` is, and what `etcdctl snapshot save` leaves. Both are written by the
-//! library bbolt, a B+ tree of pages in one file.
+//! Reads and writes etcd's database files: `member/snap/db` and the output of `etcdctl snapshot save`. Both use the
+//! format of bbolt, a single-file B+tree.
 //!
-//! - [`file`]: buckets of keys and values, whoever wrote them. A [`file::Writer`] needs no seek and little memory, because
-//!   a [`file::Planner`] was told all sizes before. A [`file::Database`] believes nothing that it reads.
-//! - [`schema`]: what etcd keeps in which bucket, as types.
-//! - [`snapshot`]: a whole snapshot, written from rows in order; the sum at its end; what `etcdutl snapshot status` tells.
-//! - [`import`]: the state of a new cluster, read from a snapshot.
+//! - [`file`] handles buckets of arbitrary keys and values. [`file::Writer`] streams a file without seeking and with
+//!   little memory, using the layout from a [`file::Planner`]. [`file::Database`] validates everything that it reads.
+//! - [`schema`] provides types for the contents of etcd's buckets.
+//! - [`snapshot`] writes complete snapshots, verifies their checksums and computes `etcdutl snapshot status`.
+//! - [`import`] reads the state of a new cluster from a snapshot.
 //!
-//! Promises: memory is bounded by the largest entry, not by the file; a damaged file ends in an error that says what is
-//! wrong and where, in time that is bounded by the length of the file. Never does: changing a file in place, threads,
-//! anything over a network.
+//! Memory use is bounded by the largest entry, not by the file size. A corrupt file produces an error that describes
+//! and locates the problem, in time bounded by the file's length. The crate never modifies a file in place, starts a
+//! thread or uses the network.
 
 pub mod file;
 pub mod import;

@@ -1,16 +1,16 @@
-//! What etcd keeps in its buckets (etcd `server/storage/schema`).
+//! Defines the contents of etcd's buckets (etcd `server/storage/schema`).
 //!
-//! | Bucket | Key | Value | Here |
+//! | Bucket | Key | Value | Type |
 //! | --- | --- | --- | --- |
-//! | `key` | revision | key and value, encoded | [`Record`] |
-//! | `lease` | id | lease | [`Lease`] |
-//! | `meta` | a word | what is applied, compactions, raft's configuration | [`Meta`] |
-//! | `members`, `members_removed` | id in hex | JSON; `removed` | [`Member`], [`Removed`] |
-//! | `cluster` | a word | versions | [`Cluster`] |
-//! | `alarm` | alarm | nothing | [`AlarmMember`] |
-//! | `auth`, `authUsers`, `authRoles` | a word; name | users, roles | [`Auth`], [`User`], [`Role`] |
+//! | `key` | revision | encoded key-value pair | [`Record`] |
+//! | `lease` | ID | lease | [`Lease`] |
+//! | `meta` | field name | applied index, compactions, Raft configuration | [`Meta`] |
+//! | `members`, `members_removed` | ID in hex | JSON; `removed` | [`Member`], [`Removed`] |
+//! | `cluster` | field name | versions | [`Cluster`] |
+//! | `alarm` | alarm | empty | [`AlarmMember`] |
+//! | `auth`, `authUsers`, `authRoles` | field name; name | settings, users, roles | [`Auth`], [`User`], [`Role`] |
 //!
-//! Records are read and written one by one. All the rest is [`Tables`]: it fits in memory.
+//! Records are streamed one at a time. All other buckets fit in memory, in [`Tables`].
 
 mod facts;
 pub(crate) mod record;
@@ -33,5 +33,5 @@ pub use cetera_proto::{
 pub use cetera_state::member::Member;
 pub use cetera_storage::revlog::Record;
 
-/// The bucket of all revisions.
+/// The name of the bucket that holds all revisions.
 pub const KEY: &str = "key";

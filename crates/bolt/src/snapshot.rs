@@ -1,5 +1,7 @@
-//! Snapshots: a database and its SHA-256 sum, as `etcdctl snapshot save` stores them and `Maintenance/Snapshot` sends them
-//! (D-12).
+//! Writes and inspects snapshots. A snapshot is a database followed by its SHA-256 checksum, as sent by
+//! `Maintenance/Snapshot` and saved by `etcdctl snapshot save` (D-12).
+//!
+//! The writer streams its output, so a snapshot is never held in memory as a whole.
 //!
 //! ```
 //! use cetera_bolt::file::Database;
@@ -9,7 +11,7 @@
 //! let tables = Tables { meta: Meta { consistent_index: 9, term: 2, ..Meta::default() }, ..Tables::default() };
 //! let records = [Record { revision: cetera_storage::revision::Revision::new(2, 0), tombstone: false, payload: b"\n\x01a" }];
 //!
-//! // Once for the lengths, once for the bytes.
+//! // The first pass supplies the lengths, and the second writes the data.
 //! let mut planner = Planner::new(tables)?;
 //! for record in &records {
 //!     planner.record(record.revision, record.tombstone, record.payload.len())?;

@@ -1,22 +1,22 @@
-//! Which pages are in use, and which are free.
+//! Tracks which pages are in use, and checks them against the free list.
 
 use super::format::{FREE_LIST, NO_FREE_LIST, PAGE_HEADER, u16_at, u64_at};
 use super::{Database, Flaw, ReadAt, ReadError};
 
-/// Bytes of the free list that are read at a time.
+/// Number of bytes of the free list to read at a time.
 const STEP_BYTES: u64 = 64 << 10;
 
-/// Pages that something points at: a bit for each.
+/// A bitmap of the pages that are referenced.
 #[derive(Clone, Debug)]
 pub(super) struct Seen(Vec<u64>);
 
 impl Seen {
-    /// None of so many pages, of which the file is known to have room for.
+    /// Creates an empty bitmap. The caller must have checked that the file is long enough for `pages` pages.
     pub(super) fn new(pages: u64) -> Self {
         Self(vec![0; pages.div_ceil(64) as usize])
     }
 
-    /// Adds a page. False: it was there.
+    /// Marks a page. Returns false if it was already marked.
     pub(super) fn add(&mut self, page: u64) -> bool {
         let (word, bit) = (&mut self.0[(page / 64) as usize], 1 << (page % 64));
         let is_new = *word & bit == 0;
@@ -26,7 +26,8 @@ impl Seen {
 }
 
 impl<S: ReadAt> Database<S> {
-    /// What no tree reaches is free, and nothing else. Without a list, that is how bbolt finds what is free.
+    /// Checks that the free list contains exactly the unreachable pages. Without a list, bbolt treats those pages as
+    /// free.
     pub(super) fn check_free(&self, mut seen: Seen) -> Result<(), ReadError> {
         let (list, pages) = (self.meta.free_list, self.meta.pages);
         if list == NO_FREE_LIST {
@@ -39,7 +40,7 @@ impl<S: ReadAt> Database<S> {
         if u16_at(&header, 8) != FREE_LIST {
             return Err(bad(Flaw::Kind(u16_at(&header, 8))));
         }
-        // So many that the header has no room for the number: then it is the first one of the list.
+        // If the count does not fit in the header, it is stored as the first element of the list.
         let (mut at, count) = match u16_at(&header, 10) {
             0xffff => (PAGE_HEADER as u64 + 8, u64_at(&header, PAGE_HEADER)),
             count => (PAGE_HEADER as u64, u64::from(count)),

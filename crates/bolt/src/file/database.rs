@@ -1,31 +1,31 @@
-//! A file that is open for reading.
+//! Opens a bbolt file for reading.
 
 use super::check::Seen;
 use super::format::{META, META_BYTES, Meta, PAGE_HEADER, page_sizes, u16_at, u32_at, u64_at};
 use super::page::Place;
 use super::{BUCKETS_MAX, Entries, Entry, Flaw, ReadAt, ReadError};
 
-/// The pages of a bucket.
+/// The root of a bucket's tree.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Root {
-    /// They begin here.
+    /// The ID of the root page.
     Page(u64),
-    /// One, inside the bucket's entry on this page.
+    /// A single page stored inline in the bucket's entry, with the ID of the page that contains it.
     Inline(u64, Place),
 }
 
-/// A bbolt file. What comes after its pages is not looked at.
+/// A bbolt file that is open for reading. Any bytes after its pages are ignored.
 pub struct Database<S> {
     source: S,
     pub(super) meta: Meta,
-    /// Name and root, in the order of names.
+    /// The name and root of each bucket, sorted by name.
     buckets: Vec<(Vec<u8>, Root)>,
     /// The pages of the directory.
     seen: Seen,
 }
 
 impl<S: ReadAt> Database<S> {
-    /// Reads the meta pages and the directory. Of a file that a crash left, the last transaction that was finished counts.
+    /// Reads the meta pages and the directory. If a crash interrupted a transaction, uses the last committed one.
     pub fn open(source: S) -> Result<Self, ReadError> {
         let bytes = source.len_bytes().map_err(|error| ReadError::Io { offset: 0, error })?;
         let meta = read_meta(&source, bytes)?;
@@ -46,19 +46,19 @@ impl<S: ReadAt> Database<S> {
         Ok(database)
     }
 
-    /// Names of the buckets, in order.
+    /// Iterates over the bucket names in order.
     pub fn buckets(&self) -> impl Iterator<Item = &[u8]> {
         self.buckets.iter().map(|(name, _)| &name[..])
     }
 
-    /// The entries of a bucket. None: there is no such bucket.
+    /// Returns the entries of a bucket, or `None` if the bucket does not exist.
     pub fn entries(&self, bucket: &[u8]) -> Result<Option<Entries<'_, S>>, ReadError> {
         let Ok(at) = self.buckets.binary_search_by(|(name, _)| name[..].cmp(bucket)) else { return Ok(None) };
         Entries::new(self, self.buckets[at].1, self.seen.clone()).map(Some)
     }
 
-    /// Goes through the whole file, as `bbolt check` does: each page belongs to one place or is free. `visit` gets the name
-    /// of every bucket with None, and then with each of its entries.
+    /// Checks the entire file like `bbolt check`: every page must be referenced exactly once or be free. Calls `visit`
+    /// for each bucket, first with `None` and then with each of its entries.
     pub fn check<F>(&self, mut visit: F) -> Result<(), ReadError>
     where
         F: FnMut(&[u8], Option<Entry<'_>>) -> Result<(), ReadError>,
@@ -84,7 +84,7 @@ impl<S: ReadAt> Database<S> {
         self.check_free(seen)
     }
 
-    /// Length of the pages in use. The file may be longer.
+    /// Returns the total size of the pages in use. The file may be longer.
     pub fn bytes(&self) -> u64 {
         self.meta.pages * self.meta.page_bytes as u64
     }
@@ -103,13 +103,14 @@ impl<S: ReadAt> Database<S> {
         Ok(buffer)
     }
 
-    /// Whether there is such a page, and it is none of the first two.
+    /// Checks that page `id` exists and is not a meta page.
     pub(super) fn check_id(&self, id: u64) -> Result<(), ReadError> {
         let pages = self.meta.pages;
         if (2..pages).contains(&id) { Ok(()) } else { Err(ReadError::at(id)(Flaw::Beyond(id, pages))) }
     }
 
-    /// Where page `id` is with all that it goes on over, as its header tells. Nothing else may have pointed at it.
+    /// Returns the extent of page `id`, including the overflow pages given in its header. Fails if any was already
+    /// referenced.
     pub(super) fn place(&self, id: u64, header: &[u8], seen: &mut Seen) -> Result<Place, ReadError> {
         let (bad, pages) = (ReadError::at(id), self.meta.pages);
         if u64_at(header, 0) != id {
@@ -127,7 +128,7 @@ impl<S: ReadAt> Database<S> {
     }
 }
 
-/// The meta page that counts.
+/// Returns the valid meta page with the highest transaction ID.
 fn read_meta(source: &impl ReadAt, bytes: u64) -> Result<Meta, ReadError> {
     let read = |offset: u64| {
         let mut page = [0; META_BYTES];
@@ -140,7 +141,7 @@ fn read_meta(source: &impl ReadAt, bytes: u64) -> Result<Meta, ReadError> {
     let first = read(0)?;
     let mut second = None;
     for size in page_sizes() {
-        // If the first page is torn, any size may be right; the second page tells its own.
+        // If the first page is torn, the page size is unknown, so try each size until the second page confirms it.
         let is_possible = first.map_or(true, |meta| meta.page_bytes == size);
         if is_possible
             && let Ok(meta) = read(size as u64)?
@@ -158,17 +159,17 @@ fn read_meta(source: &impl ReadAt, bytes: u64) -> Result<Meta, ReadError> {
     }
 }
 
-/// What people take for a snapshot by mistake.
+/// Recognizes file types that are commonly mistaken for snapshots.
 fn kind_of_file(source: &impl ReadAt, bytes: u64) -> Result<Option<&'static str>, ReadError> {
     let mut start = [0; 16];
     let start = &mut start[..bytes.min(16) as usize];
     source.read_at(start, 0).map_err(|error| ReadError::Io { offset: 0, error })?;
     let kinds: [(&[u8], &str); 5] = [
-        (b"\x1f\x8b", "a file packed with gzip; unpack it first"),
-        (b"\x28\xb5\x2f\xfd", "a file packed with zstd; unpack it first"),
-        (b"\xfd7zXZ", "a file packed with xz; unpack it first"),
-        (b"PK\x03\x04", "a zip archive; unpack it first"),
-        (b"SQLite format 3", "a database of SQLite"),
+        (b"\x1f\x8b", "a gzip file; decompress it first"),
+        (b"\x28\xb5\x2f\xfd", "a zstd file; decompress it first"),
+        (b"\xfd7zXZ", "an xz file; decompress it first"),
+        (b"PK\x03\x04", "a zip archive; extract it first"),
+        (b"SQLite format 3", "a SQLite database"),
     ];
     let known = kinds.iter().find(|(magic, _)| start.starts_with(magic)).map(|(_, name)| *name);
     Ok(if bytes == 0 { Some("an empty file") } else { known })

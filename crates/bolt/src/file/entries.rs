@@ -1,7 +1,7 @@
-//! The entries of one tree in order.
+//! Iterates over the entries of one tree in key order.
 //!
-//! Each page is gone to once, whatever points at it, and its keys must be where the branches above say: so a walk ends,
-//! after as many pages as the file has at most, and what it gave was in order and complete.
+//! Each page is visited at most once, and its keys must agree with the branches above it. A traversal therefore visits
+//! no more pages than the file has, and a successful one has returned all entries in order.
 
 use super::check::Seen;
 use super::database::Root;
@@ -9,7 +9,7 @@ use super::format::{BUCKET_HEADER, IS_BUCKET, u64_at};
 use super::page::{Element, Page, Place};
 use super::{Database, Flaw, ReadAt, ReadError};
 
-/// Levels of a tree. Every branch has two children, so a deeper one has more pages than any file.
+/// Maximum depth of a tree. Every branch has at least two children, so a deeper tree could not fit in any file.
 const LEVELS_MAX: usize = 64;
 
 /// A key and its value.
@@ -21,21 +21,21 @@ pub struct Entry<'a> {
     pub value: &'a [u8],
 }
 
-/// Entries of a bucket, in the order of their keys.
+/// A cursor over a bucket's entries in key order.
 pub struct Entries<'a, S> {
     file: &'a Database<S>,
     seen: Seen,
-    /// From the root down to the page that is being read.
+    /// The path from the root to the current page.
     pages: Vec<Page>,
-    /// The last key, and what the branch above says is the lowest of the page.
+    /// The last key returned, and the lower bound that the parent branch sets for the current page.
     last_key: Vec<u8>,
     lowest: Vec<u8>,
-    /// For what is too long to be read with its page.
+    /// Holds entries that are too long to be read with their page.
     buffer: Vec<u8>,
 }
 
 impl<'a, S: ReadAt> Entries<'a, S> {
-    /// Entries of the tree at `root`, none of whose pages is in `seen`.
+    /// Creates a cursor over the tree at `root`, none of whose pages may be in `seen`.
     pub(super) fn new(file: &'a Database<S>, root: Root, seen: Seen) -> Result<Self, ReadError> {
         let (last_key, lowest, buffer) = Default::default();
         let mut entries = Self { file, seen, pages: Vec::new(), last_key, lowest, buffer };
@@ -46,13 +46,13 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         Ok(entries)
     }
 
-    /// The pages that were gone to.
+    /// Returns the set of visited pages.
     pub(super) fn into_seen(self) -> Seen {
         self.seen
     }
 
-    /// The next entry. After an error there is no way on.
-    // Not an `Iterator`: an entry is lent, until the next is asked for.
+    /// Returns the next entry. The cursor must not be used after an error.
+    // This cannot be an `Iterator`, because each entry borrows from the cursor.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, ReadError> {
         let Some(element) = self.advance()? else { return Ok(None) };
@@ -69,7 +69,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         Ok(Some(Entry { key, value }))
     }
 
-    /// The next entry of a directory: a bucket's name and root.
+    /// Returns the name and root of the next bucket in a directory.
     pub(super) fn next_bucket(&mut self) -> Result<Option<(Vec<u8>, Root)>, ReadError> {
         let Some(element) = self.advance()? else { return Ok(None) };
         let page = &self.pages[self.pages.len() - 1];
@@ -93,7 +93,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         Ok(Some((self.last_key.clone(), root)))
     }
 
-    /// The next element of a leaf, which is then the last of `pages`.
+    /// Returns the next leaf element. Its leaf is then the last of `pages`.
     fn advance(&mut self) -> Result<Option<Element>, ReadError> {
         while let Some(page) = self.pages.last_mut() {
             match page.element()? {
@@ -120,7 +120,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     }
 }
 
-/// A key is above all before it, and not below what the branches say.
+/// Checks that a key is greater than the previous key and not below the bound set by its branches.
 fn order(page: &Page, element: &Element, key: &[u8], last: &[u8], lowest: &[u8]) -> Result<(), ReadError> {
     let flaw = match () {
         () if key < lowest => Flaw::Misplaced(element.at),

@@ -1,59 +1,59 @@
-//! What can be wrong with a file, and where.
+//! Defines the errors from reading and writing bbolt files.
 
 use std::fmt;
 use std::io;
 
 use super::{BUCKETS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Why a file cannot be read.
+/// An error from reading a file.
 #[derive(Debug)]
 pub enum ReadError {
-    /// The disk refuses.
+    /// A read failed.
     Io {
-        /// Where in the file. Bytes.
+        /// The byte offset of the read.
         offset: u64,
-        /// What it says.
+        /// The underlying error.
         error: io::Error,
     },
-    /// Neither meta page is one.
+    /// Neither meta page is valid.
     Foreign {
-        /// What is wrong with the first.
+        /// The problem with the first meta page.
         flaw: Flaw,
-        /// What the file is instead, if it is easily told.
+        /// The actual file type, if it was recognized.
         is: Option<&'static str>,
     },
-    /// The end is missing.
+    /// The file is truncated.
     CutOff {
         /// Length of the file.
         bytes: u64,
-        /// Length of its pages.
+        /// The length that its pages require.
         needed: u64,
     },
-    /// A page that no sound program wrote.
+    /// A page is corrupt.
     Page {
-        /// Its number.
+        /// The page ID.
         page: u64,
-        /// What is wrong with it.
+        /// The problem with the page.
         flaw: Flaw,
     },
-    /// An entry that etcd did not write.
+    /// An entry is not valid in etcd's schema.
     Row {
         /// Its bucket.
         bucket: &'static str,
         /// Its key.
         key: Vec<u8>,
-        /// What is wrong with it.
+        /// The problem with the entry.
         flaw: String,
     },
-    /// The file is sound, and none of etcd's: this bucket is missing.
+    /// The file is a valid bbolt database, but lacks this bucket that etcd requires.
     NotEtcd(&'static str),
-    /// The rows of all buckets but `key` take more than this many bytes.
+    /// The rows outside the `key` bucket exceed this many bytes.
     TooManyRows(usize),
-    /// The file is not what its sum was taken of.
+    /// The file does not match its SHA-256 checksum.
     Sum {
-        /// The sum at its end.
+        /// The checksum stored at the end of the file.
         expected: [u8; 32],
-        /// Its sum.
+        /// The computed checksum.
         found: [u8; 32],
     },
 }
@@ -67,18 +67,18 @@ impl ReadError {
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ReadError::Io { offset, error } => write!(f, "reading at byte {offset}: {error}"),
+            ReadError::Io { offset, error } => write!(f, "cannot read at offset {offset}: {error}"),
             ReadError::Foreign { is: Some(is), .. } => write!(f, "not a database of etcd, but {is}"),
             ReadError::Foreign { flaw, is: None } => write!(f, "not a database of etcd: {flaw}"),
             ReadError::CutOff { bytes, needed } => {
-                write!(f, "the file is cut off: it has {bytes} bytes, and its pages take {needed}")
+                write!(f, "the file is cut off: expected at least {needed} bytes, found {bytes}")
             }
             ReadError::Page { page, flaw } => write!(f, "page {page} is damaged: {flaw}"),
             ReadError::Row { bucket, key, flaw } => {
                 write!(f, "bucket {bucket}, key {}: {flaw}", key.escape_ascii())
             }
-            ReadError::NotEtcd(bucket) => write!(f, "a bbolt database, but not etcd's: it has no bucket {bucket}"),
-            ReadError::TooManyRows(max) => write!(f, "leases, members, users and the like take more than {max} bytes"),
+            ReadError::NotEtcd(bucket) => write!(f, "not an etcd database: bucket {bucket} is missing"),
+            ReadError::TooManyRows(max) => write!(f, "leases, members, users and other metadata exceed {max} bytes"),
             ReadError::Sum { expected, found } => {
                 write!(f, "expected sha256 {}, got {}", hex(expected), hex(found))
             }
@@ -92,50 +92,50 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// What is wrong with a page.
+/// A problem with a page.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Flaw {
-    /// It is no meta page.
+    /// The page is not a meta page.
     NotMeta,
-    /// A format that nobody else writes either.
+    /// The format version is unsupported.
     Version(u32),
-    /// A meta page's sum is wrong.
+    /// A meta page has an invalid checksum.
     MetaSum,
-    /// No page has so many bytes.
+    /// The page size is invalid.
     PageSize(usize),
-    /// There are fewer pages; which one is told, and how many there are.
+    /// A page ID is out of range. Holds the ID and the number of pages.
     Beyond(u64, u64),
-    /// Two places point at it.
+    /// The page is referenced more than once.
     Twice,
-    /// It says that it is another one.
+    /// The page header contains this incorrect ID.
     Id(u64),
-    /// Its kind, which fits none or not this place.
+    /// The page type is unknown, or invalid at this position.
     Kind(u16),
-    /// This element does not begin where the one before ends, or is not within the page.
+    /// This element does not start where the previous one ends, or extends beyond the page.
     Element(usize),
-    /// The page inside a bucket's entry is none.
+    /// An inline bucket does not contain a valid leaf page.
     Inline,
-    /// A branch without children.
+    /// A branch has no children.
     Barren,
-    /// A tree of more levels than any file can have.
+    /// The tree is deeper than any valid tree can be.
     Deep,
     /// The key of this element is empty or too long.
     KeyLength(usize),
-    /// The value of this element is longer than any.
+    /// The value of this element is too long.
     ValueLength(usize),
-    /// The key of this element is not above the one before it.
+    /// The key of this element is not greater than the previous key.
     Order(usize),
-    /// The key of this element belongs into another page.
+    /// The key of this element belongs in another page.
     Misplaced(usize),
-    /// Flags of this element mean nothing.
+    /// This element has unknown flags.
     Flags(usize),
-    /// This element is a bucket inside a bucket, which etcd never has.
+    /// This element is a nested bucket, which etcd never writes.
     Nested(usize),
     /// This element of the directory is not a bucket.
     NotBucket(usize),
-    /// There are more buckets than are read.
+    /// The file has too many buckets.
     Buckets,
-    /// This page is listed as free and is in use, or is listed twice.
+    /// This page is on the free list twice, or is on it while in use.
     Freed(u64),
     /// This page is neither in use nor free.
     Lost(u64),
@@ -144,48 +144,48 @@ pub enum Flaw {
 impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Flaw::NotMeta => write!(f, "it does not begin as one"),
-            Flaw::Version(version) => write!(f, "its format is {version}, and not 2"),
-            Flaw::MetaSum => write!(f, "the checksums of its meta pages are wrong"),
-            Flaw::PageSize(bytes) => write!(f, "no page has {bytes} bytes"),
-            Flaw::Beyond(page, pages) => write!(f, "it needs page {page}, and there are {pages}"),
-            Flaw::Twice => write!(f, "two places point at it"),
-            Flaw::Id(id) => write!(f, "it says that it is page {id}"),
-            Flaw::Kind(kind) => write!(f, "its kind is {kind:#x}"),
-            Flaw::Element(at) => write!(f, "element {at} is not where it should be"),
-            Flaw::Inline => write!(f, "a bucket's entry does not hold what it should"),
-            Flaw::Barren => write!(f, "a branch without children"),
+            Flaw::NotMeta => write!(f, "bbolt header not found"),
+            Flaw::Version(version) => write!(f, "unsupported bbolt format version {version} (expected 2)"),
+            Flaw::MetaSum => write!(f, "invalid meta page checksum"),
+            Flaw::PageSize(bytes) => write!(f, "invalid page size {bytes}"),
+            Flaw::Beyond(page, pages) => write!(f, "page {page} is out of range for a file with {pages} pages"),
+            Flaw::Twice => write!(f, "it is referenced more than once"),
+            Flaw::Id(id) => write!(f, "its header has page ID {id}"),
+            Flaw::Kind(kind) => write!(f, "unexpected page type {kind:#x}"),
+            Flaw::Element(at) => write!(f, "element {at} has an invalid offset or length"),
+            Flaw::Inline => write!(f, "invalid inline bucket"),
+            Flaw::Barren => write!(f, "branch page has no children"),
             Flaw::Deep => write!(f, "its tree is too deep"),
-            Flaw::KeyLength(at) => write!(f, "the key of element {at} is empty or above {KEY_BYTES_MAX} bytes"),
-            Flaw::ValueLength(at) => write!(f, "the value of element {at} is above {VALUE_BYTES_MAX} bytes"),
-            Flaw::Order(at) => write!(f, "the key of element {at} is not above the one before"),
-            Flaw::Misplaced(at) => write!(f, "the key of element {at} belongs into another page"),
-            Flaw::Flags(at) => write!(f, "the flags of element {at} are unknown"),
-            Flaw::Nested(at) => write!(f, "element {at} is a bucket inside a bucket, which etcd never writes"),
+            Flaw::KeyLength(at) => write!(f, "the key of element {at} is empty or exceeds {KEY_BYTES_MAX} bytes"),
+            Flaw::ValueLength(at) => write!(f, "the value of element {at} exceeds {VALUE_BYTES_MAX} bytes"),
+            Flaw::Order(at) => write!(f, "the key of element {at} is out of order"),
+            Flaw::Misplaced(at) => write!(f, "the key of element {at} belongs in another page"),
+            Flaw::Flags(at) => write!(f, "element {at} has unknown flags"),
+            Flaw::Nested(at) => write!(f, "element {at} is a nested bucket, which etcd never writes"),
             Flaw::NotBucket(at) => write!(f, "element {at} of the directory is not a bucket"),
             Flaw::Buckets => write!(f, "more than {BUCKETS_MAX} buckets"),
-            Flaw::Freed(page) => write!(f, "page {page} is listed as free, and is in use or listed twice"),
+            Flaw::Freed(page) => write!(f, "page {page} is on the free list twice or while in use"),
             Flaw::Lost(page) => write!(f, "page {page} is neither in use nor free"),
         }
     }
 }
 
-/// Why a file cannot be written.
+/// An error from writing a file.
 #[derive(Debug)]
 pub enum WriteError {
-    /// Who takes the bytes refuses.
+    /// The output failed.
     Io(io::Error),
-    /// An entry before any bucket.
+    /// An entry was added before any bucket.
     NoBucket,
-    /// A key or a bucket's name that is not above the one before.
+    /// A key or bucket name is not greater than the previous one.
     Order(Vec<u8>),
-    /// An empty key, or one above [`KEY_BYTES_MAX`]. Its length.
+    /// A key is empty or exceeds [`KEY_BYTES_MAX`]. Holds its length.
     KeyLength(usize),
-    /// A value above [`VALUE_BYTES_MAX`]. Its length.
+    /// A value exceeds [`VALUE_BYTES_MAX`]. Holds its length.
     ValueLength(usize),
-    /// More buckets than [`BUCKETS_MAX`].
+    /// There are more than [`BUCKETS_MAX`] buckets.
     Buckets,
-    /// What was written is not what was planned.
+    /// The entries do not match the plan.
     NotAsPlanned,
 }
 
@@ -193,12 +193,12 @@ impl fmt::Display for WriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             WriteError::Io(error) => error.fmt(f),
-            WriteError::NoBucket => write!(f, "an entry before any bucket"),
-            WriteError::Order(key) => write!(f, "{} is not above the key before it", key.escape_ascii()),
-            WriteError::KeyLength(bytes) => write!(f, "a key of {bytes} bytes: there may be 1 to {KEY_BYTES_MAX}"),
-            WriteError::ValueLength(bytes) => write!(f, "a value of {bytes} bytes: there may be {VALUE_BYTES_MAX}"),
+            WriteError::NoBucket => write!(f, "an entry was added before any bucket"),
+            WriteError::Order(key) => write!(f, "key {} is out of order", key.escape_ascii()),
+            WriteError::KeyLength(bytes) => write!(f, "key length {bytes} is not between 1 and {KEY_BYTES_MAX}"),
+            WriteError::ValueLength(bytes) => write!(f, "value length {bytes} exceeds {VALUE_BYTES_MAX}"),
             WriteError::Buckets => write!(f, "more than {BUCKETS_MAX} buckets"),
-            WriteError::NotAsPlanned => write!(f, "the entries are not those that the file was planned for"),
+            WriteError::NotAsPlanned => write!(f, "the entries do not match the planned file layout"),
         }
     }
 }

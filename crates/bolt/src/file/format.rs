@@ -1,17 +1,17 @@
-//! Numbers of the format, and the meta pages (bbolt `internal/common`).
+//! Defines the constants of the file format and encodes meta pages (bbolt `internal/common`).
 
 use super::Flaw;
 
-/// Bytes before a page's elements: `id u64 | kind u16 | count u16 | overflow u32`.
+/// Length of a page header: `id u64 | kind u16 | count u16 | overflow u32`.
 pub(super) const PAGE_HEADER: usize = 16;
-/// Bytes of an element. Of a leaf: `flags u32 | position u32 | key length u32 | value length u32`. Of a branch:
-/// `position u32 | key length u32 | page u64`. A position counts from the start of its element.
+/// Length of an element. In a leaf, it is `flags u32 | position u32 | key length u32 | value length u32`. In a branch,
+/// it is `position u32 | key length u32 | page u64`. Positions are relative to the start of the element.
 pub(super) const ELEMENT: usize = 16;
-/// Bytes before what a bucket's entry may hold itself: `root page u64 | sequence u64`.
+/// Length of the header that precedes any inline page in a bucket's entry: `root page u64 | sequence u64`.
 pub(super) const BUCKET_HEADER: usize = 16;
-/// Bytes of a meta page that mean something, header included.
+/// Length of the used part of a meta page, including its header.
 pub(super) const META_BYTES: usize = PAGE_HEADER + 64;
-/// Elements of one page at most; one more would mean something else on free lists.
+/// Maximum number of elements in a page. The next value, 0xffff, has a special meaning in free lists.
 pub(super) const COUNT_MAX: usize = 0xfffe;
 
 pub(super) const BRANCH: u16 = 0x01;
@@ -19,9 +19,9 @@ pub(super) const LEAF: u16 = 0x02;
 pub(super) const META: u16 = 0x04;
 pub(super) const FREE_LIST: u16 = 0x10;
 
-/// Flag of a leaf's element that is a bucket.
+/// The flag that marks a leaf element as a bucket.
 pub(super) const IS_BUCKET: u32 = 1;
-/// In place of the free list's page: free is what no tree reaches.
+/// The free list's page ID when there is no list, and all unreachable pages are free.
 pub(super) const NO_FREE_LIST: u64 = u64::MAX;
 
 const MAGIC: u32 = 0xed0c_daed;
@@ -41,17 +41,17 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from(u32_at(bytes, at)) | u64::from(u32_at(bytes, at + 4)) << 32
 }
 
-/// Page sizes that there are.
+/// Returns whether `bytes` is a valid page size.
 pub(super) fn is_page_size(bytes: usize) -> bool {
     bytes.is_power_of_two() && (PAGE_BYTES_MIN..=PAGE_BYTES_MAX).contains(&bytes)
 }
 
-/// Where a second meta page may begin, if the first does not tell.
+/// Returns all valid page sizes, which are the possible offsets of the second meta page.
 pub(super) fn page_sizes() -> impl Iterator<Item = usize> {
     (0..).map(|shift| PAGE_BYTES_MIN << shift).take_while(|size| *size <= PAGE_BYTES_MAX)
 }
 
-/// Header of a page that takes `pages` pages.
+/// Encodes the header of a page that spans `pages` pages.
 pub(super) fn page_header(id: u64, kind: u16, count: usize, pages: usize) -> [u8; PAGE_HEADER] {
     let mut header = [0; PAGE_HEADER];
     header[..8].copy_from_slice(&id.to_le_bytes());
@@ -61,7 +61,7 @@ pub(super) fn page_header(id: u64, kind: u16, count: usize, pages: usize) -> [u8
     header
 }
 
-/// What a meta page tells. The valid one with the higher transaction counts.
+/// The contents of a meta page. The valid one with the higher transaction ID is current.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Meta {
     pub(super) page_bytes: usize,
@@ -69,13 +69,13 @@ pub(super) struct Meta {
     pub(super) root: u64,
     /// Page of the free list, or [`NO_FREE_LIST`].
     pub(super) free_list: u64,
-    /// Pages in use: all ids are below.
+    /// Number of pages in use. All page IDs are lower.
     pub(super) pages: u64,
     pub(super) transaction: u64,
 }
 
 impl Meta {
-    /// The start of meta page `id`.
+    /// Encodes the start of meta page `id`.
     pub(super) fn encode(&self, id: u64) -> [u8; META_BYTES] {
         let mut page = [0; META_BYTES];
         page[..PAGE_HEADER].copy_from_slice(&page_header(id, META, 0, 1));
@@ -87,7 +87,7 @@ impl Meta {
         put(&MAGIC.to_le_bytes());
         put(&VERSION.to_le_bytes());
         put(&(self.page_bytes as u32).to_le_bytes());
-        // Flags, which nothing uses; and further down the directory's sequence.
+        // The flags are unused. The zero in the list below is the directory's sequence.
         put(&0u32.to_le_bytes());
         for number in [self.root, 0, self.free_list, self.pages, self.transaction] {
             put(&number.to_le_bytes());
@@ -118,7 +118,7 @@ impl Meta {
     }
 }
 
-/// FNV-1a, 64 bits.
+/// Computes the 64-bit FNV-1a hash.
 fn fnv(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }

@@ -1,50 +1,50 @@
-//! One branch or leaf as it is in the file, believed in nothing: an element is looked at when its turn comes, and never
-//! read past the page or twice.
+//! Reads and validates one untrusted branch or leaf page. Each element is validated when it is reached, and no data is
+//! read twice or from beyond the page.
 
 use super::check::Seen;
 use super::format::{BRANCH, ELEMENT, LEAF, PAGE_HEADER, u16_at, u32_at, u64_at};
 use super::{Database, Flaw, KEY_BYTES_MAX, ReadAt, ReadError, VALUE_BYTES_MAX};
 
-/// So much of a page is read at once. Longer data is read by itself. Bytes.
+/// Number of bytes of a page to read up front. Data beyond this is read separately.
 const HEAD_BYTES: u64 = 64 << 10;
 
-/// Where a page is. One inside a bucket's entry is as long as that says.
+/// The extent of a page in the file. An inline page takes its length from the bucket's entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) offset: u64,
     pub(super) bytes: u64,
 }
 
-/// A page whose elements are taken one after another.
+/// A page whose elements are read sequentially.
 #[derive(Debug)]
 pub(super) struct Page {
-    /// For errors: the page, or the one that it is inside of.
+    /// The page ID for error messages. An inline page uses the ID of the page that contains it.
     pub(super) id: u64,
     pub(super) is_leaf: bool,
     place: Place,
     count: usize,
-    /// The next element.
+    /// Index of the next element.
     next: usize,
-    /// Where the data of the last element ended.
+    /// The offset at which the previous element's data ends.
     data_end: u64,
-    /// The start of the page, all elements included.
+    /// The start of the page, including all element headers.
     head: Vec<u8>,
 }
 
-/// An element, and where its key and value are: one behind the other.
+/// An element and the position of its key and value, which are contiguous.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Element {
     pub(super) at: usize,
-    /// Of a leaf: its flags. Of a branch: the child.
+    /// The flags of a leaf element, or the child page ID of a branch element.
     pub(super) points: u64,
-    /// Where the key begins in the page.
+    /// Offset of the key in the page.
     pub(super) start: u64,
     pub(super) key_bytes: usize,
     pub(super) value_bytes: usize,
 }
 
 impl Page {
-    /// Reads page `id`. Nothing may have pointed at it before.
+    /// Reads page `id`. Fails if it was already referenced.
     pub(super) fn read<S: ReadAt>(file: &Database<S>, id: u64, seen: &mut Seen) -> Result<Self, ReadError> {
         let bytes = file.page_bytes() as u64;
         file.check_id(id)?;
@@ -53,7 +53,7 @@ impl Page {
         Self::new(file, id, place, head)
     }
 
-    /// Reads the page inside a bucket's entry on page `id`.
+    /// Reads the inline page of a bucket whose entry is on page `id`.
     pub(super) fn inline<S: ReadAt>(file: &Database<S>, id: u64, place: Place) -> Result<Self, ReadError> {
         if place.bytes < PAGE_HEADER as u64 {
             return Err(ReadError::at(id)(Flaw::Inline));
@@ -84,7 +84,7 @@ impl Page {
         Ok(Self { id, is_leaf: kind == LEAF, place, count, next: 0, data_end: elements_end, head })
     }
 
-    /// The next element, if there is one.
+    /// Returns the next element, if there is one.
     pub(super) fn element(&mut self) -> Result<Option<Element>, ReadError> {
         if self.next == self.count {
             return Ok(None);
@@ -112,7 +112,7 @@ impl Page {
         Ok(Some(Element { at, points, start, key_bytes, value_bytes }))
     }
 
-    /// Key and value of an element, from here or over `buffer`.
+    /// Returns an element's key and value, reading them into `buffer` if they are not in `head`.
     pub(super) fn data<'a, S: ReadAt>(
         &'a self,
         file: &Database<S>,
@@ -120,7 +120,7 @@ impl Page {
         buffer: &'a mut Vec<u8>,
     ) -> Result<(&'a [u8], &'a [u8]), ReadError> {
         let bytes = element.key_bytes + element.value_bytes;
-        // Within the page, which is within the file.
+        // `element` has checked that the data is within the page, which is within the file.
         let start = element.start as usize;
         let data = match self.head.get(start..start + bytes) {
             Some(data) => data,
@@ -133,7 +133,7 @@ impl Page {
         Ok(data.split_at(element.key_bytes))
     }
 
-    /// Where an element's value is in the file.
+    /// Returns the file offset of an element's value.
     pub(super) fn value_offset(&self, element: &Element) -> u64 {
         self.place.offset + element.start + element.key_bytes as u64
     }

@@ -1,22 +1,22 @@
-//! Trees of pages in the order of the file, from entries in the order of their keys.
+//! Builds trees from sorted entries and writes their pages sequentially.
 //!
-//! A leaf is written as soon as it is full, a branch as soon as it is full and something follows: so the children of a page
-//! stand before it, and what is held are one open page for each level. Planning and writing both run through here, the
-//! first without content; so what was counted is what gets written.
+//! A leaf is written as soon as it is full, and a branch as soon as it is full and more children follow. Children
+//! therefore precede their parent in the file, and only one open page per level is in memory. Planning runs the same
+//! code without values, so the planned layout matches the written one.
 //!
-//! Every branch has two children at least. bbolt stops the process if it removes keys below one that has not.
+//! Every branch has at least two children, because bbolt crashes when it removes keys under a branch with fewer.
 
 use std::io::{self, Write};
 
 use super::format::{BRANCH, BUCKET_HEADER, COUNT_MAX, ELEMENT, LEAF, PAGE_HEADER, page_header};
 use super::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WriteError};
 
-/// Lowest key and id of each child of a branch.
+/// The lowest key and the page ID of each child of a branch.
 type Children = Vec<(Vec<u8>, u64)>;
-/// Children of a branch at least.
+/// Minimum number of children of a branch.
 const CHILDREN_MIN: usize = 2;
 
-/// A value, or when planning only how long it is.
+/// A value, or only its length when planning.
 #[derive(Clone, Copy)]
 pub(super) struct Value<'a> {
     pub(super) bytes: usize,
@@ -29,38 +29,38 @@ impl<'a> From<&'a [u8]> for Value<'a> {
     }
 }
 
-/// The pages of a file behind the meta pages, one tree after another.
+/// Writes the pages that follow the meta pages, one tree at a time.
 pub(super) struct Pages<W> {
-    /// None when planning.
+    /// `None` when planning.
     out: Option<W>,
     page_bytes: usize,
-    /// Id of the next page.
+    /// ID of the next page.
     next: u64,
-    /// Pages that the file has. No more are written.
+    /// The planned number of pages. Exceeding it is an error.
     pages_max: u64,
     leaf: Leaf,
-    /// Open branches, the lowest first.
+    /// The open branch at each level, lowest first.
     branches: Vec<Branch>,
-    /// The highest key of the open tree. Empty: there is none.
+    /// The highest key in the open tree, or empty if it has none.
     last_key: Vec<u8>,
 }
 
-/// What becomes of a tree.
+/// The root of a finished tree.
 pub(super) enum Root {
-    /// The id of its root.
+    /// The ID of the root page.
     Page(u64),
-    /// It is so small that it goes into the bucket's entry; this long, and this.
+    /// The length and contents of a tree that is small enough to be stored inline in the bucket's entry.
     Inline(usize, Vec<u8>),
 }
 
 impl<W: Write> Pages<W> {
-    /// Pages from `next` to below `pages_max`.
+    /// Creates a writer that allocates page IDs in `next..pages_max`.
     pub(super) fn new(out: Option<W>, page_bytes: usize, next: u64, pages_max: u64) -> Self {
         let (leaf, branches, last_key) = (Leaf::default(), Vec::new(), Vec::new());
         Self { out, page_bytes, next, pages_max, leaf, branches, last_key }
     }
 
-    /// Id of the next page.
+    /// Returns the ID of the next page.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
@@ -94,7 +94,7 @@ impl<W: Write> Pages<W> {
         Ok(())
     }
 
-    /// Ends the open tree, and leaves it to the bucket's entry if it is small. The next entry begins another tree.
+    /// Finishes the open tree, inlining it if it is small. The next entry starts a new tree.
     pub(super) fn close(&mut self) -> Result<Root, WriteError> {
         let bytes = self.leaf.bytes();
         if !self.branches.is_empty() || bytes > self.page_bytes / 4 {
@@ -109,7 +109,7 @@ impl<W: Write> Pages<W> {
         Ok(Root::Inline(bytes, content))
     }
 
-    /// Ends the open tree; the id of its root.
+    /// Finishes the open tree without inlining it, and returns the ID of its root.
     pub(super) fn close_on_page(&mut self) -> Result<u64, WriteError> {
         self.last_key.clear();
         if self.branches.is_empty() {
@@ -132,7 +132,7 @@ impl<W: Write> Pages<W> {
         }
     }
 
-    /// Writes the open leaf; its id.
+    /// Writes the open leaf and returns its ID.
     fn write_leaf(&mut self) -> Result<u64, WriteError> {
         let (id, pages) = self.take_id(self.leaf.bytes())?;
         if let Some(out) = &mut self.out {
@@ -148,7 +148,7 @@ impl<W: Write> Pages<W> {
         self.child(0, key, id)
     }
 
-    /// Adds a child to the open branch of this level, and writes what is full.
+    /// Adds a child to the open branch at `level`, and writes any branch that fills up.
     fn child(&mut self, level: usize, key: Vec<u8>, id: u64) -> Result<(), WriteError> {
         if level == self.branches.len() {
             self.branches.push(Branch::default());
@@ -160,16 +160,16 @@ impl<W: Write> Pages<W> {
     }
 
     fn write_branch(&mut self, level: usize, children: Children) -> Result<(), WriteError> {
-        assert!(children.len() >= CHILDREN_MIN, "a branch of {} children", children.len());
+        assert!(children.len() >= CHILDREN_MIN, "branch has only {} children", children.len());
         let (id, pages) = self.take_id(branch_bytes(&children))?;
         if let Some(out) = &mut self.out {
             write_page(out, [&encode_branch(id, pages, &children), &[]], pages * self.page_bytes)?;
         }
         let first = children.into_iter().next().map(|(key, _)| key);
-        self.child(level + 1, first.expect("there are children"), id)
+        self.child(level + 1, first.expect("a branch has children"), id)
     }
 
-    /// The place of a page of this many bytes: its id, and how many pages it takes.
+    /// Allocates space for a page of `bytes` bytes. Returns its ID and the number of pages that it spans.
     fn take_id(&mut self, bytes: usize) -> Result<(u64, usize), WriteError> {
         let (id, pages) = (self.next, bytes.div_ceil(self.page_bytes));
         self.next += pages as u64;
@@ -182,11 +182,11 @@ impl<W: Write> Pages<W> {
 struct Leaf {
     count: usize,
     first_key: Vec<u8>,
-    /// Flags and lengths, by element.
+    /// The flags, key length and value length of each element.
     lengths: Vec<(u32, u32, u32)>,
-    /// Keys and values one after another; of values only what was given.
+    /// The concatenated keys and values. Values are omitted when planning.
     data: Vec<u8>,
-    /// What keys and values take.
+    /// Total length of the keys and values.
     data_bytes: usize,
 }
 
@@ -206,9 +206,9 @@ impl Leaf {
         self.data_bytes += key.len() + value.bytes;
     }
 
-    /// The page up to its data.
+    /// Encodes the page header and the elements, which precede the data.
     fn elements(&self, id: u64, pages: usize) -> Vec<u8> {
-        assert_eq!(self.data.len(), self.data_bytes, "a value is there when it is written");
+        assert_eq!(self.data.len(), self.data_bytes, "values must be present when a leaf is written");
         let mut page = Vec::with_capacity(PAGE_HEADER + self.count * ELEMENT);
         page.extend_from_slice(&page_header(id, LEAF, self.count, pages));
         let mut position = self.count * ELEMENT;
@@ -230,17 +230,17 @@ impl Leaf {
     }
 }
 
-/// A branch that is being filled: a full page, and one child more at most.
+/// A branch that is being filled. It holds at most a full page plus one child.
 #[derive(Default)]
 struct Branch {
     children: Children,
     bytes: usize,
-    /// So many of the children fill a page.
+    /// The number of children that fill a page, once it is reached.
     full: Option<usize>,
 }
 
 impl Branch {
-    /// Adds a child. Gives back a page's children, once enough for another page are there.
+    /// Adds a child. Returns a full page's children once enough remain to form another valid page.
     fn push(&mut self, key: Vec<u8>, id: u64, page_bytes: usize) -> Option<Children> {
         let count = self.children.len();
         self.children.push((key, id));
@@ -256,7 +256,8 @@ impl Branch {
         Some(std::mem::replace(&mut self.children, rest))
     }
 
-    /// What is left when nothing follows: one page or two. A last child alone gets a neighbour, or goes on the full page.
+    /// Splits the remaining children into one or two pages. A single leftover child either takes a sibling from the
+    /// full page or joins that page.
     fn last_pages(mut self) -> (Children, Children) {
         let end = match self.full {
             Some(full) if full > CHILDREN_MIN => full - 1,
@@ -267,7 +268,7 @@ impl Branch {
     }
 }
 
-/// Bytes of a branch with these children.
+/// Returns the size of a branch with these children.
 fn branch_bytes(children: &[(Vec<u8>, u64)]) -> usize {
     PAGE_HEADER + children.iter().map(|(key, _)| ELEMENT + key.len()).sum::<usize>()
 }
@@ -286,7 +287,7 @@ fn encode_branch(id: u64, pages: usize, children: &[(Vec<u8>, u64)]) -> Vec<u8> 
     page
 }
 
-/// What a directory's entry says of a bucket.
+/// Returns the length and contents of a bucket's value in the directory.
 pub(super) fn bucket_value(root: &Root) -> (usize, Vec<u8>) {
     let (id, bytes, content) = match root {
         Root::Page(id) => (*id, 0, &[][..]),
@@ -297,7 +298,7 @@ pub(super) fn bucket_value(root: &Root) -> (usize, Vec<u8>) {
     (BUCKET_HEADER + bytes, value)
 }
 
-/// Writes the parts of a page, and zeros to where the next begins.
+/// Writes the parts of a page, followed by zero padding up to `bytes`.
 fn write_page(out: &mut impl Write, parts: [&[u8]; 2], bytes: usize) -> io::Result<()> {
     const ZEROS: [u8; 4 << 10] = [0; 4 << 10];
     let mut missing = bytes;

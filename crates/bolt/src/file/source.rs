@@ -1,15 +1,15 @@
-//! Where bytes are read from.
+//! Defines the random-access input that a database is read from.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
-/// Bytes that are read at any place: a file, or memory.
+/// A random-access source of bytes, such as a file or a slice.
 pub trait ReadAt {
-    /// How many there are.
+    /// Returns the length in bytes.
     fn len_bytes(&self) -> io::Result<u64>;
 
-    /// Fills `buffer` from `offset` on.
+    /// Fills `buffer` with the bytes at `offset`.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 }
 

@@ -1,4 +1,4 @@
-//! Random files, written and read; and files that are damaged.
+//! Tests round trips of random files and the handling of corrupt files.
 
 use cetera_rng::Rng;
 
@@ -46,7 +46,7 @@ fn random_bytes(rng: &mut Rng, bytes: u64) -> Vec<u8> {
     (0..bytes).map(|_| rng.next_u64() as u8).collect()
 }
 
-/// Few or many entries, small, large or mixed.
+/// Generates buckets with varying numbers and sizes of entries.
 fn random_buckets(rng: &mut Rng) -> Vec<Bucket> {
     let mut names: Vec<_> = (0..rng.below(5)).map(|at| vec![b'a' + at as u8; 1 + rng.below(40) as usize]).collect();
     names.dedup();
@@ -85,7 +85,7 @@ fn what_is_written_is_read() {
     }
 }
 
-/// Many small entries and a few of several pages, in three buckets: trees of all shapes in few pages.
+/// Returns three buckets with many small entries and a few multi-page ones, covering all tree shapes in few pages.
 fn small() -> Vec<Bucket> {
     let numbered = |count: u32, bytes: usize| {
         (0..count).map(|at| (at.to_be_bytes().to_vec(), vec![at as u8; bytes + at as usize % 7])).collect()
@@ -94,8 +94,8 @@ fn small() -> Vec<Bucket> {
     vec![(b"few".to_vec(), numbered(3, 4)), (b"long".to_vec(), long), (b"many".to_vec(), numbered(4_000, 2))]
 }
 
-/// Where each page begins, its kind, and where that ends of which every bit counts. The keys of a branch need not be
-/// those of its children, only between them.
+/// Returns each page's start, its kind, and the end of the region in which every bit is significant. A branch's keys
+/// only have to separate its children, and need not equal their keys.
 fn pages(file: &[u8], page_bytes: usize) -> Vec<(usize, u16, usize)> {
     let (mut at, mut pages) = (0, Vec::new());
     while at < file.len() {
@@ -119,7 +119,7 @@ fn a_flipped_byte_is_an_error_or_changes_what_is_read() {
     assert!(file.len() > 60 << 10, "several levels");
     let (mut errors, pages) = (0, pages(&file, 1 << 10));
     for at in 0..file.len() {
-        // More of the headers and first elements than of the rest.
+        // Corrupt the headers and first elements more often than the rest.
         if !rng.chance(if at % (1 << 10) < 80 { 20 } else { 1 }) {
             continue;
         }
@@ -130,7 +130,7 @@ fn a_flipped_byte_is_an_error_or_changes_what_is_read() {
                 errors += 1;
                 assert!(!error.to_string().is_empty());
             }
-            // One meta page is enough, and the directory has numbers for buckets that etcd does not use.
+            // One valid meta page is enough, and the directory holds bucket sequences, which etcd does not use.
             Ok(read) => {
                 let (.., end) = pages[pages.partition_point(|(begin, ..)| *begin <= at) - 1];
                 let is_number = at > file.len() - (1 << 10) + PAGE_HEADER + 3 * ELEMENT;
@@ -185,12 +185,12 @@ fn either_meta_page_is_enough() {
     assert!(matches!(read(&torn), Err(ReadError::Foreign { flaw: Flaw::NotMeta, .. })));
 }
 
-/// A crash between data and meta page leaves the older transaction, whatever the newer one has done to the rest.
+/// A crash between writing the data and the meta page must leave the older transaction readable.
 #[test]
 fn the_last_finished_transaction_counts() {
     let (old, new) = (small(), vec![(b"new".to_vec(), vec![(b"key".to_vec(), vec![3; 900])])]);
     let (mut file, other) = (write(&old, 1 << 10), write(&new, 1 << 10));
-    // The pages of the new one go behind the old ones.
+    // Append the new transaction's pages after the old ones.
     let moved = file.len() as u64 / 1024 - 3;
     for page in other[3 << 10..].chunks(1 << 10) {
         let at = file.len();
@@ -214,8 +214,8 @@ fn the_last_finished_transaction_counts() {
 fn foreign_files_are_named() {
     let text = |bytes: &[u8]| read(bytes).unwrap_err().to_string();
     assert_eq!(text(b""), "not a database of etcd, but an empty file");
-    assert_eq!(text(b"\x1f\x8b\x08\0"), "not a database of etcd, but a file packed with gzip; unpack it first");
-    assert_eq!(text(&[7; 9_000]), "not a database of etcd: it does not begin as one");
+    assert_eq!(text(b"\x1f\x8b\x08\0"), "not a database of etcd, but a gzip file; decompress it first");
+    assert_eq!(text(&[7; 9_000]), "not a database of etcd: bbolt header not found");
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn nothing_but_the_plan_is_written() {
     }
 }
 
-/// Three transactions of bbolt 1.5.0 with pages of 1 KiB. Its free list has some.
+/// The file was written by bbolt 1.5.0 in three transactions with 1 KiB pages, and has a non-empty free list.
 #[test]
 fn a_file_of_bbolt_with_free_pages() {
     let file = include_bytes!("../../tests/data/bbolt-1.5.0.db");

@@ -1,8 +1,8 @@
-//! A file in one go: first all sizes, then all bytes.
+//! Writes a file sequentially, in two passes over its entries.
 //!
-//! The first page of a file tells where its directory is and how long it is. So the entries are gone through twice, by a
-//! [`Planner`] that looks at keys and lengths, and by a [`Writer`]. Whoever waits for the file can be told its length
-//! before the first byte, and nothing is ever written but at the end.
+//! The first page records the file's length and the location of its directory. A [`Planner`] therefore first computes
+//! the layout from the keys and value lengths, and a [`Writer`] then writes the data. The length is known before the
+//! first byte is written, and the writer only appends.
 
 use std::io::{self, Write};
 
@@ -10,13 +10,13 @@ use super::format::{FREE_LIST, IS_BUCKET, META_BYTES, Meta, PAGE_HEADER, is_page
 use super::pages::{Pages, Value, bucket_value};
 use super::{BUCKETS_MAX, PAGE_BYTES, WriteError};
 
-/// The meta pages, and the free list behind them, on which nothing is.
+/// Number of pages before the first tree: two meta pages and an empty free list.
 const FIRST_PAGES: u64 = 3;
 const FREE_LIST_PAGE: u64 = 2;
-/// The transaction that wrote the file. It is even, because the next one writes the second meta page.
+/// The ID of the transaction that wrote the file. It is even, so that the next transaction writes the second meta page.
 const TRANSACTION: u64 = 2;
 
-/// How long a file will be, and where its directory is.
+/// The length of a file and the location of its directory.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Plan {
     page_bytes: usize,
@@ -25,16 +25,16 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Length of the file.
+    /// Returns the length of the file.
     pub fn file_bytes(&self) -> u64 {
         self.pages * self.page_bytes as u64
     }
 }
 
-/// Buckets one after another, and their directory.
+/// Writes the buckets in order, followed by their directory.
 struct Buckets<W> {
     pages: Pages<W>,
-    /// Name, and length and content of the entry, of those that are finished.
+    /// The name, value length and value of each finished bucket.
     directory: Vec<(Vec<u8>, usize, Vec<u8>)>,
     open: Option<Vec<u8>>,
 }
@@ -67,7 +67,7 @@ impl<W: Write> Buckets<W> {
         Ok(())
     }
 
-    /// Writes the directory; its root.
+    /// Writes the directory and returns its root.
     fn finish(&mut self) -> Result<u64, WriteError> {
         self.close_bucket()?;
         for (name, bytes, content) in std::mem::take(&mut self.directory) {
@@ -77,7 +77,7 @@ impl<W: Write> Buckets<W> {
     }
 }
 
-/// Goes through all entries before they are written.
+/// Computes a file's layout in a first pass over its entries.
 ///
 /// ```
 /// use cetera_bolt::file::{Database, Planner, Writer};
@@ -99,7 +99,7 @@ impl<W: Write> Buckets<W> {
 /// assert_eq!(file.len() as u64, plan.file_bytes());
 ///
 /// let database = Database::open(&file[..])?;
-/// let mut letters = database.entries(b"letters")?.expect("it is there");
+/// let mut letters = database.entries(b"letters")?.expect("the bucket exists");
 /// assert_eq!(letters.next()?.map(|entry| entry.key), Some(&b"a"[..]));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -115,45 +115,46 @@ impl Default for Planner {
 }
 
 impl Planner {
-    /// Of a file with pages of [`PAGE_BYTES`].
+    /// Creates a planner with a page size of [`PAGE_BYTES`].
     pub fn new() -> Self {
         Self::with_page_bytes(PAGE_BYTES)
     }
 
-    /// Of a file with pages of another size.
+    /// Creates a planner with the given page size.
     ///
     /// # Panics
-    /// If no page has that size: it is a power of two from 1 KiB to 16 MiB.
+    /// If the size is not a power of two from 1 KiB to 16 MiB.
     pub fn with_page_bytes(page_bytes: usize) -> Self {
-        assert!(is_page_size(page_bytes), "pages of {page_bytes} bytes");
+        assert!(is_page_size(page_bytes), "invalid page size {page_bytes}");
         Self { buckets: Buckets::new(None, page_bytes, u64::MAX), page_bytes }
     }
 
-    /// Begins a bucket. Names ascend.
+    /// Starts a bucket. Names must be in ascending order.
     pub fn bucket(&mut self, name: &[u8]) -> Result<(), WriteError> {
         self.buckets.bucket(name)
     }
 
-    /// An entry of the bucket that was begun last, and how long its value is. Keys ascend.
+    /// Adds a key and the length of its value to the current bucket. Keys must be in ascending order.
     pub fn entry(&mut self, key: &[u8], value_bytes: usize) -> Result<(), WriteError> {
         self.buckets.entry(key, Value { bytes: value_bytes, content: &[] })
     }
 
-    /// After the last entry.
+    /// Returns the plan. Call this after the last entry.
     pub fn finish(mut self) -> Result<Plan, WriteError> {
         let root = self.buckets.finish()?;
         Ok(Plan { page_bytes: self.page_bytes, pages: self.buckets.pages.next(), root })
     }
 }
 
-/// Writes the file that was planned.
+/// Writes a file according to a plan.
 pub struct Writer<W> {
     buckets: Buckets<W>,
     plan: Plan,
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the first pages. Every page is written on its own: give it a buffer if calls are dear.
+    /// Writes the meta pages and the free list. Each page is written separately, so buffer `out` if writes are
+    /// expensive.
     pub fn new(plan: &Plan, mut out: W) -> Result<Self, WriteError> {
         let mut page = vec![0; plan.page_bytes];
         for (id, transaction) in [(0, TRANSACTION), (1, TRANSACTION - 1)] {
@@ -168,22 +169,22 @@ impl<W: Write> Writer<W> {
         Ok(Self { buckets: Buckets::new(Some(out), plan.page_bytes, plan.pages), plan: *plan })
     }
 
-    /// Where the pages go. What they were written to may be emptied there.
+    /// Returns the output. If it is a buffer, the caller may drain it.
     pub fn out_mut(&mut self) -> &mut W {
         self.buckets.pages.out_mut().expect("a writer has an output")
     }
 
-    /// Begins a bucket. Names ascend.
+    /// Starts a bucket. Names must be in ascending order.
     pub fn bucket(&mut self, name: &[u8]) -> Result<(), WriteError> {
         self.buckets.bucket(name)
     }
 
-    /// Adds an entry to the bucket that was begun last. Keys ascend.
+    /// Adds an entry to the current bucket. Keys must be in ascending order.
     pub fn entry(&mut self, key: &[u8], value: &[u8]) -> Result<(), WriteError> {
         self.buckets.entry(key, value.into())
     }
 
-    /// Writes the rest. What was written before is of no use if this fails.
+    /// Writes the remaining pages. If this fails, the output is unusable.
     pub fn finish(mut self) -> Result<W, WriteError> {
         let root = self.buckets.finish()?;
         if (root, self.buckets.pages.next()) != (self.plan.root, self.plan.pages) {

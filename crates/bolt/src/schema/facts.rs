@@ -1,4 +1,5 @@
-//! Buckets in which each word has a meaning of its own. Words that nobody knows are passed over: newer etcds add some.
+//! Encodes the buckets whose keys are fixed field names. Unknown fields are ignored, because newer etcd releases add
+//! more.
 
 use cetera_proto::raftpb::ConfState;
 use cetera_state::version::{DowngradeInfo, Version};
@@ -7,30 +8,31 @@ use serde_json::{Value, json};
 
 use super::record::{parse_record_key, record_key};
 
-/// A bucket's words and their values, the words in order.
+/// A bucket's field names and values, sorted by name.
 pub(super) type Words = Vec<(&'static str, Vec<u8>)>;
 
-/// Bucket `meta`: what the file is the state of.
+/// The `meta` bucket, which identifies the state that the file contains.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Meta {
-    /// Index of the last entry that was applied. 0: none, or nobody knows.
+    /// Index of the last applied entry, or 0 if there is none or it is unknown.
     pub consistent_index: u64,
-    /// Its term.
+    /// The term of that entry.
     pub term: u64,
-    /// Who votes. Since etcd 3.5.
+    /// The Raft configuration. Present since etcd 3.5.
     pub conf_state: Option<ConfState>,
-    /// The last compaction that was asked for, as a revision. An etcd that starts does the rest of it.
+    /// The revision of the last requested compaction. etcd finishes it at startup.
     pub scheduled_compact: Option<i64>,
-    /// The last compaction that was done.
+    /// The revision of the last finished compaction.
     pub finished_compact: Option<i64>,
-    /// Which etcd can read the file. Since 3.6.
+    /// The storage version, which determines the etcd releases that can read the file. Present since etcd 3.6.
     pub storage_version: Option<Version>,
 }
 
 impl Meta {
     pub(super) const BUCKET: &'static str = "meta";
 
-    /// The revision of the last compaction, finished or not. The store had reached it, even if no record of it is left.
+    /// Returns the revision of the last compaction, finished or not. The store had reached it, even if no record of it
+    /// remains.
     pub fn compacted(&self) -> Option<i64> {
         self.scheduled_compact.max(self.finished_compact)
     }
@@ -56,7 +58,7 @@ impl Meta {
             b"consistent_index" => self.consistent_index = number(value)?,
             b"finishedCompactRev" => self.finished_compact = revision()?,
             b"scheduledCompactRev" => self.scheduled_compact = revision()?,
-            // What is no version is none, as in etcd.
+            // As in etcd, an invalid version is treated as absent.
             b"storageVersion" => self.storage_version = version(value).ok(),
             b"term" => self.term = number(value)?,
             _ => {}
@@ -65,12 +67,12 @@ impl Meta {
     }
 }
 
-/// Bucket `cluster`: what the members agreed on.
+/// The `cluster` bucket, which holds the cluster-wide version state.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Cluster {
     /// The cluster version.
     pub version: Option<Version>,
-    /// A downgrade, if there ever was one.
+    /// The downgrade state, if a downgrade was ever requested.
     pub downgrade: Option<DowngradeInfo>,
 }
 
@@ -102,12 +104,12 @@ impl Cluster {
     }
 }
 
-/// Bucket `auth`.
+/// The `auth` bucket.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Auth {
-    /// Whether users must say who they are.
+    /// Whether authentication is enabled.
     pub enabled: bool,
-    /// Counts changes of users and roles. 0: there was none.
+    /// The auth revision, which counts changes to users and roles. 0 if there were none.
     pub revision: u64,
 }
 
@@ -130,19 +132,22 @@ impl Auth {
 }
 
 fn number(value: &[u8]) -> Result<u64, String> {
-    value.try_into().map(u64::from_be_bytes).map_err(|_| format!("a number of {} bytes", value.len()))
+    value
+        .try_into()
+        .map(u64::from_be_bytes)
+        .map_err(|_| format!("expected an 8-byte integer, found {} bytes", value.len()))
 }
 
 fn version(value: &[u8]) -> Result<Version, String> {
     let version = std::str::from_utf8(value).ok().and_then(Version::parse);
-    version.ok_or_else(|| format!("not a version: {}", value.escape_ascii()))
+    version.ok_or_else(|| format!("invalid version: {}", value.escape_ascii()))
 }
 
 fn json(value: &[u8]) -> Result<Value, String> {
     serde_json::from_slice(value).map_err(|error| error.to_string())
 }
 
-/// The fields in Go's order; lists without members are left out.
+/// Encodes the configuration as JSON, with the fields in Go's order and empty lists omitted.
 fn write_conf_state(state: &ConfState) -> Vec<u8> {
     let lists = [
         ("voters", &state.voters),
@@ -161,7 +166,7 @@ fn read_conf_state(value: &[u8]) -> Result<ConfState, String> {
         Value::Null => Ok(Vec::new()),
         Value::Array(ids) => {
             let ids = ids.iter().map(Value::as_u64).collect::<Option<_>>();
-            ids.ok_or_else(|| format!("{name} holds something that is no id"))
+            ids.ok_or_else(|| format!("{name} contains an invalid member ID"))
         }
         _ => Err(format!("{name} is not a list")),
     };

@@ -1,4 +1,4 @@
-//! Revisions: the bucket `key`.
+//! Reads the revisions in the `key` bucket and encodes their keys.
 
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Record;
@@ -6,14 +6,14 @@ use cetera_storage::revlog::Record;
 use super::KEY;
 use crate::file::{Database, Entries, ReadAt, ReadError};
 
-/// Between the numbers of a key.
+/// Separates the main and sub revisions in a key.
 const SEPARATOR: u8 = b'_';
-/// Behind the numbers, if the key was deleted here.
+/// Follows the revision in a tombstone's key.
 const TOMBSTONE: u8 = b't';
-/// `main i64 | _ | sub i64`, big endian.
+/// Length of an encoded revision: `main i64 | _ | sub i64`, big-endian.
 const REVISION_BYTES: usize = 17;
 
-/// The key of a revision: 17 bytes, or 18 of a deletion.
+/// Encodes a revision as a key of 17 bytes, or 18 for a tombstone.
 pub fn record_key(revision: Revision, is_tombstone: bool) -> Vec<u8> {
     let mut key = Vec::with_capacity(REVISION_BYTES + 1);
     key.extend_from_slice(&revision.main.to_be_bytes());
@@ -25,32 +25,32 @@ pub fn record_key(revision: Revision, is_tombstone: bool) -> Vec<u8> {
     key
 }
 
-/// Reads what [`record_key`] makes.
+/// Parses the output of [`record_key`].
 pub(crate) fn parse_record_key(key: &[u8]) -> Result<(Revision, bool), &'static str> {
-    let (numbers, mark) = key.split_at_checked(REVISION_BYTES).ok_or("shorter than a revision")?;
+    let (numbers, mark) = key.split_at_checked(REVISION_BYTES).ok_or("revision is too short")?;
     let number = |at: usize| numbers[at..at + 8].iter().fold(0, |number, byte| number << 8 | i64::from(*byte));
     let revision = Revision::new(number(0), number(9));
     match mark {
-        _ if numbers[8] != SEPARATOR => Err("not a revision"),
-        _ if revision.main < 0 || revision.sub < 0 => Err("a negative revision"),
+        _ if numbers[8] != SEPARATOR => Err("revision has an invalid separator"),
+        _ if revision.main < 0 || revision.sub < 0 => Err("revision is negative"),
         [] => Ok((revision, false)),
         [TOMBSTONE] => Ok((revision, true)),
-        _ => Err("more than a revision"),
+        _ => Err("revision has trailing bytes"),
     }
 }
 
-/// All revisions that were not compacted, in order.
+/// A cursor over all uncompacted revisions, in order.
 pub struct Records<'a, S>(Entries<'a, S>);
 
 impl<'a, S: ReadAt> Records<'a, S> {
-    /// Of this file.
+    /// Creates a cursor over the records in `database`.
     pub fn new(database: &'a Database<S>) -> Result<Self, ReadError> {
         database.entries(KEY.as_bytes())?.map(Self).ok_or(ReadError::NotEtcd(KEY))
     }
 
-    /// The next one. Its payload is an `mvccpb.KeyValue`; that of a deletion has only the key. After
-    /// `etcdutl snapshot restore --bump-revision` the last one has no payload, and stands for no key.
-    // Not an `Iterator`: a record is lent, until the next is asked for.
+    /// Returns the next record. Its payload is an `mvccpb.KeyValue`, which contains only the key for a tombstone. After
+    /// `etcdutl snapshot restore --bump-revision`, the last record has no payload and belongs to no key.
+    // This cannot be an `Iterator`, because each record borrows from the cursor.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<Record<'_>>, ReadError> {
         let Some(entry) = self.0.next()? else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! Rows of one value each.
+//! Encodes the buckets that store one object per entry.
 
 use cetera_proto::authpb::{Role, User};
 use cetera_proto::etcdserverpb::AlarmMember;
@@ -6,18 +6,18 @@ use cetera_proto::leasepb::Lease;
 use cetera_state::member::{Member, read_context, write_member};
 use prost::Message;
 
-/// What is an entry of a bucket of its own.
+/// A type that is stored as the entries of its own bucket.
 pub trait Row: Sized {
-    /// The bucket.
+    /// The name of the bucket.
     const BUCKET: &'static str;
 
-    /// The key that it has there.
+    /// Returns the entry's key.
     fn key(&self) -> Vec<u8>;
 
-    /// The value that it has there.
+    /// Returns the entry's value.
     fn value(&self) -> Vec<u8>;
 
-    /// Reads it back. Or what is wrong.
+    /// Decodes an entry, or returns a description of the problem.
     fn decode(key: &[u8], value: &[u8]) -> Result<Self, String>;
 }
 
@@ -53,7 +53,7 @@ impl Row for AlarmMember {
     }
 }
 
-/// A message with a name, which is its key.
+/// Implements [`Row`] for a message that is keyed by its name.
 macro_rules! named {
     ($message:ty, $bucket:literal) => {
         impl Row for $message {
@@ -93,7 +93,7 @@ impl Row for Member {
     }
 }
 
-/// The id of a member that was removed. It never returns.
+/// The ID of a removed member, which can never rejoin.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Removed(pub u64);
 
@@ -110,11 +110,11 @@ impl Row for Removed {
 
     fn decode(key: &[u8], _: &[u8]) -> Result<Self, String> {
         let id = std::str::from_utf8(key).ok().and_then(|key| u64::from_str_radix(key, 16).ok());
-        id.map(Self).ok_or_else(|| "not an id".to_owned())
+        id.map(Self).ok_or_else(|| "invalid member ID".to_owned())
     }
 }
 
-/// ID-4.
+/// Formats a member ID as unpadded hexadecimal (ID-4).
 fn member_key(id: u64) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }

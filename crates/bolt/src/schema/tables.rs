@@ -1,43 +1,43 @@
-//! All buckets but `key`.
+//! Reads and writes all buckets except `key`.
 
 use super::facts::Words;
 use super::{AlarmMember, Auth, Cluster, Lease, Member, Meta, Removed, Role, Row, User};
 use crate::file::{Database, ReadAt, ReadError, WriteError};
 
-/// Keys and values of all that [`Tables`] reads. Bytes.
+/// Maximum total size of the keys and values that [`Tables`] reads, in bytes.
 pub const TABLES_BYTES_MAX: usize = 256 << 20;
 
-/// What a store keeps besides keys.
+/// The contents of all buckets except `key`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tables {
-    /// Alarms that are raised.
+    /// The active alarms.
     pub alarms: Vec<AlarmMember>,
-    /// Whether users must say who they are.
+    /// The authentication settings.
     pub auth: Auth,
     /// Roles with their permissions.
     pub roles: Vec<Role>,
     /// Users with their roles and hashed passwords.
     pub users: Vec<User>,
-    /// What the members agreed on.
+    /// The cluster version and downgrade state.
     pub cluster: Cluster,
-    /// Leases. Which keys they have, the keys tell.
+    /// The leases. Attached keys are not listed here; each key records its own lease.
     pub leases: Vec<Lease>,
     /// Members.
     pub members: Vec<Member>,
-    /// Ids that were members.
+    /// The IDs of removed members.
     pub removed: Vec<Removed>,
-    /// What is applied.
+    /// The applied index, compactions and Raft configuration.
     pub meta: Meta,
 }
 
-/// Takes buckets with their entries: to plan them, or to write them.
+/// A destination for buckets and their entries: a planner or a writer.
 pub(crate) trait TakeEntries {
     fn bucket(&mut self, name: &[u8]) -> Result<(), WriteError>;
     fn entry(&mut self, key: &[u8], value: &[u8]) -> Result<(), WriteError>;
 }
 
 impl Tables {
-    /// Reads them from a file of etcd. Rows come in the order of their keys.
+    /// Reads the tables from an etcd database. Rows are in key order.
     pub fn read<S: ReadAt>(database: &Database<S>) -> Result<Self, ReadError> {
         let mut reader = Reader { database, bytes: 0 };
         let mut tables = Self {
@@ -55,7 +55,7 @@ impl Tables {
         if is_there { Ok(tables) } else { Err(ReadError::NotEtcd(Meta::BUCKET)) }
     }
 
-    /// The buckets whose names are before `key`.
+    /// Writes the buckets whose names sort before `key`.
     pub(crate) fn write_before_keys(&self, out: &mut impl TakeEntries) -> Result<(), WriteError> {
         write_rows(&self.alarms, out)?;
         write_words(Auth::BUCKET, self.auth.words(), out)?;
@@ -64,7 +64,7 @@ impl Tables {
         write_words(Cluster::BUCKET, self.cluster.words(), out)
     }
 
-    /// The buckets whose names are behind `key`.
+    /// Writes the buckets whose names sort after `key`.
     pub(crate) fn write_after_keys(&self, out: &mut impl TakeEntries) -> Result<(), WriteError> {
         write_rows(&self.leases, out)?;
         write_rows(&self.members, out)?;
@@ -78,7 +78,7 @@ fn write_words(bucket: &str, words: Words, out: &mut impl TakeEntries) -> Result
     words.iter().try_for_each(|(word, value)| out.entry(word.as_bytes(), value))
 }
 
-/// In the order of their keys, whatever order they are given in.
+/// Writes a bucket's rows in key order, sorting them if necessary.
 fn write_rows<R: Row>(rows: &[R], out: &mut impl TakeEntries) -> Result<(), WriteError> {
     out.bucket(R::BUCKET.as_bytes())?;
     let mut rows: Vec<&R> = rows.iter().collect();
@@ -90,12 +90,12 @@ fn write_rows<R: Row>(rows: &[R], out: &mut impl TakeEntries) -> Result<(), Writ
 
 struct Reader<'a, S> {
     database: &'a Database<S>,
-    /// Keys and values so far.
+    /// Total size of the keys and values read so far.
     bytes: usize,
 }
 
 impl<S: ReadAt> Reader<'_, S> {
-    /// Gives all entries of a bucket to `take`, which may say what is wrong with one. False: there is no such bucket.
+    /// Passes each entry of a bucket to `take`, which may reject it. Returns false if the bucket does not exist.
     fn each<F>(&mut self, bucket: &'static str, mut take: F) -> Result<bool, ReadError>
     where
         F: FnMut(&[u8], &[u8]) -> Result<(), String>,
@@ -116,9 +116,9 @@ impl<S: ReadAt> Reader<'_, S> {
         let mut rows = Vec::new();
         self.each(R::BUCKET, |key, value| {
             let row = R::decode(key, value)?;
-            // Else it would be another row when written.
+            // Otherwise, the row would be written back under a different key.
             if row.key() != key {
-                return Err(format!("its value belongs to {}", row.key().escape_ascii()));
+                return Err(format!("its value belongs under key {}", row.key().escape_ascii()));
             }
             rows.push(row);
             Ok(())

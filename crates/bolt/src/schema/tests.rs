@@ -1,4 +1,4 @@
-//! Rows as a real etcd 3.7.4 wrote them, and what is refused.
+//! Tests rows against those written by a real etcd 3.7.4, and the rejection of invalid rows.
 
 use cetera_proto::raftpb::ConfState;
 use cetera_state::version::{DowngradeInfo, Version};
@@ -9,10 +9,10 @@ use super::tables::TakeEntries as _;
 use super::*;
 use crate::file::{Database, Planner, ReadError, Writer};
 
-/// Name and entries.
+/// A bucket's name and entries.
 type Bucket = (String, Vec<(Vec<u8>, Vec<u8>)>);
 
-/// A file with one bucket beside an empty `meta`.
+/// Builds a file with one bucket and an empty `meta` bucket.
 fn file(bucket: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut buckets = [(bucket, vec![(key, value)]), ("meta", Vec::new())];
     buckets.sort();
@@ -34,7 +34,7 @@ fn read(bucket: &str, key: &[u8], value: &[u8]) -> Result<Tables, ReadError> {
     Tables::read(&Database::open(&file(bucket, key, value)[..])?)
 }
 
-/// Every entry that the tables write, by bucket.
+/// Returns every entry that the tables write, by bucket.
 fn written(tables: &Tables) -> Vec<Bucket> {
     #[derive(Default)]
     struct Written(Vec<Bucket>);
@@ -63,7 +63,7 @@ fn etcds_ten_buckets_are_there_in_order() {
     assert_eq!(names, all);
 }
 
-/// Texts and numbers out of files of etcd 3.7.4.
+/// The expected values come from files written by etcd 3.7.4.
 #[test]
 fn rows_are_written_as_etcd_writes_them() {
     let version = Version { major: 3, minor: 7, patch: 0 };
@@ -123,23 +123,23 @@ fn keys_of_records() {
         assert_eq!(parse_record_key(&record_key(revision, tombstone)), Ok((revision, tombstone)));
     }
     let good = record_key(Revision::new(2, 0), false);
-    assert_eq!(parse_record_key(&good[..16]), Err("shorter than a revision"));
-    assert_eq!(parse_record_key(&[&good[..], b"x"].concat()), Err("more than a revision"));
+    assert_eq!(parse_record_key(&good[..16]), Err("revision is too short"));
+    assert_eq!(parse_record_key(&[&good[..], b"x"].concat()), Err("revision has trailing bytes"));
     assert_eq!(parse_record_key(&[b'_'; 17]), Ok((Revision::new(0x5f5f_5f5f_5f5f_5f5f, 0x5f5f_5f5f_5f5f_5f5f), false)));
-    assert_eq!(parse_record_key(&[0; 17]), Err("not a revision"));
-    assert_eq!(parse_record_key(&[&[0xff; 8][..], b"_", &[0; 8]].concat()), Err("a negative revision"));
+    assert_eq!(parse_record_key(&[0; 17]), Err("revision has an invalid separator"));
+    assert_eq!(parse_record_key(&[&[0xff; 8][..], b"_", &[0; 8]].concat()), Err("revision is negative"));
 }
 
 #[test]
 fn a_bad_row_is_named() {
     let text = |bucket, key: &[u8], value: &[u8]| read(bucket, key, value).unwrap_err().to_string();
-    assert_eq!(text("meta", b"term", b"12"), "bucket meta, key term: a number of 2 bytes");
+    assert_eq!(text("meta", b"term", b"12"), "bucket meta, key term: expected an 8-byte integer, found 2 bytes");
     assert_eq!(text("meta", b"confState", b"{\"voters\":1}"), "bucket meta, key confState: voters is not a list");
-    assert_eq!(text("cluster", b"clusterVersion", b"x"), "bucket cluster, key clusterVersion: not a version: x");
-    assert_eq!(text("members", b"a", b"{\"id\":11}"), "bucket members, key a: its value belongs to b");
-    assert_eq!(text("members_removed", b"x", b""), "bucket members_removed, key x: not an id");
+    assert_eq!(text("cluster", b"clusterVersion", b"x"), "bucket cluster, key clusterVersion: invalid version: x");
+    assert_eq!(text("members", b"a", b"{\"id\":11}"), "bucket members, key a: its value belongs under key b");
+    assert_eq!(text("members_removed", b"x", b""), "bucket members_removed, key x: invalid member ID");
     assert!(text("lease", b"12345678", b"\xff").starts_with("bucket lease, key 12345678: "));
-    // What later versions may add.
+    // Later releases may add fields and buckets.
     assert_eq!(read("meta", b"later", b"?").unwrap(), Tables::default());
     assert_eq!(read("later", b"later", b"?").unwrap(), Tables::default());
 }
@@ -149,5 +149,5 @@ fn a_file_of_somebody_else_is_named() {
     let file = file("meta", b"term", &[0; 8]);
     let database = Database::open(&file[..]).unwrap();
     let error = Records::new(&database).err().unwrap();
-    assert_eq!(error.to_string(), "a bbolt database, but not etcd's: it has no bucket key");
+    assert_eq!(error.to_string(), "not an etcd database: bucket key is missing");
 }

@@ -1,4 +1,4 @@
-//! etcd's hash of all revisions (HashKV), taken of a file: what a server on it would answer.
+//! Computes etcd's HashKV from a database file, giving the result that a server running on that file would return.
 
 use std::collections::HashMap;
 
@@ -11,29 +11,30 @@ use crate::file::{Database, ReadAt, ReadError};
 use crate::schema::record::{bad_record, record_key};
 use crate::schema::{KEY, Records, Tables};
 
-/// The hash, and of what it is. Compare [`cetera_mvcc::HashKv`], which tells what counts and why.
+/// The hash and the revisions that it covers. See [`cetera_mvcc::HashKv`] for the equivalent on a live store.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct HashKv {
     /// CRC-32C.
     pub hash: u32,
-    /// The revision hashed up to.
+    /// The highest revision included in the hash.
     pub hash_revision: i64,
-    /// The last compaction, -1 if there was none.
+    /// The revision of the last compaction, or -1 if there was none.
     pub compact_revision: i64,
 }
 
-/// What is known of a key at some revision.
+/// The state of a key at some revision.
 struct Newest {
     revision: Revision,
-    /// Also if it was written again in the same transaction.
+    /// Stays true if the key was written again in the same transaction.
     is_deleted: bool,
 }
 
-/// By fingerprint of the key. Some 50 bytes each: this is for the keys of a store, not for its records.
+/// Key states by fingerprint. Uses about 50 bytes per key, regardless of the number of records.
 type State = HashMap<u128, Newest>;
 
 impl HashKv {
-    /// The hash at `revision`, 0 for the last one. The inner error is what a server answers that has no such revision.
+    /// Computes the hash at `revision`, or at the latest revision for 0. The inner error is the one that a server
+    /// returns if the revision is unavailable.
     pub fn read<S: ReadAt>(database: &Database<S>, revision: i64) -> Result<Result<Self, MvccError>, ReadError> {
         let meta = Tables::read(database)?.meta;
         // A server resumes an unfinished compaction when it starts.
@@ -66,7 +67,7 @@ impl HashKv {
     }
 }
 
-/// The keys when `revision` was complete.
+/// Returns the state of all keys at the end of `revision`.
 fn state_at<S: ReadAt>(database: &Database<S>, revision: i64) -> Result<State, ReadError> {
     let mut state = State::new();
     each(database, |record, key| {
@@ -83,7 +84,7 @@ fn state_at<S: ReadAt>(database: &Database<S>, revision: i64) -> Result<State, R
     Ok(state)
 }
 
-/// Passes each record with its key.
+/// Passes each record and its key to `take`.
 fn each<S: ReadAt>(database: &Database<S>, mut take: impl FnMut(&Record<'_>, &[u8])) -> Result<(), ReadError> {
     let mut records = Records::new(database)?;
     while let Some(record) = records.next()? {

@@ -1,21 +1,21 @@
-//! Counts keys that are there after all records, in bounded memory.
+//! Counts the keys that are live after the last record, in bounded memory.
 //!
-//! A set of all keys may be larger than the file is allowed to make it. When it is full, half of them are put off: those
-//! with the next bit of their fingerprint set. They are counted by going through the records once more.
+//! The set of all keys may exceed the memory limit. When the set is full, the half whose fingerprints have the next bit
+//! set is deferred, and counted in another pass over the records.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hasher};
 
-/// Keys of one pass.
+/// The state of one counting pass.
 #[derive(Debug, Default)]
 pub(super) struct Live {
-    /// Fingerprints of keys that are there so far. Of 128 bits: two keys never have the same.
+    /// The 128-bit fingerprints of the keys that are live so far.
     keys: HashSet<u128>,
     part: Part,
     put_off: Vec<Part>,
 }
 
-/// Keys whose fingerprints have these bits below `bit`.
+/// The partition of keys whose fingerprints equal `bits` in all positions below `bit`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Part {
     bits: u128,
@@ -29,12 +29,12 @@ impl Default for Part {
 }
 
 impl Live {
-    /// Counts a part only.
+    /// Starts a pass that counts only the keys in `part`.
     pub(super) fn new(part: Part) -> Self {
         Self { part, ..Self::default() }
     }
 
-    /// A key is written or deleted. `keys_max` is how many are held.
+    /// Records a put or delete of `key`, keeping about `keys_max` keys in memory at most.
     pub(super) fn change(&mut self, key: &[u8], is_deleted: bool, keys_max: usize) {
         let key = fingerprint(key);
         if key & (self.part.bit - 1) != self.part.bits {
@@ -50,13 +50,13 @@ impl Live {
         }
     }
 
-    /// How many there are, and which parts are still to be counted.
+    /// Returns the number of live keys and the partitions that remain to be counted.
     pub(super) fn finish(self) -> (u64, Vec<Part>) {
         (self.keys.len() as u64, self.put_off)
     }
 }
 
-/// Of 128 bits: two keys never have the same.
+/// Returns a 128-bit fingerprint, which is wide enough to make collisions negligible.
 pub(super) fn fingerprint(key: &[u8]) -> u128 {
     let half = |salt: u8| {
         let mut hasher = DefaultHasher::new();

@@ -1,4 +1,4 @@
-//! What `etcdutl snapshot status` tells.
+//! Computes the summary that `etcdutl snapshot status` prints.
 
 use cetera_proto::mvccpb::KeyValue;
 use cetera_state::version::Version;
@@ -9,26 +9,26 @@ use crate::file::{Database, ReadAt, ReadError};
 use crate::schema::record::{bad_record, parse_record_key};
 use crate::schema::{KEY, Records, Tables};
 
-/// Keys that are held while they are counted: some 100 MB at most.
+/// Maximum number of keys held in memory while counting, which limits memory use to about 100 MB.
 const KEYS_MAX: usize = 3 << 20;
 
-/// A database in five facts, those of `etcdutl snapshot status`.
+/// The five fields that `etcdutl snapshot status` reports.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Status {
     /// CRC-32C of all buckets, keys and values.
     pub hash: u32,
-    /// The last revision that is there.
+    /// The revision of the last record.
     pub revision: i64,
-    /// Keys that are there at that revision.
+    /// Number of live keys at that revision.
     pub total_keys: u64,
-    /// Length of the pages in use.
+    /// Total size of the pages in use.
     pub total_bytes: u64,
-    /// The storage version. None before etcd 3.6.
+    /// The storage version, or `None` before etcd 3.6.
     pub version: Option<Version>,
 }
 
 impl Status {
-    /// Goes through the whole file, and finds whatever is wrong with its pages.
+    /// Reads the entire file and validates all of its pages.
     pub fn read<S: ReadAt>(database: &Database<S>) -> Result<Self, ReadError> {
         Self::read_with(database, KEYS_MAX)
     }

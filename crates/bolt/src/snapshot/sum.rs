@@ -1,4 +1,4 @@
-//! The sum at the end of a snapshot.
+//! Writes and verifies the SHA-256 checksum at the end of a snapshot.
 
 use std::io::{self, Write};
 
@@ -6,15 +6,15 @@ use ring::digest::{Context, SHA256};
 
 use crate::file::{ReadAt, ReadError};
 
-/// Length of the sum.
+/// Length of the checksum, in bytes.
 pub const SUM_BYTES: usize = 32;
-/// Lengths of databases are multiples of this. What is longer by a sum has one.
+/// A database's length is a multiple of this, so a remainder of [`SUM_BYTES`] indicates a checksum.
 const SECTOR_BYTES: u64 = 512;
-/// Bytes that are read at a time.
+/// Number of bytes to read at a time.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// Whether a file is the one that its sum was taken of. False: it has none. Files copied from a data directory have none,
-/// files of `etcdctl snapshot save` always do. (etcdutl `hasChecksum`.)
+/// Verifies a file's checksum. Returns `Ok(false)` if it has none (etcdutl `hasChecksum`). Files from `etcdctl snapshot
+/// save` always have one, and files copied from a data directory do not.
 pub fn check_sum(source: impl ReadAt) -> Result<bool, ReadError> {
     let bytes = source.len_bytes().map_err(|error| ReadError::Io { offset: 0, error })?;
     if bytes % SECTOR_BYTES != SUM_BYTES as u64 {
@@ -37,7 +37,7 @@ pub fn check_sum(source: impl ReadAt) -> Result<bool, ReadError> {
     if found == expected { Ok(true) } else { Err(ReadError::Sum { expected, found }) }
 }
 
-/// Passes bytes on, and their sum in the end.
+/// A writer that forwards its bytes and appends their checksum when it finishes.
 pub(super) struct Summed<W> {
     out: W,
     sum: Context,

@@ -1,4 +1,4 @@
-//! Sums, and keys that are counted in parts.
+//! Tests checksums and multi-pass key counting.
 
 use cetera_rng::Rng;
 use cetera_storage::revision::Revision;
@@ -8,7 +8,7 @@ use super::*;
 use crate::file::{Database, ReadError};
 use crate::schema::Tables;
 
-/// Keys that are written and deleted; and how many are there in the end.
+/// Builds a snapshot with random puts and deletes. Returns it with the number of live keys.
 fn snapshot(keys: u64, changes: i64) -> (Vec<u8>, u64) {
     let mut rng = Rng::new(3);
     let mut live = std::collections::BTreeSet::new();

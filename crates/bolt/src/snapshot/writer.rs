@@ -1,4 +1,4 @@
-//! A snapshot from a store: its tables, and its records in the order of their revisions.
+//! Streams a snapshot from a store's tables and its records, which must be in revision order.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use super::sum::{SUM_BYTES, Summed};
 use crate::file::{self, WriteError};
 use crate::schema::{KEY, Tables, record_key, tables::TakeEntries};
 
-/// Takes the lengths of all records.
+/// Computes the layout of a snapshot from the lengths of its records.
 pub struct Planner {
     tables: Tables,
     planner: file::Planner,
 }
 
 impl Planner {
-    /// A snapshot with these tables.
+    /// Starts planning a snapshot with these tables.
     pub fn new(tables: Tables) -> Result<Self, WriteError> {
         let mut planner = file::Planner::new();
         tables.write_before_keys(&mut planner)?;
@@ -25,12 +25,12 @@ impl Planner {
         Ok(Self { tables, planner })
     }
 
-    /// The next revision, and how long its payload is.
+    /// Adds the next record, given its revision and payload length.
     pub fn record(&mut self, revision: Revision, is_tombstone: bool, payload_bytes: usize) -> Result<(), WriteError> {
         self.planner.entry(&record_key(revision, is_tombstone), payload_bytes)
     }
 
-    /// After the last record.
+    /// Returns the plan. Call this after the last record.
     pub fn finish(mut self) -> Result<Plan, WriteError> {
         self.tables.write_after_keys(&mut self.planner)?;
         Ok(Plan { tables: Arc::new(self.tables), plan: self.planner.finish()? })
@@ -44,12 +44,12 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Length of the snapshot, the sum at its end included.
+    /// Returns the length of the snapshot, including the trailing checksum.
     pub fn bytes(&self) -> u64 {
         self.plan.file_bytes() + SUM_BYTES as u64
     }
 
-    /// Begins to write it. Every page is written on its own: give it a buffer if calls are dear.
+    /// Starts writing the snapshot. Each page is written separately, so buffer `out` if writes are expensive.
     pub fn writer<W: Write>(&self, out: W) -> Result<Writer<W>, WriteError> {
         let mut writer = file::Writer::new(&self.plan, Summed::new(out))?;
         self.tables.write_before_keys(&mut writer)?;
@@ -58,24 +58,24 @@ impl Plan {
     }
 }
 
-/// Takes the records that were planned.
+/// Writes the records of a planned snapshot.
 pub struct Writer<W> {
     tables: Arc<Tables>,
     writer: file::Writer<Summed<W>>,
 }
 
 impl<W: Write> Writer<W> {
-    /// The next record.
+    /// Writes the next record.
     pub fn record(&mut self, record: &Record<'_>) -> Result<(), WriteError> {
         self.writer.entry(&record_key(record.revision, record.tombstone), record.payload)
     }
 
-    /// Where the snapshot goes. A buffer may be emptied there between two records.
+    /// Returns the output. If it is a buffer, the caller may drain it between records.
     pub fn out_mut(&mut self) -> &mut W {
         self.writer.out_mut().out_mut()
     }
 
-    /// Writes the rest, and the sum. If this fails there is no snapshot, whatever was written.
+    /// Writes the remaining pages and the checksum. If this fails, the output is not a valid snapshot.
     pub fn finish(mut self) -> Result<W, WriteError> {
         self.tables.write_after_keys(&mut self.writer)?;
         Ok(self.writer.finish()?.finish()?)
