@@ -1,4 +1,4 @@
-//! The client for programs that are not async: [`Wait::wait`] in place of `.await`.
+//! Lets synchronous code use the client: call [`Wait::wait`] instead of `.await`.
 //!
 //! ```
 //! use cetera_etcd::Client;
@@ -17,8 +17,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Connections, renewals and watches run on one thread of their own, which is started by the first `wait` and serves the
-//! whole process.
+//! Connections, lease renewals and watches run on a background thread. The first call to `wait` starts this thread, and
+//! the whole process shares it.
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -26,17 +26,18 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use tokio::runtime::{Builder, Handle};
 
-/// Waits for what others await.
+/// Adds a blocking alternative to `.await` to every future.
 pub trait Wait: IntoFuture + Sized {
-    /// Blocks this thread until the outcome is there. For an async function `.await` is right: this would hold up all that
-    /// runs on its thread.
+    /// Blocks the current thread until the future completes.
+    ///
+    /// Do not call this from async code: it would block every other task on the thread.
     fn wait(self) -> Self::Output {
-        let _inside = background().enter();
+        let _guard = background().enter();
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let mut future = pin!(self.into_future());
         loop {
             match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-                Poll::Ready(outcome) => return outcome,
+                Poll::Ready(output) => return output,
                 Poll::Pending => thread::park(),
             }
         }
@@ -53,14 +54,15 @@ impl Wake for Unpark {
     }
 }
 
-/// The runtime of the thread in the background.
+/// Returns the background runtime, starting it on first use.
 fn background() -> &'static Handle {
     static HANDLE: OnceLock<Handle> = OnceLock::new();
     HANDLE.get_or_init(|| {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("the process has a file to give");
+        let runtime =
+            Builder::new_current_thread().enable_all().build().expect("failed to create the background runtime");
         let handle = runtime.handle().clone();
         let run = move || runtime.block_on(std::future::pending::<()>());
-        thread::Builder::new().name("etcd-client".into()).spawn(run).expect("the process has a thread to give");
+        thread::Builder::new().name("etcd-client".into()).spawn(run).expect("failed to spawn the background thread");
         handle
     })
 }

@@ -1,12 +1,14 @@
-//! What can be a key or a value.
+//! Converts values to bytes and computes key ranges.
 
 use ::bytes::{Bytes, BytesMut};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Anything that has bytes: strings, slices and vectors, borrowed or owned. What is owned is moved, not copied.
+/// A type that can be used as a key or a value.
+///
+/// Implemented for borrowed and owned strings, slices and vectors. An owned buffer is moved without copying.
 pub trait IntoBytes {
-    /// The bytes.
+    /// Converts the value to bytes.
     fn into_bytes(self) -> Bytes;
 }
 
@@ -73,11 +75,13 @@ impl IntoBytes for Cow<'_, [u8]> {
     }
 }
 
-/// As a range end: no end. As a start: before every key.
+/// An open bound. As a range end it means "no upper bound"; as a range start it sorts before every key.
 pub(crate) const OPEN: Bytes = Bytes::from_static(b"\0");
 
-/// Where the range of all keys with this prefix ends: the prefix with its last byte below 255 raised by one and cut
-/// after it, or `\0` (no end) if there is none.
+/// Returns the exclusive end of the range of keys that start with `prefix`.
+///
+/// This increments the last byte below 255 and drops the bytes after it. If there is no such byte, the result is `\0`,
+/// which etcd treats as "no upper bound".
 ///
 /// ```
 /// assert_eq!(cetera_etcd::prefix_end(b"/cron/jobs/"), "/cron/jobs0");
@@ -93,7 +97,7 @@ pub fn prefix_end(prefix: &[u8]) -> Bytes {
     }
 }
 
-/// Makes `key` and `end` mean all keys with the prefix `key`.
+/// Sets `key` and `end` to the range of keys that start with `key`.
 pub(crate) fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
     if key.is_empty() {
         *key = OPEN;
@@ -103,7 +107,7 @@ pub(crate) fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
     }
 }
 
-/// Makes `key` and `end` mean `key` and all keys after it.
+/// Sets `key` and `end` to the range of keys greater than or equal to `key`.
 pub(crate) fn all_from(key: &mut Bytes, end: &mut Bytes) {
     if key.is_empty() {
         *key = OPEN;

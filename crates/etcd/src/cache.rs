@@ -1,7 +1,7 @@
-//! All keys with a prefix, in memory and kept up to date by one watch, for any number of readers.
+//! Keeps the keys under a prefix in memory, using one watch for any number of readers.
 
 use crate::reads::list_watch::{Change, list};
-use crate::stream::{Source, Steps, awaited};
+use crate::stream::{Source, SourceStream, awaited};
 use crate::watch::Progress;
 use crate::{Client, Error, Event, GetResponse, Header, IntoBytes, KeyValue, Watcher, prefix_end};
 use ::bytes::Bytes;
@@ -17,16 +17,17 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
-/// Events kept for those that follow the cache and are slow (Go's `HistoryWindowSize`).
+/// The number of events retained for slow subscribers (Go's `HistoryWindowSize`).
 const MAX_HISTORY: usize = 2048;
-/// Pause before the keys are read anew after an error.
-const PAUSE: Duration = Duration::from_millis(500);
-/// Who waits for a revision asks the server so often how far it is (Go's `ProgressRequestInterval`).
+/// The delay before reloading the keys after an error.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often `wait_for` requests a progress notification (Go's `ProgressRequestInterval`).
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Client {
-    /// Holds all keys that start with `prefix` in memory, and keeps them up to date: reads cost the cluster nothing. They
-    /// are there when `await` returns.
+    /// Loads all keys that start with `prefix` into memory and keeps them up to date.
+    ///
+    /// The cache is fully loaded when this method returns. Reading from it sends no requests.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -35,7 +36,7 @@ impl Client {
     ///     println!("{}", job.value_str());
     /// }
     ///
-    /// // What was written is here a moment later. Who cannot do without it waits:
+    /// // The cache lags slightly behind writes. To read your own write, wait for its revision:
     /// let written = client.put("/cron/jobs/job8", "123123").await?;
     /// jobs.wait_for(written.revision()).await?;
     /// assert!(jobs.get("/cron/jobs/job8").is_some());
@@ -58,7 +59,9 @@ impl Client {
     }
 }
 
-/// Keys in memory: see [`Client::cache`]. Clones share them. While the cluster cannot be reached, they stay as they were.
+/// An in-memory copy of a key prefix, created by [`Client::cache`].
+///
+/// Clones share the same data. While the cluster is unreachable, the cache serves the last known values.
 #[derive(Clone)]
 pub struct Cache {
     client: Client,
@@ -69,37 +72,38 @@ pub struct Cache {
 
 struct State {
     kvs: BTreeMap<Bytes, KeyValue>,
-    /// Which the keys are as of.
+    /// The revision that `kvs` reflects.
     revision: i64,
-    /// The last changes, the oldest first.
+    /// Recent events, oldest first.
     history: VecDeque<Event>,
-    /// The history has all changes from this revision on.
+    /// The first revision for which `history` is complete.
     history_from: i64,
     progress: Progress,
-    /// Why the keys are not kept up to date at present.
+    /// The error that currently prevents updates.
     failure: Option<Error>,
 }
 
 impl Cache {
-    /// A key, if there is one that starts with the cache's prefix.
+    /// Returns the cached entry for `key`, which must include the cache's prefix.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<KeyValue> {
         self.state.borrow().kvs.get(key.as_ref()).cloned()
     }
 
-    /// The keys that start with both the cache's prefix and this one, all as of one revision.
+    /// Returns the cached keys that start with `prefix`, all from the same revision.
     pub fn prefix(&self, prefix: impl IntoBytes) -> GetResponse {
         self.state.borrow().with_prefix(&prefix.into_bytes())
     }
 
-    /// The revision that the keys are as of.
+    /// Returns the revision that the cache reflects.
     pub fn revision(&self) -> i64 {
         self.state.borrow().revision
     }
 
-    /// Waits until the keys are as of this revision, or a later one.
+    /// Waits until the cache has reached `revision`.
     ///
     /// # Errors
-    /// Why the keys are not kept up to date, if they are not; they will be again when that has passed.
+    ///
+    /// Returns the error that currently prevents updates, if any. The cache keeps retrying in the background.
     pub async fn wait_for(&self, revision: i64) -> Result<(), Error> {
         let mut state = self.state.subscribe();
         loop {
@@ -108,8 +112,8 @@ impl Cache {
                 if state.revision >= revision {
                     return Ok(());
                 }
-                // Where nothing changes, nobody says how far the keys are without being asked.
-                state.progress.ask();
+                // An idle watch only advances its revision when the client requests progress.
+                state.progress.request();
             }
             let reached = state.wait_for(|state| state.revision >= revision || state.failure.is_some());
             if let Ok(Ok(state)) = timeout(PROGRESS_INTERVAL, reached).await
@@ -120,22 +124,26 @@ impl Cache {
         }
     }
 
-    /// Waits until the keys are as the cluster has them now: every write that anybody has an answer to is there.
+    /// Waits until the cache contains every write that completed before this call.
     pub async fn catch_up(&self) -> Result<(), Error> {
         let now = self.client.get(&self.prefix).prefix().count_only().await?;
         self.wait_for(now.revision()).await
     }
 
-    /// Tells of all keys that start with `prefix`, and then of each change, as [`Client::list_watch`] does, but from memory.
-    /// Who is too slow for the changes gets all keys anew.
+    /// Returns a stream of all keys that start with `prefix`, followed by each change.
+    ///
+    /// This works like [`Client::list_watch`] but is served from memory. A subscriber that falls too far behind
+    /// receives all keys again.
     pub fn list_watch(&self, prefix: impl IntoBytes) -> CacheWatch {
         self.watch_from(prefix, 0)
     }
 
-    /// Tells of each change from a revision on. If that is too long ago, or 0, all keys come first.
+    /// Returns a stream of changes starting at `revision`.
+    ///
+    /// If `revision` is 0 or older than the retained history, the stream starts with all keys.
     pub fn watch_from(&self, prefix: impl IntoBytes, revision: i64) -> CacheWatch {
-        let follower = Follower { state: self.state.subscribe(), prefix: prefix.into_bytes(), next: revision };
-        CacheWatch { steps: Steps::Idle(follower), changes: Vec::new().into_iter() }
+        let subscriber = Subscriber { state: self.state.subscribe(), prefix: prefix.into_bytes(), next: revision };
+        CacheWatch { source: SourceStream::Idle(subscriber), changes: Vec::new().into_iter() }
     }
 }
 
@@ -145,7 +153,7 @@ impl fmt::Debug for Cache {
     }
 }
 
-/// Keeps the keys up to date for as long as somebody wants them.
+/// Applies watch events to the cache, and reloads it whenever the watch fails.
 async fn follow(client: Client, prefix: Bytes, first: Watcher, state: Arc<watch::Sender<State>>) {
     let mut watcher = first;
     loop {
@@ -158,7 +166,7 @@ async fn follow(client: Client, prefix: Bytes, first: Watcher, state: Arc<watch:
         };
         if !matches!(error, Error::Compacted { .. }) {
             state.send_modify(|state| state.failure = Some(error));
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
         watcher = loop {
             match list(&client, &prefix).await {
@@ -167,11 +175,11 @@ async fn follow(client: Client, prefix: Bytes, first: Watcher, state: Arc<watch:
                     break watcher;
                 }
                 Err(error) => {
-                    debug!(%error, "the keys cannot be read anew yet");
+                    debug!(%error, "failed to reload the keys; retrying");
                     state.send_modify(|state| state.failure = Some(error));
                 }
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         };
     }
 }
@@ -209,9 +217,11 @@ impl State {
     }
 }
 
-/// A [`Stream`] of changes to a cache: see [`Cache::list_watch`]. It ends when the last handle to the cache is dropped.
+/// A [`Stream`] of changes to a cache, created by [`Cache::list_watch`].
+///
+/// The stream ends when the last clone of the cache is dropped.
 pub struct CacheWatch {
-    steps: Steps<Follower>,
+    source: SourceStream<Subscriber>,
     changes: vec::IntoIter<Change>,
 }
 
@@ -224,7 +234,7 @@ impl Stream for CacheWatch {
             if let Some(change) = self.changes.next() {
                 return Poll::Ready(Some(Ok(change)));
             }
-            match ready!(self.steps.poll(cx)) {
+            match ready!(self.source.poll(cx)) {
                 Some(Ok(changes)) => self.changes = changes.into_iter(),
                 Some(Err(error)) => return Poll::Ready(Some(Err(error))),
                 None => return Poll::Ready(None),
@@ -239,15 +249,15 @@ impl fmt::Debug for CacheWatch {
     }
 }
 
-/// Reads the history at its own speed.
-struct Follower {
+/// A subscriber's position in the history.
+struct Subscriber {
     state: watch::Receiver<State>,
     prefix: Bytes,
-    /// The revision that it has not seen yet; 0: none at all.
+    /// The next revision to deliver, or 0 before the initial listing.
     next: i64,
 }
 
-impl Source for Follower {
+impl Source for Subscriber {
     type Item = Vec<Change>;
     async fn next(&mut self) -> Result<Option<Vec<Change>>, Error> {
         loop {
@@ -262,17 +272,17 @@ impl Source for Follower {
     }
 }
 
-impl Follower {
+impl Subscriber {
     fn changes(&mut self) -> Vec<Change> {
-        let Follower { state, prefix, next } = self;
+        let Subscriber { state, prefix, next } = self;
         let state = state.borrow_and_update();
-        let seen = *next;
-        *next = seen.max(state.revision + 1);
-        if seen < state.history_from {
+        let from = *next;
+        *next = from.max(state.revision + 1);
+        if from < state.history_from {
             return vec![Change::All(state.with_prefix(prefix))];
         }
-        let new = state.history.partition_point(|event| event.revision() < seen);
-        let ours = state.history.range(new..).filter(|event| event.kv().key.starts_with(prefix));
-        ours.cloned().map(Change::from).collect()
+        let new = state.history.partition_point(|event| event.revision() < from);
+        let matching = state.history.range(new..).filter(|event| event.kv().key.starts_with(prefix));
+        matching.cloned().map(Change::from).collect()
     }
 }

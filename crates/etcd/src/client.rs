@@ -1,7 +1,7 @@
-//! The client itself: what all its clones share, and what each has of its own.
+//! Defines [`Client`], with the state that its clones share and the settings that each clone owns.
 //!
-//! Below are the calls ([`call`]) with their tokens and endpoints, and the two streams that watches and leases share.
-//! What is done with calls stands beside this module, each thing in a file with methods of [`Client`].
+//! The submodules implement retries ([`call`]), auth tokens, endpoint management, and the shared watch and lease
+//! streams. The sibling modules add the public operations as methods of [`Client`].
 
 mod builder;
 mod call;
@@ -11,9 +11,9 @@ mod token;
 mod watch_stream;
 
 pub use builder::ClientBuilder;
-pub use call::Repeat;
-pub(crate) use lease_stream::{Kept, State, duration};
+pub use call::RetryPolicy;
 pub use lease_stream::{LeaseLost, Renewal};
+pub(crate) use lease_stream::{Registration, State, duration};
 pub(crate) use token::Token;
 pub(crate) use watch_stream::queue::{Queue, Taken};
 pub(crate) use watch_stream::{Command, reason};
@@ -23,7 +23,7 @@ use crate::namespace::Namespace;
 use crate::transport::balancer::Balancer;
 use crate::transport::endpoint::Endpoint;
 use crate::{Error, IntoBytes, Op, OpResponse};
-use endpoints::Following;
+use endpoints::SyncTask;
 use lease_stream::Keeper;
 use std::fmt;
 use std::pin::Pin;
@@ -32,7 +32,9 @@ use std::time::Duration;
 use token::Tokens;
 use watch_stream::Hubs;
 
-/// A handle to a cluster. Clones share its connections, and are cheap.
+/// A client for an etcd cluster.
+///
+/// Cloning is cheap, and clones share their connections. The connections close when the last clone is dropped.
 ///
 /// ```
 /// # cetera_testing::example! { |started|
@@ -51,48 +53,51 @@ pub struct Client {
     pub(crate) scope: Scope,
 }
 
-/// What all clones share.
+/// State shared by all clones.
 pub(crate) struct Core {
     pub(crate) config: Arc<Config>,
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) watches: Hubs,
     pub(crate) leases: Keeper,
-    pub(crate) following: Following,
+    pub(crate) sync_task: SyncTask,
 }
 
-/// What each clone has of its own.
+/// Settings owned by each clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     pub(crate) timeout: Option<Duration>,
     pub(crate) require_leader: bool,
     pub(crate) namespace: Namespace,
-    /// What operations pass through before they are sent.
+    /// The outermost layer that operations pass through.
     pub(crate) layer: Option<Arc<dyn Layer>>,
 }
 
-/// What operations may pass through before they are sent.
+/// Middleware that intercepts key-value operations.
 pub(crate) trait Layer: fmt::Debug + Send + Sync {
-    /// Carries out an operation of `client`, whose topmost layer this is.
+    /// Runs an operation for `client`, whose outermost layer is `self`.
     fn run<'a>(&'a self, client: &'a Client, op: Op) -> Running<'a>;
-    /// A watch has told of this revision.
-    fn saw(&self, revision: i64);
+    /// Records that a watch has reached `revision`.
+    fn observe(&self, revision: i64);
 }
 
-/// An operation that is being carried out.
+/// An operation in flight.
 pub(crate) type Running<'a> = Pin<Box<dyn Future<Output = Result<OpResponse, Error>> + Send + 'a>>;
 
 impl Client {
-    /// A client for these endpoints: `"a:2379"`, `"a:2379,b:2379"`, `["a:2379", "b:2379"]`. Connects when first used, and
-    /// needs no runtime before that.
+    /// Creates a client with default settings.
+    ///
+    /// `endpoints` can be one address (`"a:2379"`), a comma-separated string (`"a:2379,b:2379"`) or a list (`["a:2379",
+    /// "b:2379"]`). The client connects on first use and does not need a runtime until then.
     ///
     /// # Errors
-    /// [`Error::Invalid`]: no endpoint, or one that cannot be an address.
+    ///
+    /// Returns [`Error::Invalid`] if `endpoints` is empty or contains a malformed address.
     pub fn new(endpoints: impl Endpoints) -> Result<Client, Error> {
         Client::builder(endpoints).build()
     }
 
-    /// Makes a client with more than its endpoints.
+    /// Returns a builder for configuring timeouts, TLS and authentication.
     pub fn builder(endpoints: impl Endpoints) -> ClientBuilder {
         ClientBuilder::new(endpoints)
     }
@@ -103,35 +108,37 @@ impl Client {
         Client { scope, ..Client::assemble(endpoints, config, tokens) }
     }
 
-    /// A client that shares its tokens with another, and nothing else.
+    /// Creates a client that shares only `tokens` with other clients.
     pub(crate) fn assemble(endpoints: Vec<Endpoint>, config: Config, tokens: Arc<Tokens>) -> Client {
         let config = Arc::new(config);
         let balancer = Arc::new(Balancer::new(endpoints, Arc::clone(&config)));
-        let (watches, leases, following) = Default::default();
-        Client::on(Arc::new(Core { config, balancer, tokens, watches, leases, following }))
+        let (watches, leases, sync_task) = Default::default();
+        Client::on(Arc::new(Core { config, balancer, tokens, watches, leases, sync_task }))
     }
 
-    /// A client on the connections of another, which follows the members if one of them does.
-    pub(crate) fn beside(balancer: &Arc<Balancer>, config: Config) -> Client {
+    /// Creates a client on existing connections. Syncing the endpoints is left to the client that owns them.
+    pub(crate) fn with_balancer(balancer: &Arc<Balancer>, config: Config) -> Client {
         let config = Config { sync_interval: None, ..config };
         let tokens = Arc::new(Tokens::new(&config));
-        let (watches, leases, following) = Default::default();
+        let (watches, leases, sync_task) = Default::default();
         let balancer = Arc::clone(balancer);
-        Client::on(Arc::new(Core { config: Arc::new(config), balancer, tokens, watches, leases, following }))
+        Client::on(Arc::new(Core { config: Arc::new(config), balancer, tokens, watches, leases, sync_task }))
     }
 
-    /// The same client for a task that all clones share: it holds nothing that belongs to one of them.
-    pub(crate) fn for_all(&self) -> Client {
+    /// Returns a handle for a shared background task, without this clone's timeout, namespace or layers.
+    pub(crate) fn for_shared_task(&self) -> Client {
         let scope = Scope { require_leader: self.scope.require_leader, ..Scope::default() };
         Client { scope, ..Client::on(Arc::clone(&self.core)) }
     }
 
-    /// A client with nothing of its own.
+    /// Creates a handle with the default scope.
     pub(crate) fn on(core: Arc<Core>) -> Client {
         Client { core, scope: Scope::default() }
     }
 
-    /// The same client, whose calls take at most this long, connecting and repeated attempts included.
+    /// Returns a clone with a different request timeout, or with no timeout for `None`.
+    ///
+    /// The timeout includes connecting and retries.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -139,7 +146,7 @@ impl Client {
     /// use std::time::Duration;
     ///
     /// match client.with_timeout(Duration::from_secs(2)).get("config").await {
-    ///     Err(Error::DeadlineExceeded) => println!("no answer in 2 s"),
+    ///     Err(Error::DeadlineExceeded) => println!("timed out"),
     ///     found => println!("{} found", found?.count),
     /// }
     /// # }
@@ -150,16 +157,17 @@ impl Client {
         client
     }
 
-    /// The same client, whose calls fail, and whose watches end, with [`Error::NoLeader`] at a member without a leader.
+    /// Returns a clone whose requests and watches fail with [`Error::NoLeader`] if the member has no leader.
     pub fn require_leader(&self) -> Client {
         let mut client = self.clone();
         client.scope.require_leader = true;
         client
     }
 
-    /// The same client, whose keys all begin with `prefix`: it goes in front of every key on the way to the cluster, and
-    /// comes off on the way back, in operations, conditions, watches and the keys of leases. Nothing outside can be
-    /// reached. What is called on the client returned gets both prefixes.
+    /// Returns a clone that is confined to the keys under `prefix`.
+    ///
+    /// The prefix is added to every key in requests and removed from every key in responses. This covers operations,
+    /// conditions, watches and the keys attached to leases. Calling `namespace` on the result appends another prefix.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -170,7 +178,7 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// Permissions of [`Client::auth`] and calls of [`raw`](crate::raw) have keys in full.
+    /// The prefix does not apply to permissions ([`Client::auth`]) or to [`raw`](crate::raw) requests.
     pub fn namespace(&self, prefix: impl IntoBytes) -> Client {
         let mut client = self.clone();
         client.scope.namespace = self.scope.namespace.join(&prefix.into_bytes());

@@ -1,6 +1,6 @@
-//! The members of a cluster.
+//! Lists and changes the members of a cluster.
 
-use crate::client::Repeat;
+use crate::client::RetryPolicy;
 use crate::{Client, Endpoints, Error};
 use cetera_proto::etcdserverpb::{
     Member as MemberMessage, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
@@ -10,23 +10,23 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::services::MethodId;
 use std::pin::Pin;
 
-/// One member of a cluster.
+/// A member of a cluster.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Member {
-    /// Its id. `etcdctl` shows it in hex.
+    /// The member ID, which `etcdctl` prints in hexadecimal.
     pub id: u64,
-    /// Its name; empty until it has started for the first time.
+    /// The member's name. Empty until the member has started once.
     pub name: String,
-    /// Where the other members reach it.
+    /// The URLs that other members connect to.
     pub peer_urls: Vec<String>,
-    /// Where clients reach it; none until it has started for the first time.
+    /// The URLs that clients connect to. Empty until the member has started once.
     pub client_urls: Vec<String>,
-    /// It receives everything, but has no vote and serves few calls.
+    /// Whether the member is a learner, which replicates the log but does not vote and serves only a few RPCs.
     pub is_learner: bool,
 }
 
 impl Member {
-    /// False for one that was added and has not started yet.
+    /// Returns `false` if the member was added but has not started yet.
     pub fn has_started(&self) -> bool {
         !self.name.is_empty()
     }
@@ -39,16 +39,16 @@ impl From<MemberMessage> for Member {
     }
 }
 
-/// Asks for the members: see [`Client::members`]. Await it.
+/// A request to list the members, created by [`Client::members`]. Await it to send it.
 #[derive(Clone, Debug)]
-#[must_use = "await it"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct Members {
     client: Client,
     request: MemberListRequest,
 }
 
 impl Members {
-    /// As the member asked knows them, which may lag behind; needs no majority.
+    /// Reads from the local state of one member. This works without a quorum, but the result may be stale.
     pub fn serializable(mut self) -> Members {
         self.request.linearizable = false;
         self
@@ -60,15 +60,15 @@ impl IntoFuture for Members {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let answer: MemberListResponse =
-                self.client.unary(MethodId::MemberList, Repeat::Yes, &self.request).await?;
-            Ok(answer.members.into_iter().map(Member::from).collect())
+            let response: MemberListResponse =
+                self.client.unary(MethodId::MemberList, RetryPolicy::Yes, &self.request).await?;
+            Ok(response.members.into_iter().map(Member::from).collect())
         })
     }
 }
 
 impl Client {
-    /// The members of the cluster.
+    /// Lists the members of the cluster.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -81,20 +81,21 @@ impl Client {
         Members { client: self.clone(), request: MemberListRequest { linearizable: true } }
     }
 
-    /// Adds a voting member, which the others will reach at these URLs. Start it then.
+    /// Adds a voting member with the given peer URLs. Start the new member after this call succeeds.
     ///
     /// # Errors
-    /// [`Error::MemberNotEnoughStarted`] and [`Error::Unhealthy`] if the cluster could lose its majority by it.
+    ///
+    /// Returns [`Error::MemberNotEnoughStarted`] or [`Error::Unhealthy`] if the change could cause a loss of quorum.
     pub async fn add_member(&self, peer_urls: impl Endpoints) -> Result<Member, Error> {
         self.add(peer_urls, false).await
     }
 
-    /// Adds a member without a vote: it can catch up before it counts. See [`Client::promote_member`].
+    /// Adds a learner, which can catch up without affecting the quorum. See [`Client::promote_member`].
     ///
     /// ```no_run
     /// # async fn example(client: cetera_etcd::Client) -> Result<(), cetera_etcd::Error> {
     /// let learner = client.add_learner("http://10.0.0.4:2380").await?;
-    /// // Start it; when it has caught up:
+    /// // Start the new member and wait for it to catch up, then:
     /// client.promote_member(learner.id).await?;
     /// # Ok(())
     /// # }
@@ -105,31 +106,32 @@ impl Client {
 
     async fn add(&self, peer_urls: impl Endpoints, is_learner: bool) -> Result<Member, Error> {
         let request = MemberAddRequest { peer_urls: peer_urls.addresses(), is_learner };
-        let answer: MemberAddResponse = self.unary(MethodId::MemberAdd, Repeat::No, &request).await?;
-        Ok(answer.member.unwrap_or_default().into())
+        let response: MemberAddResponse = self.unary(MethodId::MemberAdd, RetryPolicy::No, &request).await?;
+        Ok(response.member.unwrap_or_default().into())
     }
 
-    /// Gives a learner its vote.
+    /// Promotes a learner to a voting member.
     ///
     /// # Errors
-    /// [`Error::LearnerNotReady`] if it has not caught up with the leader yet.
+    ///
+    /// Returns [`Error::LearnerNotReady`] if the learner has not caught up with the leader.
     pub async fn promote_member(&self, id: u64) -> Result<(), Error> {
         let request = MemberPromoteRequest { id };
-        let _: MemberPromoteResponse = self.unary(MethodId::MemberPromote, Repeat::No, &request).await?;
+        let _: MemberPromoteResponse = self.unary(MethodId::MemberPromote, RetryPolicy::No, &request).await?;
         Ok(())
     }
 
-    /// Tells the others where they reach a member from now on.
+    /// Changes the peer URLs of a member.
     pub async fn update_member(&self, id: u64, peer_urls: impl Endpoints) -> Result<(), Error> {
         let request = MemberUpdateRequest { id, peer_urls: peer_urls.addresses() };
-        let _: MemberUpdateResponse = self.unary(MethodId::MemberUpdate, Repeat::No, &request).await?;
+        let _: MemberUpdateResponse = self.unary(MethodId::MemberUpdate, RetryPolicy::No, &request).await?;
         Ok(())
     }
 
-    /// Removes a member, for good: its id never comes back.
+    /// Removes a member permanently. Its ID cannot be reused.
     pub async fn remove_member(&self, id: u64) -> Result<(), Error> {
         let request = MemberRemoveRequest { id };
-        let _: MemberRemoveResponse = self.unary(MethodId::MemberRemove, Repeat::No, &request).await?;
+        let _: MemberRemoveResponse = self.unary(MethodId::MemberRemove, RetryPolicy::No, &request).await?;
         Ok(())
     }
 }

@@ -1,41 +1,49 @@
-//! Recipes for programs that work together: locks, elections, transactions over many keys, barriers and queues.
+//! Provides distributed locks, leader election, software transactional memory, barriers and queues.
 //!
 //! ```
 //! # cetera_testing::example! { |client|
 //! let lock = client.mutex("/cron/lock/job9").lock().await?;
-//! // Nobody else is here, on any host.
+//! // Only one client at a time runs this section.
 //! lock.unlock().await?;
 //! # }
 //! ```
 //!
-//! They write the same keys as Go's `concurrency` and `recipe` packages: programs of both exclude each other, elect one
-//! leader, and share queues. The keys of a recipe lie under its name and a slash: nothing else should.
+//! These recipes use the same keys as Go's `concurrency` and `recipe` packages, so Rust and Go programs can share
+//! locks, elections and queues. A recipe stores its keys under `name/`. Do not store other keys there.
 //!
-//! **Sessions.** Locks, candidacies and places at a barrier live as long as the lease of a [`Session`]. A recipe made with
-//! `&session` shares it with others; one made with `&client` has a session of its own, and begins another when it was
-//! lost. The tasks that share a session exclude each other like those of different hosts.
+//! # Sessions
 //!
-//! **Giving up.** A future dropped by a timeout or a `select!` leaves its line, also when it was dropped while its key was
-//! on the way to the server. What is held is given back when its guard is dropped, in the background: await `unlock`,
-//! `resign` or `leave` to know that it is done, and [`Session::settled`] before a program ends.
+//! Locks, election candidates and double barrier participants are tied to the lease of a [`Session`]. Pass `&session`
+//! to a constructor to share a session, or `&client` to give the recipe its own session, which is replaced if it is
+//! lost. Tasks that share a session still exclude each other.
+//!
+//! # Cancellation
+//!
+//! Dropping a future, for example in a timeout or `select!`, removes it from the wait queue, even if the request that
+//! creates its key is still in flight.
+//!
+//! Dropping a guard releases it in the background. To wait for the release, await `unlock`, `resign` or `leave`. Before
+//! the program exits, await [`Session::settled`] to let background releases finish.
 
 mod barrier;
 mod double_barrier;
 mod election;
 mod holder;
+mod key_lock;
 mod mutex;
 mod observer;
-mod place;
 mod priority_queue;
 mod queue;
 mod rw_lock;
 mod session;
 mod stm;
-mod turn;
 mod wait;
+mod waiter;
 
+#[allow(deprecated)]
+pub use crate::deprecated::Inside;
 pub use barrier::Barrier;
-pub use double_barrier::{DoubleBarrier, Inside};
+pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Election, Leadership};
 pub use holder::Holder;
 pub use mutex::{Guard, Mutex};

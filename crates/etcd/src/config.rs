@@ -1,4 +1,4 @@
-//! What a client is told when it is made.
+//! Defines the client's configuration.
 
 use crate::Status;
 use crate::tls::Tls;
@@ -6,29 +6,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Told of attempts that failed: see [`ClientBuilder::on_failed_attempt`](crate::ClientBuilder::on_failed_attempt).
+/// The callback type of [`ClientBuilder::on_failed_attempt`](crate::ClientBuilder::on_failed_attempt).
 pub type Listener = Arc<dyn Fn(&FailedAttempt<'_>) + Send + Sync>;
 
-/// One attempt of a call that failed: see [`ClientBuilder::on_failed_attempt`](crate::ClientBuilder::on_failed_attempt).
+/// A failed attempt, as reported to [`ClientBuilder::on_failed_attempt`](crate::ClientBuilder::on_failed_attempt).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct FailedAttempt<'a> {
-    /// The endpoint asked; empty if none could be reached.
+    /// The endpoint of the attempt. Empty if the request's timeout expired.
     pub endpoint: &'a str,
-    /// The call, as `/service/method`.
+    /// The RPC, as `/service/method`.
     pub method: &'static str,
-    /// 0 for the first attempt.
+    /// The number of the attempt, starting at 0.
     pub attempt: u32,
-    /// Why.
+    /// The error.
     pub status: &'a Status,
 }
 
-/// How to reach a cluster, and how to behave towards it.
+/// The settings of a client.
 #[derive(Clone)]
 pub(crate) struct Config {
     pub(crate) dial_timeout: Duration,
-    /// How long a call waits for any connection. None: as long as it takes.
-    pub(crate) patience: Option<Duration>,
+    /// How long a request waits for any connection. `None` waits indefinitely.
+    pub(crate) connection_wait: Option<Duration>,
     pub(crate) keep_alive_time: Duration,
     pub(crate) keep_alive_timeout: Duration,
     pub(crate) timeout: Option<Duration>,
@@ -38,20 +38,20 @@ pub(crate) struct Config {
     pub(crate) token: Option<String>,
     pub(crate) tls: Option<Tls>,
     pub(crate) on_failed_attempt: Option<Listener>,
-    /// None: the endpoints stay as they were given.
+    /// How often to sync the endpoints. `None` disables syncing.
     pub(crate) sync_interval: Option<Duration>,
 }
 
-/// Leaves out the secrets.
+/// Omits credentials.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config").field("timeout", &self.timeout).field("tls", &self.tls).finish_non_exhaustive()
     }
 }
 
-/// Addresses of members: one, several in a list, or several in a text with commas between them.
+/// One or more addresses: a string, a comma-separated string, or a list of strings.
 pub trait Endpoints {
-    /// Each address.
+    /// Returns the individual addresses.
     fn addresses(self) -> Vec<String>;
 }
 

@@ -1,28 +1,29 @@
-//! What programs do with etcd, each as an example to begin with.
+//! Shows how to solve common tasks with this crate.
 //!
-//! [From Go](#from-go) · [Be found](#be-found-and-find-others) · [Settings](#keep-settings-in-memory) ·
-//! [Lead](#lead-and-step-down) · [Count](#count) · [Very many keys](#write-and-read-very-many-keys) ·
-//! [JSON](#values-in-json) · [TLS and users](#tls-and-users) · [Errors](#tell-errors-apart) · [Tests](#test-it)
+//! [Coming from Go](#coming-from-go) · [Service discovery](#service-discovery) ·
+//! [Configuration](#cached-configuration) · [Leader election](#leader-election) · [Counters](#atomic-counters) ·
+//! [Bulk operations](#bulk-reads-and-writes) · [JSON](#json-values) · [TLS](#tls-and-authentication) ·
+//! [Errors](#error-handling) · [Testing](#testing)
 //!
-//! # From Go
+//! # Coming from Go
 //!
-//! | `clientv3` | here |
+//! | `clientv3` | `cetera-etcd` |
 //! | --- | --- |
 //! | `context.WithTimeout(ctx, d)` | [`Client::with_timeout`], or `tokio::time::timeout` around any future |
-//! | `cancel()` | dropping the future, the watch or the lease |
-//! | `client.Close()` | nothing: connections close with the last clone of the client |
+//! | `cancel()` | Drop the future, watcher or lease |
+//! | `client.Close()` | Drop the last clone of the client |
 //! | `client.Get(ctx, k, WithPrefix(), WithRev(r))` | `client.get(k).prefix().revision(r).await?` |
-//! | `found.Kvs[0].Value`, `found.Header.Revision` | `found.first()` and its `value` or `value_str()`, `found.revision()` |
-//! | `client.Grant` and `client.KeepAlive` | [`Client::lease`]: it renews itself |
-//! | `for answer := range client.Watch(ctx, k)` | `while let Some(event) = watcher.try_next().await?` |
-//! | `answer.Responses[1].GetResponseRange()` | `answer.responses[1].as_get()` |
-//! | `errors.Is(err, rpctypes.ErrCompacted)` | `Err(Error::Compacted { .. })` in a `match` |
-//! | `concurrency.NewSession`, `NewMutex` | [`Client::mutex`] has a session of its own |
+//! | `resp.Kvs[0]`, `resp.Header.Revision` | `resp.first()`, `resp.revision()` |
+//! | `client.Grant` and `client.KeepAlive` | [`Client::lease`], which renews automatically |
+//! | `for resp := range client.Watch(ctx, k)` | `while let Some(event) = watcher.try_next().await?` |
+//! | `resp.Responses[1].GetResponseRange()` | `resp.responses[1].as_get()` |
+//! | `errors.Is(err, rpctypes.ErrCompacted)` | Match on `Err(Error::Compacted { .. })` |
+//! | `concurrency.NewSession`, `NewMutex` | [`Client::mutex`], which creates its own session |
 //!
-//! # Be found, and find others
+//! # Service discovery
 //!
-//! A key with a lease says that a worker lives. A lease can be lost, while the machine sleeps for example, so this one
-//! registers again:
+//! A worker registers itself by writing a key with a lease. The lease can be lost, for example while the machine is
+//! suspended, so the worker registers in a loop:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -38,8 +39,8 @@
 //! async fn stay_registered(client: Client, address: &str) {
 //!     loop {
 //!         match register(&client, address).await {
-//!             Ok(lease) => println!("registered, until {}", lease.lost().await),
-//!             Err(error) => println!("not registered: {error}"),
+//!             Ok(lease) => println!("registration lost: {}", lease.lost().await),
+//!             Err(error) => println!("failed to register: {error}"),
 //!         }
 //!         tokio::time::sleep(Duration::from_secs(1)).await;
 //!     }
@@ -47,7 +48,7 @@
 //!
 //! tokio::spawn(stay_registered(client.clone(), "10.0.0.1:8080"));
 //!
-//! // Others have a list that is always right, whatever happens to their connection:
+//! // Other processes keep a list of workers that stays correct across reconnects:
 //! let mut workers = std::collections::BTreeMap::new();
 //! let mut changes = client.list_watch("/workers/");
 //! while let Some(change) = changes.try_next().await? {
@@ -58,11 +59,12 @@
 //! # }
 //! ```
 //!
-//! `Client::service` does the same under the keys of Go's `naming/endpoints`, and gives `tonic` a channel to all instances.
+//! `Client::service` does the same in the format of Go's `naming/endpoints`, and can create a load-balanced `tonic`
+//! channel.
 //!
-//! # Keep settings in memory
+//! # Cached configuration
 //!
-//! Reads cost nothing, and a broken connection or a compaction passes unnoticed:
+//! A cache serves reads from memory and recovers from lost connections and compactions automatically:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -71,7 +73,7 @@
 //! let threads = config.get("/config/threads").and_then(|kv| kv.value_str().parse().ok()).unwrap_or(1);
 //! # assert_eq!(threads, 4);
 //!
-//! // Where a change must take effect at once:
+//! // To react to changes as they happen:
 //! let mut changes = config.list_watch("/config/threads");
 //! while let Some(change) = changes.try_next().await? {
 //!     println!("{change:?}");
@@ -80,26 +82,27 @@
 //! # }
 //! ```
 //!
-//! # Lead, and step down
+//! # Leader election
 //!
-//! One of several programs works. When it is told to end, another takes over at once, and not only when the lease is over:
+//! Only the leader does the work. It resigns on shutdown, so the next candidate takes over without waiting for the
+//! lease to expire:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
 //! use cetera_etcd::{Client, Error};
 //!
-//! async fn run(client: &Client, told_to_end: impl Future) -> Result<(), Error> {
-//!     tokio::pin!(told_to_end);
+//! async fn run(client: &Client, shutdown: impl Future) -> Result<(), Error> {
+//!     tokio::pin!(shutdown);
 //!     let election = client.election("/scheduler/leader");
 //!     let leadership = tokio::select! {
 //!         leadership = election.campaign("host-7") => leadership?,
-//!         // Dropped, the candidacy leaves the line.
-//!         _ = &mut told_to_end => return Ok(()),
+//!         // Dropping the future withdraws the candidate.
+//!         _ = &mut shutdown => return Ok(()),
 //!     };
 //!     tokio::select! {
-//!         why = leadership.lost() => return Err(why.into()),
+//!         reason = leadership.lost() => return Err(reason.into()),
 //!         () = work() => {}
-//!         _ = &mut told_to_end => {}
+//!         _ = &mut shutdown => {}
 //!     }
 //!     leadership.resign().await
 //! }
@@ -112,9 +115,9 @@
 //! # }
 //! ```
 //!
-//! # Count
+//! # Atomic counters
 //!
-//! The closure runs again if others were faster, so no step is lost:
+//! The closure runs again after a conflict, so no increment is lost:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -127,20 +130,20 @@
 //! # }
 //! ```
 //!
-//! # Write and read very many keys
+//! # Bulk reads and writes
 //!
-//! A server takes 128 operations in a transaction, unless its `--max-txn-ops` says more:
+//! By default, a transaction can contain 128 operations (the server's `--max-txn-ops`):
 //!
 //! ```
 //! # cetera_testing::example! { |client|
 //! use cetera_etcd::Put;
 //!
 //! let people: Vec<(String, String)> = (0..1000).map(|i| (format!("/people/{i}"), i.to_string())).collect();
-//! for some in people.chunks(128) {
-//!     client.txn().then_all(some.iter().map(|(key, value)| Put::new(key, value))).await?;
+//! for batch in people.chunks(128) {
+//!     client.txn().then_all(batch.iter().map(|(key, value)| Put::new(key, value))).await?;
 //! }
 //!
-//! // All of one revision, and never all in memory:
+//! // Read at a single revision without loading every key into memory:
 //! let mut found = client.get("/people/").prefix().stream();
 //! while let Some(kv) = found.try_next().await? {
 //!     println!("{} = {}", kv.key_str(), kv.value_str());
@@ -148,9 +151,9 @@
 //! # }
 //! ```
 //!
-//! # Values in JSON
+//! # JSON values
 //!
-//! A value is bytes, in both directions:
+//! Values are bytes, so any serialization format works:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -163,7 +166,7 @@
 //! # }
 //! ```
 //!
-//! # TLS and users
+//! # TLS and authentication
 //!
 //! ```no_run
 //! use cetera_etcd::{Client, Tls};
@@ -173,10 +176,10 @@
 //! # Ok::<(), cetera_etcd::Error>(())
 //! ```
 //!
-//! # Tell errors apart
+//! # Error handling
 //!
-//! Reads are repeated by themselves. A write whose connection broke may have taken effect: only the program knows whether it
-//! may be written twice.
+//! The client retries reads automatically. A write that fails with a lost connection may have been applied, so the
+//! application must decide whether a retry is safe.
 //!
 //! ```
 //! # cetera_testing::example! { |client|
@@ -184,32 +187,32 @@
 //!
 //! match client.put("/last", "17").await {
 //!     Ok(put) => println!("written at revision {}", put.revision()),
-//!     Err(Error::PermissionDenied) => println!("this user may not write it"),
-//!     Err(Error::NoSpace) => println!("the server's quota is used up"),
-//!     Err(Error::Unreachable { cause }) => println!("nothing was sent: {cause}"),
-//!     Err(error) if error.is_transient() => println!("it may have been written; once more: {error}"),
+//!     Err(Error::PermissionDenied) => println!("permission denied"),
+//!     Err(Error::NoSpace) => println!("the storage quota is exceeded"),
+//!     Err(Error::Unreachable { cause }) => println!("the request was not sent: {cause}"),
+//!     Err(error) if error.is_transient() => println!("the write may have been applied: {error}"),
 //!     Err(error) => return Err(error.into()),
 //! }
 //! # }
 //! ```
 //!
-//! # Test it
+//! # Testing
 //!
-//! `cetera-testing` starts a server inside the test, in some milliseconds:
+//! `cetera-testing` starts an in-process server in a few milliseconds:
 //!
 //! ```
 //! use cetera_etcd::Client;
 //!
-//! // With `#[tokio::test]` it is a test.
+//! // In a test, annotate this function with `#[tokio::test]`.
 //! # #[tokio::main(flavor = "current_thread")]
-//! async fn what_is_written_is_read() -> Result<(), Box<dyn std::error::Error>> {
+//! async fn put_then_get() -> Result<(), Box<dyn std::error::Error>> {
 //!     let server = cetera_testing::Server::start()?;
 //!     let client = Client::new(server.endpoint())?;
 //!     client.put("greeting", "hello").await?;
 //!     assert_eq!(client.get("greeting").await?.kvs[0].value, "hello");
 //!     Ok(())
 //! }
-//! # what_is_written_is_read().expect("it is");
+//! # put_then_get().expect("the test passes");
 //! ```
 
 #[cfg(doc)]

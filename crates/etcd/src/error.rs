@@ -1,14 +1,14 @@
-//! Why a call failed: one enum that a `match` can tell apart.
+//! Defines the crate's error type.
 
 use crate::{Code, Status};
 use std::fmt;
 
 macro_rules! errors {
     ($($name:ident $code:ident $text:literal,)*) => {
-        /// Why a call failed.
+        /// The error type for client operations.
         ///
-        /// The errors that etcd itself makes have its own names (`rpctypes` in Go); what happens on the way to it
-        /// stands behind them.
+        /// Errors from etcd have one variant each, corresponding to Go's `rpctypes`. The remaining variants describe
+        /// transport and client-side failures.
         ///
         /// ```
         /// # cetera_testing::example! { |client|
@@ -17,7 +17,7 @@ macro_rules! errors {
         ///
         /// match client.put("session", "on").lease(lease).await {
         ///     Ok(put) => println!("written at revision {}", put.revision()),
-        ///     Err(Error::LeaseNotFound) => println!("the lease is gone: begin a new session"),
+        ///     Err(Error::LeaseNotFound) => println!("the lease expired; start a new session"),
         ///     Err(error) => println!("{error}"),
         /// }
         /// # }
@@ -28,52 +28,52 @@ macro_rules! errors {
             $(#[doc = concat!("`", $text, "`")] $name,)*
             /// `etcdserver: mvcc: required revision has been compacted`
             Compacted {
-                /// The oldest revision that can still be read, if the server told it; else 0. A watch tells it.
+                /// The oldest available revision, or 0 if the server did not report it. Watches report it.
                 revision: i64,
             },
-            /// The call's time was up. A write may have taken effect all the same.
+            /// The request timed out. A write may still have been applied.
             DeadlineExceeded,
-            /// No endpoint could be reached in the time that `dial_timeout` gives. Nothing was sent.
+            /// No endpoint was reachable within the dial timeout. The request was not sent.
             Unreachable {
-                /// What became of each endpoint.
+                /// The connection error of each endpoint.
                 cause: String,
             },
-            /// The connection broke while the call was under way. A write may have taken effect all the same.
+            /// The connection was lost while the request was in flight. A write may still have been applied.
             Disconnected {
-                /// What broke.
+                /// The underlying error.
                 cause: String,
             },
-            /// Refused before anything was sent, because no server could accept it.
+            /// The client rejected an invalid argument or setting without sending a request.
             Invalid(String),
             /// A file could not be written.
             File {
-                /// Which, and why.
+                /// The path and the I/O error.
                 cause: String,
             },
-            /// A snapshot does not match its checksum: it came incomplete or changed.
+            /// A snapshot does not match its checksum because it is truncated or corrupted.
             DamagedSnapshot,
-            /// The lease that this depends on was lost.
+            /// The lease that the operation depends on was lost.
             LeaseLost,
-            /// Somebody else holds the lock.
+            /// The lock is held by another owner.
             Locked,
-            /// This candidate does not lead the election, or not any more.
+            /// This candidate is not the leader of the election.
             NotElected,
-            /// Nobody leads the election.
+            /// The election has no leader.
             NoElected,
-            /// As many have entered as the barrier is for.
+            /// The double barrier already has all its participants.
             BarrierFull,
-            /// Another gRPC status.
+            /// Any other gRPC error.
             Status {
-                /// gRPC's code.
+                /// The gRPC status code.
                 code: Code,
-                /// The server's text.
+                /// The error message.
                 message: String,
             },
         }
 
         impl Error {
-            /// Finds the error that etcd means with this text.
-            fn of_etcd(text: &str) -> Option<Error> {
+            /// Returns the variant for an etcd error message.
+            fn from_etcd_message(text: &str) -> Option<Error> {
                 Some(match text {
                     $($text => Error::$name,)*
                     "etcdserver: mvcc: required revision has been compacted" => Error::Compacted { revision: 0 },
@@ -81,7 +81,7 @@ macro_rules! errors {
                 })
             }
 
-            /// The gRPC code of etcd's own errors.
+            /// Returns the gRPC code of an etcd error.
             fn code(&self) -> Option<Code> {
                 Some(match self {
                     $(Error::$name => Code::$code,)*
@@ -89,7 +89,7 @@ macro_rules! errors {
                 })
             }
 
-            /// The text of etcd's own errors.
+            /// Returns the message of an etcd error.
             fn text(&self) -> Option<&'static str> {
                 Some(match self {
                     $(Error::$name => $text,)*
@@ -168,8 +168,9 @@ errors! {
 }
 
 impl Error {
-    /// True if the same call may succeed a moment later: the cluster cannot be reached, has no leader right now, or is too
-    /// slow. A write may have taken effect all the same.
+    /// Returns `true` if a retry may succeed, for example after a timeout, a lost connection or a leader change.
+    ///
+    /// A write that failed with a transient error may still have been applied.
     pub fn is_transient(&self) -> bool {
         *self == Error::DeadlineExceeded || Status::from(self.clone()).is_transient()
     }
@@ -182,19 +183,19 @@ impl fmt::Display for Error {
             Error::Compacted { revision } => {
                 write!(f, "etcdserver: mvcc: required revision has been compacted (the oldest is {revision})")
             }
-            Error::DeadlineExceeded => f.write_str("the call's time was up"),
-            Error::Unreachable { cause } => write!(f, "no endpoint can be reached: {cause}"),
-            Error::Disconnected { cause } => write!(f, "the connection broke: {cause}"),
+            Error::DeadlineExceeded => f.write_str("the request timed out"),
+            Error::Unreachable { cause } => write!(f, "no endpoint is reachable: {cause}"),
+            Error::Disconnected { cause } => write!(f, "connection lost: {cause}"),
             Error::Invalid(reason) => f.write_str(reason),
             Error::File { cause } => f.write_str(cause),
             Error::DamagedSnapshot => f.write_str("the snapshot does not match its checksum"),
             Error::LeaseLost => f.write_str("the lease was lost"),
             Error::Locked => f.write_str("locked by another session"),
-            Error::NotElected => f.write_str("this candidate does not lead"),
-            Error::NoElected => f.write_str("nobody leads"),
-            Error::BarrierFull => f.write_str("as many have entered as the barrier is for"),
+            Error::NotElected => f.write_str("this candidate is not the leader"),
+            Error::NoElected => f.write_str("the election has no leader"),
+            Error::BarrierFull => f.write_str("the barrier is full"),
             Error::Status { code, message } => write!(f, "{code}: {message}"),
-            etcd => f.write_str(etcd.text().unwrap_or("an error of etcd")),
+            etcd => f.write_str(etcd.text().unwrap_or("unknown etcd error")),
         }
     }
 }
@@ -203,7 +204,7 @@ impl std::error::Error for Error {}
 
 impl From<Status> for Error {
     fn from(status: Status) -> Error {
-        if let Some(error) = Error::of_etcd(&status.message) {
+        if let Some(error) = Error::from_etcd_message(&status.message) {
             return error;
         }
         match status.code {
@@ -216,7 +217,7 @@ impl From<Status> for Error {
     }
 }
 
-/// The code and text of an error, for layers that know both.
+/// Converts an error back to a gRPC code and message.
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         let text = error.to_string();
@@ -227,7 +228,7 @@ impl From<Error> for Status {
             Error::DeadlineExceeded => Status::deadline(),
             Error::Unreachable { cause } => Status::unreachable(cause),
             Error::Disconnected { cause } => Status::broken(cause),
-            Error::Invalid(reason) => Status::refused(reason),
+            Error::Invalid(reason) => Status::invalid(reason),
             Error::Status { code, message } => Status::new(code, message),
             Error::LeaseLost | Error::Locked | Error::NotElected | Error::NoElected | Error::BarrierFull => {
                 Status::new(Code::FailedPrecondition, text)
@@ -242,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_of_etcd_finds_its_own_error_and_shows_it_again() {
+    fn etcd_error_messages_round_trip() {
         for text in ETCD {
             let error = Error::from(Status::new(Code::Unknown, *text));
             assert_eq!(error.to_string(), *text);
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_etcd_does_not_say_keeps_its_code_and_text() {
+    fn other_errors_keep_their_code_and_message() {
         let error = Error::from(Status::new(Code::ResourceExhausted, "grpc: received message larger than max"));
         let text = "ResourceExhausted: grpc: received message larger than max";
         assert_eq!(error.to_string(), text);
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_pass_is_told_from_what_will_not() {
+    fn transient_errors_are_recognized() {
         let transient = |code, text: &str| Error::from(Status::new(code, text)).is_transient();
         assert!(transient(Code::Unavailable, "etcdserver: leader changed"));
         assert!(transient(Code::Unavailable, "upstream connect error"));

@@ -1,6 +1,6 @@
-//! Operations that a client makes, and how it carries them out.
+//! Adds the key-value methods to [`Client`] and executes operations.
 
-use crate::client::Repeat;
+use crate::client::RetryPolicy;
 use crate::op::txn::is_read_only;
 use crate::{Client, Code, Delete, Error, Get, IntoBytes, Op, OpResponse, Operation, Put, Status, Txn};
 use crate::{DeleteResponse, GetResponse, PutResponse, TxnResponse};
@@ -8,14 +8,14 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use std::pin::Pin;
 
-/// What awaiting an operation of a client gives.
-pub type Answer<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+/// The future that sends an operation and resolves to its response.
+pub type ResponseFuture<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 macro_rules! awaited {
-    ($($op:ident $answer:ident;)*) => {$(
+    ($($op:ident $response:ident;)*) => {$(
         impl IntoFuture for $op<Client> {
-            type Output = Result<$answer, Error>;
-            type IntoFuture = Answer<$answer>;
+            type Output = Result<$response, Error>;
+            type IntoFuture = ResponseFuture<$response>;
             fn into_future(self) -> Self::IntoFuture {
                 let $op { request, client } = self;
                 Box::pin(async move { client.execute($op { request, client: () }).await })
@@ -32,7 +32,7 @@ awaited! {
 }
 
 impl Client {
-    /// Reads a key, or with [`Get::prefix`] and its like many.
+    /// Reads a key. Use [`Get::prefix`] or [`Get::range`] to read several keys.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -58,32 +58,32 @@ impl Client {
         Put::of(self.clone(), key, value)
     }
 
-    /// Deletes a key, or with [`Delete::prefix`] and its like many.
+    /// Deletes a key. Use [`Delete::prefix`] or [`Delete::range`] to delete several keys.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
-    /// let gone = client.delete("/cron/jobs/").prefix().await?;
-    /// println!("{} jobs deleted", gone.deleted);
+    /// let response = client.delete("/cron/jobs/").prefix().await?;
+    /// println!("{} jobs deleted", response.deleted);
     /// # }
     /// ```
     pub fn delete(&self, key: impl IntoBytes) -> Delete<Client> {
         Delete::of(self.clone(), key)
     }
 
-    /// A transaction: add conditions and operations, then await it.
+    /// Starts a transaction. Add conditions and operations, then await it to commit.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
     /// use cetera_etcd::{Compare, Get, Put};
     ///
-    /// let answer = client
+    /// let response = client
     ///     .txn()
     ///     .when(Compare::missing("leader"))
     ///     .then(Put::new("leader", "me"))
     ///     .or_else(Get::new("leader"))
     ///     .await?;
-    /// if let Some(leader) = answer.kvs().next() {
-    ///     println!("{} leads already", leader.value_str());
+    /// if let Some(leader) = response.kvs().next() {
+    ///     println!("{} is already the leader", leader.value_str());
     /// }
     /// # }
     /// ```
@@ -91,7 +91,7 @@ impl Client {
         Txn::of(self.clone())
     }
 
-    /// Carries out an operation that was made as a value; the answer is that of its kind.
+    /// Executes a standalone operation and returns the matching response type.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -104,7 +104,7 @@ impl Client {
     /// ```
     pub async fn execute<O: Operation>(&self, operation: O) -> Result<O::Response, Error> {
         let response = self.run(operation.into()).await?;
-        let wrong = || Status::new(Code::Internal, "the answer is that of another operation").into();
+        let wrong = || Status::new(Code::Internal, "the response type does not match the operation").into();
         O::answer(response).ok_or_else(wrong)
     }
 
@@ -113,36 +113,36 @@ impl Client {
             return layered.run(self, op).await;
         }
         let namespace = &self.scope.namespace;
-        namespace.enter_op(&mut op)?;
+        namespace.prefix_op(&mut op)?;
         let mut response = self.send(op).await?;
-        namespace.leave_response(&mut response);
+        namespace.strip_response(&mut response);
         Ok(response)
     }
 
     async fn send(&self, op: Op) -> Result<OpResponse, Error> {
         Ok(match op {
             Op::Get(get) => {
-                let found: pb::RangeResponse = self.unary(MethodId::Range, Repeat::Yes, &get.request).await?;
+                let found: pb::RangeResponse = self.unary(MethodId::Range, RetryPolicy::Yes, &get.request).await?;
                 OpResponse::Get(found.into())
             }
             Op::Put(put) => {
-                let put: pb::PutResponse = self.unary(MethodId::Put, Repeat::No, &put.request).await?;
+                let put: pb::PutResponse = self.unary(MethodId::Put, RetryPolicy::No, &put.request).await?;
                 OpResponse::Put(put.into())
             }
             Op::Delete(delete) => {
-                let gone: pb::DeleteRangeResponse =
-                    self.unary(MethodId::DeleteRange, Repeat::No, &delete.request).await?;
-                OpResponse::Delete(gone.into())
+                let deleted: pb::DeleteRangeResponse =
+                    self.unary(MethodId::DeleteRange, RetryPolicy::No, &delete.request).await?;
+                OpResponse::Delete(deleted.into())
             }
             Op::Txn(txn) => {
-                let repeat = if is_read_only(&txn.request) { Repeat::Yes } else { Repeat::No };
-                let done: pb::TxnResponse = self.unary(MethodId::Txn, repeat, &txn.request).await?;
+                let retry = if is_read_only(&txn.request) { RetryPolicy::Yes } else { RetryPolicy::No };
+                let done: pb::TxnResponse = self.unary(MethodId::Txn, retry, &txn.request).await?;
                 OpResponse::Txn(done.into())
             }
         })
     }
 
-    /// Forgets history below `revision`: older revisions cannot be read or watched from any more.
+    /// Discards the history before `revision`. Older revisions can no longer be read or watched.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -152,19 +152,21 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Compacted`] if it is forgotten already; [`Error::FutureRevision`] if it has not been yet.
+    ///
+    /// Returns [`Error::Compacted`] if `revision` is already compacted, or [`Error::FutureRevision`] if it does not
+    /// exist yet.
     pub async fn compact(&self, revision: i64) -> Result<(), Error> {
         self.compaction(revision, false).await
     }
 
-    /// The same, answered only when the history is gone from the disk too.
+    /// Works like [`Client::compact`], but waits until the history has been removed from storage.
     pub async fn compact_physically(&self, revision: i64) -> Result<(), Error> {
         self.compaction(revision, true).await
     }
 
     async fn compaction(&self, revision: i64, physical: bool) -> Result<(), Error> {
         let request = pb::CompactionRequest { revision, physical };
-        let _: pb::CompactionResponse = self.unary(MethodId::Compact, Repeat::No, &request).await?;
+        let _: pb::CompactionResponse = self.unary(MethodId::Compact, RetryPolicy::No, &request).await?;
         Ok(())
     }
 }

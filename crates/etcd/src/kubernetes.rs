@@ -1,11 +1,12 @@
-//! The few operations that Kubernetes needs, as its API server sends them: a server may know them by their form.
+//! Implements the storage operations of the Kubernetes API server.
+//!
+//! The requests have exactly the shape that Kubernetes sends, because some servers recognize them by shape.
 
-use crate::{Answer, Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Op, Put, Txn, prefix_end};
+use crate::{Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Op, Put, ResponseFuture, Txn, prefix_end};
 use ::bytes::Bytes;
 
 impl Client {
-    /// The operations that Kubernetes builds on: single keys, lists in pages, and writes that fail if somebody else was
-    /// there first.
+    /// Returns the operations that Kubernetes uses: single reads, paginated lists and optimistic writes.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -23,49 +24,51 @@ impl Client {
     }
 }
 
-/// What Kubernetes needs: see [`Client::kubernetes`].
+/// The Kubernetes storage interface, created by [`Client::kubernetes`].
 #[derive(Clone, Debug)]
 pub struct Kubernetes {
     client: Client,
 }
 
 impl Kubernetes {
-    /// One key. See [`Get::revision`].
+    /// Reads one key. Use [`Get::revision`] to read an older version.
     pub fn get(&self, key: impl IntoBytes) -> Get<Client> {
         self.client.get(key).limit(1)
     }
 
-    /// The keys that start with `prefix`. See [`Get::revision`] and [`Get::limit`].
+    /// Lists the keys that start with `prefix`. Use [`Get::revision`] and [`Get::limit`] to paginate.
     pub fn list(&self, prefix: impl IntoBytes) -> Get<Client> {
         let prefix = prefix.into_bytes();
         self.client.get(&prefix).range(prefix_end(&prefix))
     }
 
-    /// The same, from a key on: to continue behind the last key of a list, add a `\0` to it.
+    /// Lists the keys that start with `prefix`, beginning at `key`.
+    ///
+    /// To continue a list, pass its last key followed by `\0`.
     pub fn list_from(&self, prefix: impl IntoBytes, key: impl IntoBytes) -> Get<Client> {
         self.client.get(key).range(prefix_end(&prefix.into_bytes()))
     }
 
-    /// How many keys start with `prefix`.
+    /// Counts the keys that start with `prefix`.
     pub async fn count(&self, prefix: impl IntoBytes) -> Result<i64, Error> {
         Ok(self.client.get(prefix).prefix().count_only().await?.count)
     }
 
-    /// Writes a key if it was last written at `revision`; 0 means that there is none.
+    /// Writes a key if it was last modified at `revision`. Pass 0 to require that the key does not exist.
     pub fn put(&self, put: Put, revision: i64) -> Optimistic {
         Optimistic { client: self.client.clone(), key: put.request.key.clone(), op: put.into(), revision, get: false }
     }
 
-    /// Deletes a key if it was last written at `revision`.
+    /// Deletes a key if it was last modified at `revision`.
     pub fn delete(&self, key: impl IntoBytes, revision: i64) -> Optimistic {
         let key = key.into_bytes();
         Optimistic { client: self.client.clone(), op: Delete::new(&key).into(), key, revision, get: false }
     }
 }
 
-/// A write that takes place only if the key is as its writer knows it. Await it.
+/// A write that is conditional on the key's modification revision. Await it to send it.
 #[derive(Clone, Debug)]
-#[must_use = "await it"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct Optimistic {
     client: Client,
     key: Bytes,
@@ -75,7 +78,7 @@ pub struct Optimistic {
 }
 
 impl Optimistic {
-    /// Answers with the key as it is, if somebody else was there first.
+    /// Requests the current key-value pair if the condition fails.
     pub fn get_on_failure(mut self) -> Optimistic {
         self.get = true;
         self
@@ -84,7 +87,7 @@ impl Optimistic {
 
 impl IntoFuture for Optimistic {
     type Output = Result<OptimisticResponse, Error>;
-    type IntoFuture = Answer<OptimisticResponse>;
+    type IntoFuture = ResponseFuture<OptimisticResponse>;
     fn into_future(self) -> Self::IntoFuture {
         let Optimistic { client, key, op, revision, get } = self;
         Box::pin(async move {
@@ -92,20 +95,20 @@ impl IntoFuture for Optimistic {
             if get {
                 txn = txn.or_else(Get::new(&key));
             }
-            let answer = client.execute(txn).await?;
-            let current = answer.kvs().next().cloned();
-            Ok(OptimisticResponse { succeeded: answer.succeeded, revision: answer.revision(), current })
+            let response = client.execute(txn).await?;
+            let current = response.kvs().next().cloned();
+            Ok(OptimisticResponse { succeeded: response.succeeded, revision: response.revision(), current })
         })
     }
 }
 
-/// What became of a write that depends on nobody else having been there first.
+/// The response to an [`Optimistic`] write.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct OptimisticResponse {
-    /// False: somebody else was there first, and nothing was written.
+    /// Whether the revision matched and the write was applied.
     pub succeeded: bool,
-    /// The revision of the store: that of the write, if it succeeded.
+    /// The store revision. If the write succeeded, this is the revision that it created.
     pub revision: i64,
-    /// The key as it is, if the write did not succeed, and [`Optimistic::get_on_failure`] asked for it.
+    /// The current key-value pair, if the write failed and [`Optimistic::get_on_failure`] was set.
     pub current: Option<KeyValue>,
 }

@@ -1,4 +1,5 @@
-//! What operations may pass through on their way to the cluster, so that whatever is built on a client works with it too.
+//! Implements middleware for key-value operations. Everything built on a layered client, such as a recipe, uses its
+//! layers.
 
 mod leasing;
 mod ordering;
@@ -10,7 +11,7 @@ use ordering::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
-/// A layer, and the client that it was put on.
+/// A layer and the scope of the client that it wraps.
 struct Layered {
     kind: Kind,
     below: Scope,
@@ -39,13 +40,13 @@ impl Client {
 }
 
 impl Layered {
-    async fn carry_out(&self, client: &Client, mut op: Op) -> Result<OpResponse, Error> {
-        // What is below knows the namespace that the client had when the layer was put on it.
+    async fn dispatch(&self, client: &Client, mut op: Op) -> Result<OpResponse, Error> {
+        // The inner client applies the namespace that it had when it was wrapped, so add only the rest.
         let namespace = client.scope.namespace.within(&self.below.namespace);
-        namespace.enter_op(&mut op)?;
+        namespace.prefix_op(&mut op)?;
         let mut below = Client { scope: self.below.clone(), ..client.clone() };
         below.scope.require_leader |= client.scope.require_leader;
-        // The time is that of the whole operation, however many calls it takes.
+        // The timeout covers the whole operation, which may take several RPCs.
         below.scope.timeout = None;
         let running = async {
             match &self.kind {
@@ -57,22 +58,22 @@ impl Layered {
             Some(timeout) => tokio::time::timeout(timeout, running).await.map_err(|_| Error::DeadlineExceeded)??,
             None => running.await?,
         };
-        namespace.leave_response(&mut response);
+        namespace.strip_response(&mut response);
         Ok(response)
     }
 }
 
 impl Layer for Layered {
     fn run<'a>(&'a self, client: &'a Client, op: Op) -> Running<'a> {
-        Box::pin(self.carry_out(client, op))
+        Box::pin(self.dispatch(client, op))
     }
 
-    fn saw(&self, revision: i64) {
+    fn observe(&self, revision: i64) {
         if let Kind::Ordering(ordering) = &self.kind {
-            ordering.saw(revision);
+            ordering.observe(revision);
         }
         if let Some(below) = &self.below.layer {
-            below.saw(revision);
+            below.observe(revision);
         }
     }
 }

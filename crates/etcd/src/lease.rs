@@ -1,6 +1,6 @@
-//! Leases: keys that live as long as somebody renews them.
+//! Grants, renews and revokes leases.
 
-use crate::client::{Kept, Repeat, State, duration};
+use crate::client::{Registration, RetryPolicy, State, duration};
 use crate::{Client, Error, Header, LeaseId, LeaseLost, Renewal};
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::{
@@ -23,8 +23,9 @@ impl From<&Lease> for LeaseId {
     }
 }
 
-/// A lease that renews itself as long as this value lives. Dropped, it is left to run out; [`Lease::revoke`] ends it at
-/// once.
+/// A lease that is renewed automatically, created by [`Client::lease`].
+///
+/// Dropping it stops the renewals, and the lease expires after its TTL. Call [`Lease::revoke`] to end it immediately.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -33,7 +34,7 @@ impl From<&Lease> for LeaseId {
 /// let lease = client.lease(Duration::from_secs(10)).await?;
 /// client.put("/workers/7", "ready").lease(&lease).await?;
 /// tokio::select! {
-///     why = lease.lost() => println!("{why}: others may have taken over"),
+///     reason = lease.lost() => println!("lease lost: {reason}"),
 ///     () = work() => lease.revoke().await?,
 /// }
 /// # async fn work() {}
@@ -41,72 +42,72 @@ impl From<&Lease> for LeaseId {
 /// ```
 pub struct Lease {
     pub(crate) client: Client,
-    kept: Arc<Kept>,
+    registration: Arc<Registration>,
 }
 
 impl Lease {
-    /// A lease that was given its time by a request sent at this instant.
-    fn new(client: &Client, last: Renewal, asked_at: Instant) -> Lease {
-        let expires_at = asked_at + last.ttl;
+    /// Starts renewing a lease whose TTL was last reset by a request sent at `sent_at`.
+    fn new(client: &Client, last: Renewal, sent_at: Instant) -> Lease {
+        let expires_at = sent_at + last.ttl;
         let state = watch::Sender::new(State { renewals: 0, last, expires_at, lost: None });
-        let kept = Arc::new(Kept { id: last.id.get(), state });
-        client.keep(&kept, expires_at);
-        Lease { client: client.clone(), kept }
+        let registration = Arc::new(Registration { id: last.id.get(), state });
+        client.keep(&registration, expires_at);
+        Lease { client: client.clone(), registration }
     }
 
-    /// Its name.
+    /// Returns the lease ID.
     pub fn id(&self) -> LeaseId {
-        LeaseId::new(self.kept.id)
+        LeaseId::new(self.registration.id)
     }
 
-    /// The time that each renewal gives it, as the server chose it.
+    /// Returns the TTL that the server granted.
     pub fn ttl(&self) -> Duration {
         self.renewal().ttl
     }
 
-    /// The last renewal; for a new lease, its grant.
+    /// Returns the latest renewal, or the grant if the lease has not been renewed yet.
     pub fn renewal(&self) -> Renewal {
-        self.kept.state.borrow().last
+        self.registration.state.borrow().last
     }
 
-    /// Waits until the lease is lost, and tells why. Its keys are gone then, or will be in a moment.
+    /// Waits until the lease is lost and returns the reason. By then, its keys are deleted or about to be.
     pub async fn lost(&self) -> LeaseLost {
-        let mut state = self.kept.state.subscribe();
+        let mut state = self.registration.state.subscribe();
         let lost = state.wait_for(|state| state.lost.is_some()).await;
-        // The sender is in this value: it cannot be gone.
+        // `self` owns the sender, so the channel cannot be closed.
         lost.ok().and_then(|state| state.lost.clone()).unwrap_or(LeaseLost::NotRenewed)
     }
 
-    /// False if it is known to be lost, or may be because its time is over.
+    /// Returns `false` if the lease was lost or its TTL has elapsed without a renewal.
     pub fn is_alive(&self) -> bool {
-        let state = self.kept.state.borrow();
+        let state = self.registration.state.borrow();
         state.lost.is_none() && Instant::now() < state.expires_at
     }
 
-    /// Tells of each renewal, until the lease is lost or dropped.
+    /// Returns a stream of renewals, which ends when the lease is lost or dropped.
     pub fn renewals(&self) -> Renewals {
-        let state = self.kept.state.subscribe();
+        let state = self.registration.state.subscribe();
         let seen = state.borrow().renewals;
-        Renewals { changes: Box::pin(changes(state, seen)), over: false }
+        Renewals { changes: Box::pin(changes(state, seen)), done: false }
     }
 
-    /// Renews it no more, and tells all who wait for its loss.
-    pub(crate) fn give_up(&self, why: LeaseLost) {
-        self.client.forget(&self.kept);
-        self.kept.state.send_modify(|state| {
-            state.lost.get_or_insert(why);
+    /// Stops renewing the lease and marks it as lost.
+    pub(crate) fn mark_lost(&self, reason: LeaseLost) {
+        self.client.forget(&self.registration);
+        self.registration.state.send_modify(|state| {
+            state.lost.get_or_insert(reason);
         });
     }
 
-    /// Ends it now, which deletes its keys. Others who share this value find it lost.
+    /// Revokes the lease, which deletes its keys and wakes the tasks waiting in [`Lease::lost`].
     ///
-    /// # Errors
-    /// None if it had ended already: that is what was asked for.
+    /// Succeeds if the lease has already expired or been revoked.
     pub async fn revoke(&self) -> Result<(), Error> {
-        self.give_up(LeaseLost::Ended);
-        let request = LeaseRevokeRequest { id: self.kept.id };
-        // Repeated, it finds no lease, which is as good.
-        let revoked = self.client.unary::<_, LeaseRevokeResponse>(MethodId::LeaseRevoke, Repeat::Yes, &request).await;
+        self.mark_lost(LeaseLost::Ended);
+        let request = LeaseRevokeRequest { id: self.registration.id };
+        // Retrying is safe, because a missing lease counts as success.
+        let revoked =
+            self.client.unary::<_, LeaseRevokeResponse>(MethodId::LeaseRevoke, RetryPolicy::Yes, &request).await;
         match revoked.map_err(Error::from) {
             Ok(_) | Err(Error::LeaseNotFound) => Ok(()),
             Err(error) => Err(error),
@@ -116,19 +117,19 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        self.client.forget(&self.kept);
+        self.client.forget(&self.registration);
     }
 }
 
 impl fmt::Debug for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Lease").field("id", &self.id()).field("state", &*self.kept.state.borrow()).finish()
+        f.debug_struct("Lease").field("id", &self.id()).field("state", &*self.registration.state.borrow()).finish()
     }
 }
 
 type Change = (Option<Renewal>, watch::Receiver<State>, u64);
 
-/// Waits for a renewal later than the `seen`th. None: there will be none.
+/// Waits until the renewal count exceeds `seen`. The renewal is `None` if the lease was lost or dropped.
 async fn changes(mut state: watch::Receiver<State>, seen: u64) -> Change {
     let change = state.wait_for(|state| state.renewals > seen || state.lost.is_some()).await;
     let now = change.ok().map(|state| (state.renewals, state.last));
@@ -138,14 +139,16 @@ async fn changes(mut state: watch::Receiver<State>, seen: u64) -> Change {
     }
 }
 
-/// The renewals of a lease: see [`Lease::renewals`].
+/// A [`Stream`] of lease renewals, created by [`Lease::renewals`].
 pub struct Renewals {
     changes: Pin<Box<dyn Future<Output = Change> + Send + Sync>>,
-    over: bool,
+    done: bool,
 }
 
 impl Renewals {
-    /// The next renewal; None when the lease is lost or dropped. Dropping the future loses nothing.
+    /// Returns the next renewal, or `None` once the lease is lost or dropped.
+    ///
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Renewal> {
         std::future::poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
@@ -154,12 +157,12 @@ impl Renewals {
 impl Stream for Renewals {
     type Item = Renewal;
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Renewal>> {
-        if self.over {
+        if self.done {
             return Poll::Ready(None);
         }
         let (renewal, state, seen) = std::task::ready!(self.changes.as_mut().poll(cx));
-        self.over = renewal.is_none();
-        if !self.over {
+        self.done = renewal.is_none();
+        if !self.done {
             self.changes = Box::pin(changes(state, seen));
         }
         Poll::Ready(renewal)
@@ -168,42 +171,43 @@ impl Stream for Renewals {
 
 impl fmt::Debug for Renewals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Renewals").field("over", &self.over).finish_non_exhaustive()
+        f.debug_struct("Renewals").field("over", &self.done).finish_non_exhaustive()
     }
 }
 
-/// What a lease has left.
+/// The response to [`Client::time_to_live`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TimeToLive {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// The lease.
+    /// The ID of the lease.
     pub id: LeaseId,
-    /// The time until it ends, unless it is renewed.
+    /// The time until the lease expires, unless it is renewed.
     pub remaining: Duration,
-    /// The time that a renewal gives it.
+    /// The TTL that each renewal restores.
     pub granted: Duration,
-    /// The keys that end with it; for a client with a namespace, those inside.
+    /// The keys attached to the lease. A namespaced client sees only the keys in its namespace.
     pub keys: Vec<Bytes>,
 }
 
-/// A time in whole seconds, as leases have it: never less than was asked for.
+/// Rounds a TTL up to whole seconds.
 fn seconds(ttl: Duration) -> i64 {
     let whole = ttl.as_secs().saturating_add(u64::from(ttl.subsec_nanos() > 0));
     i64::try_from(whole).unwrap_or(i64::MAX)
 }
 
 impl Client {
-    /// A new lease that renews itself: see [`Lease`]. Its time is counted in whole seconds, and the server may choose a
-    /// longer one.
+    /// Grants a [`Lease`] that is renewed automatically.
+    ///
+    /// The TTL is rounded up to whole seconds, and the server may increase it.
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
-        let asked_at = Instant::now();
+        let sent_at = Instant::now();
         let LeaseGrantResponse { header, id, ttl, .. } = self.grant(seconds(ttl), 0).await?;
         let ttl = duration(ttl);
-        Ok(Lease::new(self, Renewal { header: header.into(), id: LeaseId::new(id), ttl }, asked_at))
+        Ok(Lease::new(self, Renewal { header: header.into(), id: LeaseId::new(id), ttl }, sent_at))
     }
 
-    /// A new lease that nobody renews: its keys live for this time. Its id.
+    /// Grants a lease without renewing it, and returns its ID. Attached keys are deleted when the TTL elapses.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -217,81 +221,87 @@ impl Client {
         Ok(LeaseId::new(self.grant(seconds(ttl), 0).await?.id))
     }
 
-    /// A new lease that nobody renews, with an id of our choice.
+    /// Grants a lease with a specific ID, without renewing it.
     ///
     /// # Errors
-    /// [`Error::LeaseExists`] if the id is taken.
+    ///
+    /// Returns [`Error::LeaseExists`] if the ID is in use.
     pub async fn grant_lease_as(&self, id: impl Into<LeaseId>, ttl: Duration) -> Result<LeaseId, Error> {
         Ok(LeaseId::new(self.grant(seconds(ttl), id.into().get()).await?.id))
     }
 
     async fn grant(&self, ttl: i64, id: i64) -> Result<LeaseGrantResponse, Error> {
-        // As in Go. Without an id of ours, one whose answer was lost runs out, and nobody misses it.
-        let repeat = if id == 0 { Repeat::Yes } else { Repeat::No };
-        Ok(self.unary(MethodId::LeaseGrant, repeat, &LeaseGrantRequest { ttl, id }).await?)
+        // As in Go, retry if the server picks the ID: a lease whose response was lost just expires.
+        let retry = if id == 0 { RetryPolicy::Yes } else { RetryPolicy::No };
+        Ok(self.unary(MethodId::LeaseGrant, retry, &LeaseGrantRequest { ttl, id }).await?)
     }
 
-    /// Renews a lease that was granted elsewhere, from now on.
+    /// Starts renewing an existing lease automatically.
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`] if there is none.
+    ///
+    /// Returns [`Error::LeaseNotFound`] if the lease does not exist.
     pub async fn keep_lease(&self, id: impl Into<LeaseId>) -> Result<Lease, Error> {
-        let asked_at = Instant::now();
-        Ok(Lease::new(self, self.renew_lease(id).await?, asked_at))
+        let sent_at = Instant::now();
+        Ok(Lease::new(self, self.renew_lease(id).await?, sent_at))
     }
 
-    /// Gives a lease its whole time again, once.
+    /// Renews a lease once, which resets its TTL.
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`] if there is none.
+    ///
+    /// Returns [`Error::LeaseNotFound`] if the lease does not exist.
     pub async fn renew_lease(&self, id: impl Into<LeaseId>) -> Result<Renewal, Error> {
         let id = id.into();
         let request = LeaseKeepAliveRequest { id: id.get() };
-        let (renewal, _): (LeaseKeepAliveResponse, _) = self.ask_stream(MethodId::LeaseKeepAlive, &request).await?;
+        let (renewal, _): (LeaseKeepAliveResponse, _) = self.request_stream(MethodId::LeaseKeepAlive, &request).await?;
         match renewal.ttl {
             ..=0 => Err(Error::LeaseNotFound),
             ttl => Ok(Renewal { header: renewal.header.into(), id, ttl: duration(ttl) }),
         }
     }
 
-    /// Ends a lease now, which deletes its keys.
+    /// Revokes a lease, which deletes its keys.
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`] if there is none.
+    ///
+    /// Returns [`Error::LeaseNotFound`] if the lease does not exist.
     pub async fn revoke_lease(&self, id: impl Into<LeaseId>) -> Result<(), Error> {
         let request = LeaseRevokeRequest { id: id.into().get() };
-        let _: LeaseRevokeResponse = self.unary(MethodId::LeaseRevoke, Repeat::No, &request).await?;
+        let _: LeaseRevokeResponse = self.unary(MethodId::LeaseRevoke, RetryPolicy::No, &request).await?;
         Ok(())
     }
 
-    /// How much time a lease has left, and which keys end with it.
+    /// Returns the remaining TTL of a lease and the keys attached to it.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
     /// # client.grant_lease_as(7, std::time::Duration::from_secs(60)).await?;
     /// let lease = client.time_to_live(7).await?;
-    /// println!("{} keys end in {:?}", lease.keys.len(), lease.remaining);
+    /// println!("{} keys expire in {:?}", lease.keys.len(), lease.remaining);
     /// # }
     /// ```
     ///
     /// # Errors
-    /// [`Error::LeaseNotFound`] if there is none.
+    ///
+    /// Returns [`Error::LeaseNotFound`] if the lease does not exist.
     pub async fn time_to_live(&self, id: impl Into<LeaseId>) -> Result<TimeToLive, Error> {
         let request = LeaseTimeToLiveRequest { id: id.into().get(), keys: true };
-        let answer: LeaseTimeToLiveResponse = self.unary(MethodId::LeaseTimeToLive, Repeat::Yes, &request).await?;
-        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = answer;
-        // etcd says -1 for a lease that is not there.
+        let response: LeaseTimeToLiveResponse =
+            self.unary(MethodId::LeaseTimeToLive, RetryPolicy::Yes, &request).await?;
+        let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = response;
+        // etcd reports a TTL of -1 for a lease that does not exist.
         let remaining = u64::try_from(ttl).map_err(|_| Error::LeaseNotFound)?;
         let (remaining, granted) = (Duration::from_secs(remaining), Duration::from_secs(granted_ttl.unsigned_abs()));
-        let keys = keys.iter().filter_map(|key| self.scope.namespace.leave(key)).collect();
+        let keys = keys.iter().filter_map(|key| self.scope.namespace.strip_key(key)).collect();
         Ok(TimeToLive { header: header.into(), id: LeaseId::new(id), remaining, granted, keys })
     }
 
-    /// All leases.
+    /// Lists the IDs of all leases.
     pub async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        let answer: LeaseLeasesResponse =
-            self.unary(MethodId::LeaseLeases, Repeat::Yes, &LeaseLeasesRequest {}).await?;
-        Ok(answer.leases.into_iter().map(|lease| LeaseId::new(lease.id)).collect())
+        let response: LeaseLeasesResponse =
+            self.unary(MethodId::LeaseLeases, RetryPolicy::Yes, &LeaseLeasesRequest {}).await?;
+        Ok(response.leases.into_iter().map(|lease| LeaseId::new(lease.id)).collect())
     }
 }
 

@@ -1,10 +1,10 @@
-//! The name of a lease.
+//! Defines the lease ID type.
 
 use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
-/// The name of a lease, shown and read as `etcdctl` shows it.
+/// The ID of a lease. It is displayed and parsed in hexadecimal, as in `etcdctl`.
 ///
 /// ```
 /// use cetera_etcd::LeaseId;
@@ -17,11 +17,11 @@ use std::str::FromStr;
 pub struct LeaseId(i64);
 
 impl LeaseId {
-    /// The lease with this number.
+    /// Creates an ID from its numeric value.
     pub const fn new(id: i64) -> LeaseId {
         LeaseId(id)
     }
-    /// The number.
+    /// Returns the numeric value.
     pub const fn get(self) -> i64 {
         self.0
     }
@@ -57,13 +57,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_shown_as_etcdctl_shows_it() {
+    fn ids_are_formatted_as_in_etcdctl() {
         assert_eq!(LeaseId::new(0x694d_a207_1be9_eeca).to_string(), "694da2071be9eeca");
         assert_eq!(format!("{:016x} {:>4}", LeaseId::new(7), LeaseId::new(7)), "0000000000000007    7");
     }
 
     #[test]
-    fn what_is_shown_is_read_again() {
+    fn formatted_ids_round_trip() {
         for id in [0, 7, i64::MAX, -7].map(LeaseId::new) {
             assert_eq!(id.to_string().parse(), Ok(id));
         }

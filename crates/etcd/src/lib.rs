@@ -1,4 +1,10 @@
-//! A client for etcd 3, as complete as Go's `clientv3`.
+//! An asynchronous client for etcd 3 and Cetera, built on Tokio.
+//!
+//! The crate covers the features of Go's `clientv3`: keys, transactions, watches, leases, locks, elections and cluster
+//! administration. It balances requests across endpoints, retries them when that is safe, resumes watches and renews
+//! leases. Building it does not require `protoc`.
+//!
+//! # Getting started
 //!
 //! ```
 //! # cetera_testing::example! { |started|
@@ -13,40 +19,53 @@
 //! # }
 //! ```
 //!
-//! | To | there is |
+//! A [`Client`] is cheap to clone, and clones share their connections. Methods such as [`Client::get`] return a
+//! builder: chain options onto it, then await it to send the request. [`Get::new`], [`Put::new`] and [`Delete::new`]
+//! create the same operations as plain values for a [`Txn`] or [`Client::execute`].
+//!
+//! Watches and other streams have `next` and `try_next` methods, and also implement [`Stream`](futures_core::Stream).
+//!
+//! # A tour of the API
+//!
+//! The [`cookbook`] has complete examples and a guide for Go users.
+//!
+//! | Task | API |
 //! | --- | --- |
-//! | begin with an example, or come from Go | the [`cookbook`] |
-//! | read, write and delete keys | [`Client::get`], [`Client::put`], [`Client::delete`] |
-//! | read very many keys | [`Get::stream`], [`Get::pages`] |
-//! | change keys only if nobody else did | [`Client::txn`] with [`Compare`], or in code [`Client::stm`] |
-//! | see changes as they happen | [`Client::watch`], or with the keys that are there first [`Client::list_watch`] |
-//! | have keys that end with the program | [`Client::lease`] |
-//! | lock, and elect a leader | [`Client::mutex`], [`Client::election`] |
-//! | wait for others, and share out work | barriers and queues in [`concurrency`] |
-//! | keep to keys with one prefix | [`Client::namespace`] |
-//! | set time limits, a password, TLS | [`Client::builder`], [`Client::with_timeout`], [`Tls`] |
-//! | run a cluster | [`Client::members`], [`Client::member_at`] for status and snapshots, [`Client::auth`] for users |
-//! | tell errors apart | [`Error`] |
-//! | do without async | [`blocking`] |
-//! | test a program | the crate `cetera-testing`: `Server::start()?.endpoint()` is a server inside the test |
+//! | Read, write and delete keys | [`Client::get`], [`Client::put`], [`Client::delete`] |
+//! | Read large ranges | [`Get::stream`], [`Get::pages`] |
+//! | Update keys atomically | [`Client::txn`] with [`Compare`], or [`Client::stm`] |
+//! | Watch for changes | [`Client::watch`], [`Client::list_watch`], [`Client::cache`] |
+//! | Delete keys when their owner dies | [`Client::lease`] |
+//! | Take a lock or elect a leader | [`Client::mutex`], [`Client::election`] |
+//! | Use barriers and queues | [`concurrency`] |
+//! | Confine a client to a key prefix | [`Client::namespace`] |
+//! | Configure timeouts, authentication and TLS | [`Client::builder`], [`Client::with_timeout`], [`Tls`] |
+//! | Administer a cluster | [`Client::members`], [`Client::member_at`], [`Client::auth`] |
+//! | Handle errors | [`Error`] |
+//! | Call etcd from synchronous code | [`blocking`] |
+//! | Test against an in-process server | `Server::start` in the `cetera-testing` crate |
 //!
-//! A [`Client`] is cheap to clone and shares its connections; all calls take `&self`. An operation made by the client is
-//! awaited; the same operation made by `new` ([`Get::new`], [`Put::new`], …) is a value for a [`Txn`] or for
-//! [`Client::execute`].
+//! # Retries and timeouts
 //!
-//! What comes in pieces, like the events of a watch, is read with `next`, or in a loop of `while let` with `try_next`. It is
-//! also a `Stream`, for who uses the crate `futures`.
+//! Reads are retried on transient errors. Writes are retried only if no server processed them, so a write is never
+//! applied twice.
 //!
-//! **What may be dropped.** Any future of this crate can be dropped at any time, by a timeout or a `select!`: nothing
-//! leaks, and what the documentation of a stream's `next` says holds: nothing is lost. A write whose future is dropped may
-//! have taken effect.
+//! By default, a request waits up to 5 seconds for a connection and has no other timeout. Set one with
+//! [`ClientBuilder::timeout`] or [`Client::with_timeout`].
 //!
-//! **What is repeated.** A read is repeated while what went wrong may pass. A write is sent again only if no server acted
-//! on it, so it never takes effect twice.
+//! # Cancellation
+//!
+//! Any future from this crate can be dropped, for example by a timeout or `select!`, without leaking resources. The
+//! `next` and `try_next` methods of streams are cancel safe: dropping their futures loses no items. A write may still
+//! be applied after its future is dropped.
+//!
+//! # Feature flags
+//!
+//! - `naming` (default): service discovery with `Client::service`. Depends on `serde_json`.
+//! - `tonic`: load-balanced `tonic` channels with `Service::channel`. Implies `naming`.
 
 #![warn(missing_docs)]
 
-mod answer;
 pub mod blocking;
 mod bytes;
 mod cache;
@@ -55,6 +74,7 @@ mod cluster;
 pub mod concurrency;
 mod config;
 pub mod cookbook;
+mod deprecated;
 mod error;
 mod execute;
 mod kubernetes;
@@ -69,6 +89,7 @@ mod op;
 pub mod raw;
 mod reads;
 mod redact;
+mod response;
 mod status;
 mod stream;
 mod tls;
@@ -76,15 +97,16 @@ mod transport;
 mod users;
 mod watch;
 
-pub use answer::{DeleteResponse, GetResponse, Header, KeyValue, OpResponse, PutResponse, TxnResponse};
 pub use bytes::{IntoBytes, prefix_end};
 pub use cache::{Cache, CacheWatch};
 pub use client::{Client, ClientBuilder, LeaseLost, Renewal};
 pub use cluster::{Member, Members};
 pub(crate) use config::Config;
 pub use config::{Endpoints, FailedAttempt, Listener};
+#[allow(deprecated)]
+pub use deprecated::Answer;
 pub use error::Error;
-pub use execute::Answer;
+pub use execute::ResponseFuture;
 pub use kubernetes::{Kubernetes, Optimistic, OptimisticResponse};
 pub use lease::{Lease, Renewals, TimeToLive};
 pub use lease_id::LeaseId;
@@ -97,6 +119,7 @@ pub use reads::key_values::KeyValues;
 pub use reads::list_watch::{Change, ListWatch};
 pub use reads::mirror::Mirror;
 pub use reads::pages::Pages;
+pub use response::{DeleteResponse, GetResponse, Header, KeyValue, OpResponse, PutResponse, TxnResponse};
 pub use status::Code;
 pub(crate) use status::Status;
 pub use tls::Tls;

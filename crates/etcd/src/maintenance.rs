@@ -1,8 +1,8 @@
-//! What operators ask of a cluster and of its members.
+//! Implements the maintenance API: status, defragmentation, alarms, leadership transfer and downgrades.
 
 pub(crate) mod snapshot;
 
-use crate::client::Repeat;
+use crate::client::RetryPolicy;
 use crate::client::Scope;
 use crate::transport::endpoint::Endpoint;
 use crate::{Client, Config, Error, Header};
@@ -16,37 +16,37 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::services::MethodId;
 use std::sync::Arc;
 
-/// How a member is: see [`MemberClient::status`].
+/// The response to [`MemberClient::status`].
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct MemberStatus {
-    /// Which member, and how far it is.
+    /// The response header, which identifies the member.
     pub header: Header,
-    /// The version of its program.
+    /// The server version.
     pub version: String,
-    /// The version of its data's format; empty before etcd 3.6.
+    /// The version of the storage format. Empty before etcd 3.6.
     pub storage_version: String,
-    /// The member that leads, as far as this one knows.
+    /// The ID of the leader, if this member knows of one.
     pub leader: Option<u64>,
-    /// It has no vote.
+    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// The last entry of the log that a majority has.
+    /// The index of the last committed Raft entry.
     pub raft_index: u64,
-    /// The last entry that it has carried out.
+    /// The index of the last applied Raft entry.
     pub raft_applied_index: u64,
-    /// The bytes that its database takes on the disk.
+    /// The size of the database on disk, in bytes.
     pub db_size: u64,
-    /// Those of them that hold something. The others come back with [`MemberClient::defragment`].
+    /// The number of bytes in use. [`MemberClient::defragment`] reclaims the rest.
     pub db_size_in_use: u64,
-    /// It takes no more writes when its database has this size; 0 if it does not tell.
+    /// The database size at which the member rejects writes, or 0 if it is not reported.
     pub db_size_quota: u64,
-    /// The version that the cluster is being taken back to, if it is.
+    /// The target version of the downgrade in progress, if any.
     pub downgrade_to: Option<String>,
-    /// What is wrong, in the member's words: alarms, no leader.
+    /// The problems that the member reports, such as alarms or a missing leader.
     pub errors: Vec<String>,
 }
 
 impl MemberStatus {
-    /// True if this member leads.
+    /// Returns `true` if this member is the leader.
     pub fn is_leader(&self) -> bool {
         self.leader == Some(self.header.member_id)
     }
@@ -71,38 +71,39 @@ impl From<StatusResponse> for MemberStatus {
     }
 }
 
-/// A sum over a member's keys and their history. Two members whose `hash` differs, but not the revisions, do not hold the
-/// same.
+/// A hash of a member's keys and their history.
+///
+/// Two members are inconsistent if their hashes differ for the same revisions.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct HashKv {
-    /// Which member, and how far it is.
+    /// The response header, which identifies the member.
     pub header: Header,
-    /// The sum.
+    /// The hash.
     pub hash: u32,
-    /// It reaches back to here, where history was compacted. -1: all the way.
+    /// The compaction revision at which the hashed history starts, or -1 if it was never compacted.
     pub compact_revision: i64,
-    /// It reaches up to here; 0 before etcd 3.6.
+    /// The revision at which the hashed history ends. Always 0 before etcd 3.6.
     pub hash_revision: i64,
 }
 
-/// What a member has warned the whole cluster of.
+/// A cluster-wide alarm raised by a member.
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Alarm {
-    /// The member.
+    /// The ID of the affected member.
     pub member_id: u64,
-    /// What is wrong with it.
+    /// The type of the alarm.
     pub kind: AlarmKind,
 }
 
-/// What can be wrong with a member.
+/// The type of an [`Alarm`].
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum AlarmKind {
-    /// Its database is full: the cluster takes no writes that need space.
+    /// The database has reached its quota. The cluster rejects writes that need space.
     NoSpace,
-    /// It does not hold what the others hold: the cluster serves nothing.
+    /// The member's data is inconsistent with the other members. The cluster rejects requests.
     Corrupt,
-    /// One that this crate does not know, by etcd's number.
+    /// An alarm type that this crate does not know, with its protobuf value.
     Other(i32),
 }
 
@@ -127,43 +128,48 @@ impl From<AlarmKind> for i32 {
     }
 }
 
-/// One member, for what concerns it alone: see [`Client::member_at`].
+/// A client for a single member, created by [`Client::member_at`].
 #[derive(Clone, Debug)]
 pub struct MemberClient {
     client: Client,
 }
 
 impl MemberClient {
-    /// A client for every other call, answered by this member alone.
+    /// Returns a general-purpose client that sends every request to this member.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// How the member is.
+    /// Returns the member's status.
     pub async fn status(&self) -> Result<MemberStatus, Error> {
-        let status: StatusResponse = self.client.unary(MethodId::Status, Repeat::Yes, &StatusRequest {}).await?;
+        let status: StatusResponse = self.client.unary(MethodId::Status, RetryPolicy::Yes, &StatusRequest {}).await?;
         Ok(status.into())
     }
 
-    /// Gives space that its database does not need back to the disk. The member serves nothing meanwhile: take one after
-    /// the other.
+    /// Returns unused database space to the file system.
+    ///
+    /// The member may not serve requests in the meantime, so defragment one member at a time.
     pub async fn defragment(&self) -> Result<(), Error> {
-        let _: DefragmentResponse = self.client.unary(MethodId::Defragment, Repeat::No, &DefragmentRequest {}).await?;
+        let _: DefragmentResponse =
+            self.client.unary(MethodId::Defragment, RetryPolicy::No, &DefragmentRequest {}).await?;
         Ok(())
     }
 
-    /// A sum over its keys and their history up to a revision, to compare members with each other; 0 means up to now.
+    /// Hashes the member's keys and history up to `revision`, for comparison with other members.
+    ///
+    /// Pass 0 for the current revision.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, Error> {
         let request = HashKvRequest { revision };
         let HashKvResponse { header, hash, compact_revision, hash_revision } =
-            self.client.unary(MethodId::HashKv, Repeat::Yes, &request).await?;
+            self.client.unary(MethodId::HashKv, RetryPolicy::Yes, &request).await?;
         Ok(HashKv { header: header.into(), hash, compact_revision, hash_revision })
     }
 }
 
 impl Client {
-    /// One member, for what concerns it alone: its status, its database, a [snapshot](MemberClient::snapshot) of it. It
-    /// need not be one of the client's endpoints.
+    /// Returns a client for a single member, for its status, defragmentation or a [snapshot](MemberClient::snapshot).
+    ///
+    /// `endpoint` does not have to be one of this client's endpoints.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -175,9 +181,10 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Invalid`] if it cannot be an address.
+    ///
+    /// Returns [`Error::Invalid`] if `endpoint` is malformed.
     pub fn member_at(&self, endpoint: &str) -> Result<MemberClient, Error> {
-        // It stays with this member, whoever the others are.
+        // Disable syncing to stay on this member.
         let config = Config { sync_interval: None, ..(*self.core.config).clone() };
         let endpoints = vec![Endpoint::parse(endpoint)?];
         let mut client = Client::assemble(endpoints, config, Arc::clone(&self.core.tokens));
@@ -185,23 +192,24 @@ impl Client {
         Ok(MemberClient { client })
     }
 
-    /// Hands the leadership to another member.
+    /// Transfers leadership to the member with the ID `to`.
     ///
     /// # Errors
-    /// [`Error::NotLeader`] if the leader is none of the client's endpoints: see [`Client::sync`].
-    /// [`Error::BadLeaderTransferee`] if there is no such member, or it has no vote.
+    ///
+    /// Returns [`Error::NotLeader`] if the leader is not among the client's endpoints (see [`Client::sync`]), or
+    /// [`Error::BadLeaderTransferee`] if the target does not exist or is a learner.
     pub async fn move_leader(&self, to: u64) -> Result<(), Error> {
         let request = MoveLeaderRequest { target_id: to };
-        let _: MoveLeaderResponse = self.unary(MethodId::MoveLeader, Repeat::Yes, &request).await?;
+        let _: MoveLeaderResponse = self.unary(MethodId::MoveLeader, RetryPolicy::Yes, &request).await?;
         Ok(())
     }
 
-    /// What members warn of.
+    /// Lists the active alarms.
     pub async fn alarms(&self) -> Result<Vec<Alarm>, Error> {
         self.alarm(AlarmAction::Get, AlarmMember::default()).await
     }
 
-    /// Ends an alarm, after its cause has gone.
+    /// Clears an alarm. Fix its cause first.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -217,35 +225,38 @@ impl Client {
 
     async fn alarm(&self, action: AlarmAction, alarm: AlarmMember) -> Result<Vec<Alarm>, Error> {
         let request = AlarmRequest { action: action as i32, member_id: alarm.member_id, alarm: alarm.alarm };
-        let answer: AlarmResponse = self.unary(MethodId::Alarm, Repeat::Yes, &request).await?;
-        Ok(answer.alarms.into_iter().map(Alarm::from).collect())
+        let response: AlarmResponse = self.unary(MethodId::Alarm, RetryPolicy::Yes, &request).await?;
+        Ok(response.alarms.into_iter().map(Alarm::from).collect())
     }
 
-    /// Asks whether the cluster could go back to a version, such as `"3.6"`. Answers with the version that it has.
+    /// Checks whether the cluster can be downgraded to `version`, such as `"3.6"`. Returns the cluster version.
     ///
     /// # Errors
-    /// [`Error::InvalidDowngradeTargetVersion`] if it is not the one before.
+    ///
+    /// Returns [`Error::InvalidDowngradeTargetVersion`] if `version` is not the previous minor version.
     pub async fn validate_downgrade(&self, version: &str) -> Result<String, Error> {
         self.downgrade_action(DowngradeAction::Validate, version).await
     }
 
-    /// Prepares the cluster for members of the version before, such as `"3.6"`: replace them then, one by one. Answers
-    /// with the version that it has.
+    /// Starts a downgrade to `version`, such as `"3.6"`. Returns the cluster version.
+    ///
+    /// Afterward, restart the members with the older release, one at a time.
     ///
     /// # Errors
-    /// As [`Client::validate_downgrade`], and [`Error::DowngradeInProcess`].
+    ///
+    /// Returns the errors of [`Client::validate_downgrade`], or [`Error::DowngradeInProcess`].
     pub async fn downgrade(&self, version: &str) -> Result<String, Error> {
         self.downgrade_action(DowngradeAction::Enable, version).await
     }
 
-    /// Gives up a downgrade that is not finished. Answers with the version that the cluster has.
+    /// Cancels the downgrade in progress. Returns the cluster version.
     pub async fn cancel_downgrade(&self) -> Result<String, Error> {
         self.downgrade_action(DowngradeAction::Cancel, "").await
     }
 
     async fn downgrade_action(&self, action: DowngradeAction, version: &str) -> Result<String, Error> {
         let request = DowngradeRequest { action: action as i32, version: version.to_string() };
-        let answer: DowngradeResponse = self.unary(MethodId::Downgrade, Repeat::No, &request).await?;
-        Ok(answer.version)
+        let response: DowngradeResponse = self.unary(MethodId::Downgrade, RetryPolicy::No, &request).await?;
+        Ok(response.version)
     }
 }

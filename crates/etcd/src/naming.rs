@@ -1,5 +1,5 @@
-//! Where the instances of a service are. The keys and values are those of Go's `naming/endpoints`, so clients of both find
-//! each other's services.
+//! Implements service discovery. The keys and values match Go's `naming/endpoints`, so Rust and Go programs can
+//! discover each other.
 
 #[cfg(feature = "tonic")]
 mod channel;
@@ -16,19 +16,19 @@ use std::task::{Context, Poll, ready};
 use tracing::debug;
 
 impl Client {
-    /// A service by its name: its instances are under `name/`.
+    /// Returns a handle to the service `name`, whose instances are stored under `name/`.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
     /// use std::time::Duration;
     ///
     /// let greeter = client.service("greeter");
-    /// // It is found as long as it lives.
+    /// // The instance stays registered while the lease is alive.
     /// let lease = client.lease(Duration::from_secs(10)).await?;
     /// greeter.add("10.0.0.1:8080").lease(&lease).await?;
     ///
     /// for instance in greeter.instances().await? {
-    ///     println!("one is at {}", instance.address);
+    ///     println!("instance at {}", instance.address);
     /// }
     /// # }
     /// ```
@@ -37,32 +37,32 @@ impl Client {
     }
 }
 
-/// A service, and where its instances are: see [`Client::service`].
+/// The registry of a service's instances, created by [`Client::service`].
 #[derive(Clone, Debug)]
 pub struct Service {
     client: Client,
     name: String,
 }
 
-/// One instance of a service.
+/// An instance of a service.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Instance {
-    /// Its key, behind the service's name and a slash.
+    /// The instance's key without the `name/` prefix.
     pub id: String,
-    /// Where it is.
+    /// The instance's network address.
     pub address: String,
-    /// What else is to be known of it.
+    /// Application-defined metadata.
     pub metadata: Value,
 }
 
 impl Instance {
-    /// An instance that is called as its address is.
+    /// Creates an instance whose ID is its address.
     pub fn new(address: impl Into<String>) -> Instance {
         let address = address.into();
         Instance { id: address.clone(), address, metadata: Value::Null }
     }
 
-    /// Says more of it.
+    /// Sets the metadata.
     pub fn metadata(mut self, metadata: impl Into<Value>) -> Instance {
         self.metadata = metadata.into();
         self
@@ -72,7 +72,7 @@ impl Instance {
         let Value::Object(fields) = serde_json::from_slice(json).ok()? else { return None };
         let mut instance = Instance { id, address: String::new(), metadata: Value::Null };
         for (name, value) in fields {
-            // Go takes names in any case.
+            // Go matches JSON field names case-insensitively.
             match (name.to_ascii_lowercase().as_str(), value) {
                 ("addr", Value::String(address)) => instance.address = address,
                 ("addr", Value::Null) => {}
@@ -96,7 +96,7 @@ impl From<String> for Instance {
     }
 }
 
-/// As it stands in its key.
+/// Formats the instance as the JSON value that is stored in etcd.
 impl fmt::Display for Instance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let address = Value::from(self.address.as_str());
@@ -105,29 +105,31 @@ impl fmt::Display for Instance {
 }
 
 impl Service {
-    /// The key of an instance: for a transaction that adds several, each as [`Instance::to_string`](ToString) writes it.
+    /// Returns the key of the instance `id`.
+    ///
+    /// To register several instances in a transaction, put [`Instance::to_string`](ToString) under each key.
     pub fn key(&self, id: &str) -> String {
         format!("{}/{id}", self.name)
     }
 
-    /// Adds an instance: its address, or an [`Instance`] that says more. Give it a lease, and await it.
+    /// Registers an instance, given as an address or an [`Instance`]. Attach a lease to the result, then await it.
     pub fn add(&self, instance: impl Into<Instance>) -> Put<Client> {
         let instance = instance.into();
         self.client.put(self.key(&instance.id), instance.to_string())
     }
 
-    /// Removes an instance. Await it.
+    /// Deregisters an instance. Await the result to send the request.
     pub fn remove(&self, id: &str) -> Delete<Client> {
         self.client.delete(self.key(id))
     }
 
-    /// All instances.
+    /// Lists the registered instances.
     pub async fn instances(&self) -> Result<Vec<Instance>, Error> {
         let found = self.client.get(self.key("")).prefix().await?;
         Ok(found.iter().filter_map(|kv| self.instance(kv)).collect())
     }
 
-    /// Tells of all instances, and then of each that comes or goes.
+    /// Returns a stream of the current instances, followed by each change.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -138,14 +140,14 @@ impl Service {
     /// while let Some(change) = changes.try_next().await? {
     ///     match change {
     ///         ServiceChange::Insert(instance) => println!("{} is at {}", instance.id, instance.address),
-    ///         ServiceChange::Remove(id) => println!("{id} is gone"),
+    ///         ServiceChange::Remove(id) => println!("{id} was removed"),
     ///     }
     /// #   break;
     /// }
     /// # }
     /// ```
     ///
-    /// With the feature `tonic`, `Service::channel` makes of them a channel to all instances.
+    /// With the `tonic` feature, `Service::channel` uses this stream to balance requests across the instances.
     pub fn changes(&self) -> ServiceChanges {
         let changes = self.client.list_watch(self.key(""));
         ServiceChanges { service: self.clone(), changes, known: BTreeSet::new(), waiting: VecDeque::new() }
@@ -159,35 +161,35 @@ impl Service {
     fn instance(&self, kv: &KeyValue) -> Option<Instance> {
         let instance = Instance::read(self.id(kv), &kv.value);
         if instance.is_none() {
-            debug!(key = %kv.key_str(), "what stands there is no instance of a service");
+            debug!(key = %kv.key_str(), "ignoring a value that is not a service instance");
         }
         instance
     }
 }
 
-/// How the instances of a service change.
+/// A change to the instances of a service.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum ServiceChange {
-    /// There is this one, or it has changed.
+    /// An instance was added or updated.
     Insert(Instance),
-    /// The one with this id is gone.
+    /// The instance with this ID was removed.
     Remove(String),
 }
 
-/// A [`Stream`] of changes to a service's instances: see [`Service::changes`].
+/// A [`Stream`] of changes to a service's instances, created by [`Service::changes`].
 #[derive(Debug)]
 pub struct ServiceChanges {
     service: Service,
     changes: ListWatch,
-    /// The instances told of.
+    /// The IDs of the instances reported so far.
     known: BTreeSet<String>,
     waiting: VecDeque<ServiceChange>,
 }
 
 impl ServiceChanges {
-    /// Goes on behind an error: tells of what is new and of what is gone since.
+    /// Restarts the stream after an error. It then reports the current instances and any that were removed.
     #[cfg(feature = "tonic")]
-    fn begin_again(&mut self) {
+    fn restart(&mut self) {
         self.changes = self.service.client.list_watch(self.service.key(""));
     }
 
@@ -197,7 +199,7 @@ impl ServiceChanges {
                 self.known.insert(instance.id.clone());
                 self.waiting.push_back(ServiceChange::Insert(instance));
             }
-            // It was one, if it was known.
+            // An invalid value removes the instance that the key held before.
             None => self.remove(self.service.id(kv)),
         }
     }
@@ -212,8 +214,8 @@ impl ServiceChanges {
         match change {
             Change::All(found) => {
                 let there: BTreeSet<String> = found.iter().map(|kv| self.service.id(kv)).collect();
-                let gone: Vec<String> = self.known.difference(&there).cloned().collect();
-                gone.into_iter().for_each(|id| self.remove(id));
+                let removed: Vec<String> = self.known.difference(&there).cloned().collect();
+                removed.into_iter().for_each(|id| self.remove(id));
                 found.iter().for_each(|kv| self.insert(kv));
             }
             Change::Put(kv) => self.insert(&kv),

@@ -1,5 +1,7 @@
-//! Operations on keys. Made by a [`Client`](crate::Client) they are awaited; made by `new` they are values: parts of a
-//! transaction, or carried out by [`Client::execute`](crate::Client::execute).
+//! Defines the key-value operations.
+//!
+//! An operation created by a [`Client`](crate::Client) method can be awaited. One created by `new` is a plain value for
+//! a transaction or [`Client::execute`](crate::Client::execute).
 
 mod compare;
 mod delete;
@@ -17,7 +19,7 @@ use crate::{DeleteResponse, GetResponse, OpResponse, PutResponse, TxnResponse};
 use cetera_proto::etcdserverpb::RequestOp;
 use cetera_proto::etcdserverpb::request_op::Request;
 
-/// Any operation: for a list of them, or for what is decided only when the program runs.
+/// An operation of any type, for mixed lists or for operations chosen at run time.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -37,17 +39,17 @@ pub enum Op {
     Get(Get),
     /// A write.
     Put(Put),
-    /// A deletion.
+    /// A delete.
     Delete(Delete),
     /// A transaction.
     Txn(Txn),
 }
 
-/// What [`Client::execute`](crate::Client::execute) takes: an operation, and the type of its answer.
+/// An operation that [`Client::execute`](crate::Client::execute) accepts.
 pub trait Operation: Into<Op> {
-    /// The answer.
+    /// The response type of the operation.
     type Response: Send;
-    /// The answer of this operation, out of any. None: the answer is that of another operation.
+    /// Extracts this operation's response. Returns `None` if `response` has a different type.
     fn answer(response: OpResponse) -> Option<Self::Response>;
 }
 
@@ -59,7 +61,7 @@ impl Operation for Op {
 }
 
 macro_rules! operations {
-    ($($op:ident $answer:ident;)*) => {$(
+    ($($op:ident $response:ident;)*) => {$(
         impl From<$op> for Op {
             fn from(op: $op) -> Op {
                 Op::$op(op)
@@ -67,10 +69,10 @@ macro_rules! operations {
         }
 
         impl Operation for $op {
-            type Response = $answer;
-            fn answer(response: OpResponse) -> Option<$answer> {
+            type Response = $response;
+            fn answer(response: OpResponse) -> Option<$response> {
                 match response {
-                    OpResponse::$op(answer) => Some(answer),
+                    OpResponse::$op(response) => Some(response),
                     _ => None,
                 }
             }

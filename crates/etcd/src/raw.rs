@@ -1,23 +1,31 @@
-//! The calls with their messages as they travel: for tools that show or pass on everything, and for layers that have
-//! types of their own. Programs want [`Client`]'s own methods.
+//! Provides low-level access to the RPCs and their protobuf messages.
+//!
+//! This module is meant for proxies, command-line tools and wrappers with their own types. Applications should prefer
+//! the typed methods of [`Client`].
 //!
 //! ```
 //! # cetera_testing::example! { |client|
-//! use cetera_etcd::raw::Repeat;
+//! use cetera_etcd::raw::RetryPolicy;
 //! use cetera_etcd::raw::proto::etcdserverpb::{StatusRequest, StatusResponse};
 //! use cetera_etcd::raw::proto::services::MethodId;
 //!
-//! let status: StatusResponse = client.call_raw(MethodId::Status, Repeat::Yes, &StatusRequest {}).await?;
+//! let status: StatusResponse = client.call_raw(MethodId::Status, RetryPolicy::Yes, &StatusRequest {}).await?;
 //! println!("{} serves version {}", status.header.unwrap_or_default().member_id, status.version);
 //! # }
 //! ```
 
-pub use crate::client::Repeat;
+pub use crate::client::RetryPolicy;
 pub use crate::namespace::Namespace;
 pub use crate::redact::redact_keys;
 pub use crate::status::Status;
 pub use crate::watch::{Progress, RawWatcher};
 pub use cetera_proto as proto;
+
+/// The former name of [`RetryPolicy`].
+// A re-export rather than a type alias, because `use Repeat::*` must keep working.
+#[deprecated(note = "renamed to `RetryPolicy`")]
+#[doc(hidden)]
+pub use crate::client::RetryPolicy as Repeat;
 
 use crate::client::Token;
 use crate::transport::balancer::Choice;
@@ -27,63 +35,67 @@ use cetera_proto::services::MethodId;
 use prost::Message;
 
 impl Client {
-    /// The same connections for another caller, who sends this token, or none. Watches and leases of the two have
-    /// streams of their own.
+    /// Returns a client that shares this client's connections but sends `token`, or no token.
+    ///
+    /// The new client has its own watch and lease streams.
     pub fn with_token_raw(&self, token: Option<&str>) -> Client {
         let config = Config { user: None, token: token.map(str::to_string), ..(*self.core.config).clone() };
-        Client { scope: self.scope.clone(), ..Client::beside(&self.core.balancer, config) }
+        Client { scope: self.scope.clone(), ..Client::with_balancer(&self.core.balancer, config) }
     }
 
-    /// Sends `request` and waits for its answer. Tokens, repeats and the client's timeout are as for any other call.
+    /// Sends a unary request and returns the response. Authentication, retries and the client's timeout apply as usual.
     pub async fn call_raw<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
-        repeat: Repeat,
+        retry: RetryPolicy,
         request: &Q,
     ) -> Result<S, Status> {
-        self.unary(method, repeat, request).await
+        self.unary(method, retry, request).await
     }
 
-    /// Opens a call on which at least one side streams. Nothing on it is repeated; see [`RawStream::refused`].
+    /// Opens a streaming RPC. The client does not retry it; see [`RawStream::refresh_token`].
     pub async fn stream_raw<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
     ) -> Result<RawStream<Q, S>, Status> {
         let token = self.token().await?;
-        let (requests, answers) = self.open(method, &token, Choice::Any).await?;
-        Ok(RawStream { client: self.clone(), token, requests, answers })
+        let (requests, responses) = self.open(method, &token, Choice::Any).await?;
+        Ok(RawStream { client: self.clone(), token, requests, responses })
     }
 }
 
-/// Both sides of a call that streams.
+/// A streaming RPC, created by [`Client::stream_raw`].
 pub struct RawStream<Q, S> {
     client: Client,
     token: Token,
     requests: Sender<Q>,
-    answers: Receiver<S>,
+    responses: Receiver<S>,
 }
 
 impl<Q: Message, S: Message + Default> RawStream<Q, S> {
-    /// Sends a request. If the future is dropped, the next one sends what is left of it.
+    /// Sends a request. If the future is dropped, the next call sends the remaining bytes first.
     pub async fn send(&mut self, request: &Q) -> Result<(), Status> {
         self.requests.push(request);
         self.requests.flush().await
     }
 
-    /// Says that no more requests will come.
+    /// Closes the sending side of the stream.
     pub fn finish(&mut self) -> Result<(), Status> {
         self.requests.finish()
     }
 
-    /// The next answer; None at the end. Dropping the future loses nothing.
+    /// Returns the next response, or `None` at the end of the stream.
+    ///
+    /// This method is cancel safe.
     pub async fn message(&mut self) -> Result<Option<S>, Status> {
-        self.answers.message().await
+        self.responses.message().await
     }
 
-    /// After the stream ended with `status`: true if it was for a token that is not known any more, and a new one was
-    /// earned, so that the same call may now succeed.
-    pub async fn refused(&self, status: &Status) -> Result<bool, Status> {
-        let mut refuser = Choice::Not(self.answers.connection().id);
-        Ok(status.wants_new_token() && self.client.renew_token(&self.token, &mut refuser).await?)
+    /// Logs in again if `status`, the error that ended this stream, means that the token was rejected.
+    ///
+    /// Returns `true` if there is a new token, in which case the caller should retry the RPC on a new stream.
+    pub async fn refresh_token(&self, status: &Status) -> Result<bool, Status> {
+        let mut rejected_by = Choice::Not(self.responses.connection().id);
+        Ok(status.needs_new_token() && self.client.refresh_token(&self.token, &mut rejected_by).await?)
     }
 }

@@ -1,4 +1,4 @@
-//! Reading more keys than one answer should hold, all as of one revision, and what changes after it.
+//! Reads large ranges at a consistent revision and follows later changes.
 
 pub(crate) mod key_values;
 pub(crate) mod list_watch;

@@ -1,43 +1,43 @@
-//! What a gRPC call ended with, before it is told as an [`Error`](crate::Error), and which ends may be repeated.
+//! Defines gRPC statuses and classifies which ones can be retried.
 
 use std::fmt;
 
-/// gRPC's status codes.
+/// A gRPC status code.
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Code {
-    /// The call succeeded.
+    /// The RPC succeeded.
     Ok = 0,
-    /// The call was given up, mostly by its caller.
+    /// The RPC was canceled, usually by the caller.
     Canceled = 1,
-    /// An error that has no code.
+    /// The error has no more specific code.
     Unknown = 2,
-    /// The request is wrong, whatever the server holds.
+    /// The request is invalid, regardless of the server's state.
     InvalidArgument = 3,
-    /// The call's time was up.
+    /// The deadline expired.
     DeadlineExceeded = 4,
-    /// What was asked for is not there.
+    /// The requested entity does not exist.
     NotFound = 5,
-    /// What was to be made is there already.
+    /// The entity to create already exists.
     AlreadyExists = 6,
-    /// Whoever calls may not do this.
+    /// The caller does not have permission.
     PermissionDenied = 7,
-    /// Space, a quota or the size of a message is used up.
+    /// A quota or size limit was exceeded.
     ResourceExhausted = 8,
-    /// The server is in no state for it.
+    /// The server is not in the state that the operation requires.
     FailedPrecondition = 9,
-    /// Others were in the way at the same moment.
+    /// The operation was aborted, usually by a concurrency conflict.
     Aborted = 10,
-    /// Past the end of what there is.
+    /// The request is outside the valid range.
     OutOfRange = 11,
-    /// The server does not know the call.
+    /// The server does not implement the RPC.
     Unimplemented = 12,
-    /// Something is broken in the server, or on the way to it.
+    /// The server or the transport had an internal error.
     Internal = 13,
-    /// The server cannot be reached, or does not serve right now.
+    /// The server is unreachable or temporarily unavailable.
     Unavailable = 14,
-    /// Data was lost or damaged.
+    /// Data was lost or corrupted.
     DataLoss = 15,
-    /// Whoever calls has not shown who it is.
+    /// The request has no valid credentials.
     Unauthenticated = 16,
 }
 
@@ -62,7 +62,7 @@ impl Code {
         Code::Unauthenticated,
     ];
 
-    /// The code with this number; `Unknown` if there is none.
+    /// Returns the code with this number, or `Unknown` if there is none.
     pub fn from_number(number: u32) -> Code {
         usize::try_from(number).ok().and_then(|n| Code::ALL.get(n)).copied().unwrap_or(Code::Unknown)
     }
@@ -74,28 +74,28 @@ impl fmt::Display for Code {
     }
 }
 
-/// How a call ended that did not succeed.
+/// The gRPC status of a failed RPC, with details about where it failed.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Status {
-    /// gRPC's code.
+    /// The gRPC status code.
     pub code: Code,
-    /// The server's text, or ours.
+    /// The error message, from the server or the client.
     pub message: String,
-    /// No endpoint could be reached: nothing was sent.
+    /// Whether no endpoint was reachable.
     pub unreachable: bool,
-    /// The connection broke.
+    /// Whether the connection was lost.
     pub broken: bool,
-    /// Refused before anything was sent.
+    /// Whether the client rejected the request without sending it.
     pub local: bool,
-    /// No server acted on the call: it may be sent again whatever it does.
+    /// Whether it is certain that no server processed the request, so that even a write can be retried.
     pub never_processed: bool,
 }
 
 impl Status {
-    /// A server's answer.
+    /// Creates a status as returned by a server.
     pub fn new(code: Code, message: impl Into<String>) -> Status {
         let message = message.into();
-        // Raft took nothing in: there is no leader, or leadership is being transferred.
+        // Raft drops proposals while there is no leader or leadership is being transferred.
         let never_processed = message == "raft proposal dropped";
         Status { code, message, unreachable: false, broken: false, local: false, never_processed }
     }
@@ -112,37 +112,39 @@ impl Status {
         Status { broken: true, ..Status::new(Code::Unavailable, cause) }
     }
 
-    pub(crate) fn refused(reason: impl Into<String>) -> Status {
+    pub(crate) fn invalid(reason: impl Into<String>) -> Status {
         Status { local: true, ..Status::new(Code::InvalidArgument, reason) }
     }
 
-    /// True if the same call may succeed a moment later or at another endpoint: the connection broke, the server is
-    /// going away, or there is no leader right now. The one list for all calls and streams.
+    /// Returns `true` if a retry may succeed, later or at another endpoint.
+    ///
+    /// This covers lost connections, servers that are shutting down and leader elections. Requests and streams use the
+    /// same rule.
     pub fn is_transient(&self) -> bool {
         match self.code {
             _ if self.never_processed => true,
             Code::Unavailable => true,
-            // So servers and proxies end what they give up halfway.
+            // Servers and proxies use these codes when they abandon a request.
             Code::Canceled | Code::Internal | Code::Aborted => !self.is_etcd(),
-            // A member that has just stopped leading says so without a code.
+            // A member that has just lost leadership returns these errors without a code.
             Code::Unknown => self.message.ends_with("not a primary lessor") || self.message.contains("timed out"),
             _ => self.broken,
         }
     }
 
-    /// True if the token was refused, and one newly earned may be accepted.
-    pub(crate) fn wants_new_token(&self) -> bool {
-        is_token_refused(&self.message)
+    /// Returns `true` if the token was rejected and a new one may be accepted.
+    pub(crate) fn needs_new_token(&self) -> bool {
+        is_token_rejected(&self.message)
     }
 
-    /// True for errors that etcd itself made, whose text is part of its contract.
+    /// Returns `true` if the error comes from etcd, whose error messages are part of its API.
     pub fn is_etcd(&self) -> bool {
         self.message.starts_with("etcdserver:")
     }
 }
 
-/// Whether etcd refuses a token with this text, in a status or in the end of a watch.
-pub(crate) fn is_token_refused(text: &str) -> bool {
+/// Returns `true` if an error message or a watch's cancel reason means that the token was rejected.
+pub(crate) fn is_token_rejected(text: &str) -> bool {
     matches!(
         text,
         "etcdserver: invalid auth token"

@@ -1,9 +1,9 @@
-//! The way to a server: addresses, TLS, connections, and gRPC messages on them.
+//! Implements the gRPC transport: endpoints, connections, load balancing and message framing.
 
 pub(crate) mod balancer;
 pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod endpoint;
-pub(crate) mod greeting;
 pub(crate) mod message;
+pub(crate) mod preface;
 pub(crate) mod stream;

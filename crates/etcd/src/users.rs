@@ -1,7 +1,7 @@
-//! Users, roles, and what they may do.
+//! Manages users, roles and permissions.
 
 use crate::bytes::{all_from, all_with_prefix};
-use crate::client::Repeat;
+use crate::client::RetryPolicy;
 use crate::{Client, Error, IntoBytes};
 use ::bytes::Bytes;
 use cetera_proto::authpb::permission::Type;
@@ -20,19 +20,20 @@ use cetera_proto::services::MethodId;
 use prost::Message;
 use std::fmt;
 
-/// What may be done with keys.
+/// The type of access that a [`Permission`] grants.
 #[derive(Copy, Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Access {
-    /// Read and watch them.
+    /// Allows reading and watching keys.
     Read,
-    /// Write and delete them.
+    /// Allows writing and deleting keys.
     Write,
-    /// Both.
+    /// Allows both reading and writing.
     ReadWrite,
 }
 
-/// What a role allows: an access to one key, or to a range of keys. Keys are named in full, also by a client that is
-/// confined to a namespace.
+/// Access to a key or a range of keys, which can be granted to a role.
+///
+/// Keys are absolute, even on a client with a namespace.
 ///
 /// ```
 /// use cetera_etcd::Permission;
@@ -49,15 +50,15 @@ pub struct Permission {
 }
 
 impl Permission {
-    /// To read and watch a key.
+    /// Creates a permission to read and watch `key`.
     pub fn read(key: impl IntoBytes) -> Permission {
         Permission::new(Access::Read, key)
     }
-    /// To write and delete a key.
+    /// Creates a permission to write and delete `key`.
     pub fn write(key: impl IntoBytes) -> Permission {
         Permission::new(Access::Write, key)
     }
-    /// To do anything with a key.
+    /// Creates a permission to read and write `key`.
     pub fn read_write(key: impl IntoBytes) -> Permission {
         Permission::new(Access::ReadWrite, key)
     }
@@ -66,28 +67,28 @@ impl Permission {
         Permission { access, key: key.into_bytes(), end: Bytes::new() }
     }
 
-    /// For all keys that start with the key.
+    /// Extends the permission to all keys that start with the given key.
     pub fn prefix(mut self) -> Permission {
         all_with_prefix(&mut self.key, &mut self.end);
         self
     }
-    /// For all keys from this one to before `end`.
+    /// Extends the permission to the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Permission {
         self.end = end.into_bytes();
         self
     }
-    /// For the key and all after it.
+    /// Extends the permission to all keys greater than or equal to the given key.
     pub fn from_key(mut self) -> Permission {
         all_from(&mut self.key, &mut self.end);
         self
     }
 
-    /// What may be done.
+    /// Returns the type of access.
     pub fn access(&self) -> Access {
         self.access
     }
 
-    /// True if it is for this key.
+    /// Returns `true` if the permission applies to `key`.
     pub fn covers(&self, key: impl AsRef<[u8]>) -> bool {
         let key = key.as_ref();
         match &self.end[..] {
@@ -98,7 +99,7 @@ impl Permission {
     }
 }
 
-/// `read /app/config`, `write [/a, /b)`, `read-write [/a, )`.
+/// Formats the permission as `read /app/config`, `write [/a, /b)` or `read-write [/a, )`.
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.access {
@@ -137,16 +138,16 @@ impl From<Permission> for PermissionMessage {
     }
 }
 
-/// Whether users must log in.
+/// The response to [`Auth::status`].
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct AuthStatus {
-    /// They must.
+    /// Whether authentication is enabled.
     pub enabled: bool,
-    /// Counts the changes to users and roles.
+    /// The auth revision, which increases with each change to users and roles.
     pub revision: u64,
 }
 
-/// Users and roles: see [`Client::auth`].
+/// The API for managing users and roles, created by [`Client::auth`].
 ///
 /// ```no_run
 /// # async fn example(client: cetera_etcd::Client) -> Result<(), cetera_etcd::Error> {
@@ -158,7 +159,7 @@ pub struct AuthStatus {
 /// auth.add_user("worker", "secret").await?;
 /// auth.grant_role("worker", "cron").await?;
 ///
-/// // Somebody must be able to change all that when users have to log in.
+/// // Authentication requires a root user with the root role.
 /// auth.add_user("root", "also secret").await?;
 /// auth.grant_role("root", "root").await?;
 /// auth.enable().await?;
@@ -171,60 +172,65 @@ pub struct Auth {
 }
 
 impl Client {
-    /// Users, roles, and what they may do.
+    /// Returns the API for managing users, roles and permissions.
     pub fn auth(&self) -> Auth {
         Auth { client: self.clone() }
     }
 }
 
 impl Auth {
-    /// From now on users must log in, and may do what their roles allow. There must be a user `root` with the role `root`.
+    /// Enables authentication. Clients must then log in, and are limited to the permissions of their roles.
     ///
     /// # Errors
-    /// [`Error::RootUserNotExist`], [`Error::RootRoleNotExist`].
+    ///
+    /// Returns [`Error::RootUserNotExist`] or [`Error::RootRoleNotExist`] unless a `root` user with the `root` role
+    /// exists.
     pub async fn enable(&self) -> Result<(), Error> {
         self.change::<_, AuthEnableResponse>(MethodId::AuthEnable, AuthEnableRequest {}).await
     }
 
-    /// From now on everybody may do everything.
+    /// Disables authentication, which gives every client full access.
     pub async fn disable(&self) -> Result<(), Error> {
         self.change::<_, AuthDisableResponse>(MethodId::AuthDisable, AuthDisableRequest {}).await
     }
 
-    /// Whether users must log in.
+    /// Returns the authentication status.
     pub async fn status(&self) -> Result<AuthStatus, Error> {
-        let status: AuthStatusResponse = self.ask(MethodId::AuthStatus, AuthStatusRequest {}).await?;
+        let status: AuthStatusResponse = self.query(MethodId::AuthStatus, AuthStatusRequest {}).await?;
         Ok(AuthStatus { enabled: status.enabled, revision: status.auth_revision })
     }
 
-    /// The names of all users.
+    /// Lists the names of all users.
     pub async fn users(&self) -> Result<Vec<String>, Error> {
-        let answer: AuthUserListResponse = self.ask(MethodId::UserList, AuthUserListRequest {}).await?;
-        Ok(answer.users)
+        let response: AuthUserListResponse = self.query(MethodId::UserList, AuthUserListRequest {}).await?;
+        Ok(response.users)
     }
 
-    /// The roles that a user has.
+    /// Lists the roles of a user.
     ///
     /// # Errors
-    /// [`Error::UserNotFound`]
+    ///
+    /// Returns [`Error::UserNotFound`] if the user does not exist.
     pub async fn roles_of(&self, user: &str) -> Result<Vec<String>, Error> {
         let request = AuthUserGetRequest { name: user.to_string() };
-        let answer: AuthUserGetResponse = self.ask(MethodId::UserGet, request).await?;
-        Ok(answer.roles)
+        let response: AuthUserGetResponse = self.query(MethodId::UserGet, request).await?;
+        Ok(response.roles)
     }
 
-    /// A new user, who logs in with a password.
+    /// Creates a user with a password.
     ///
     /// # Errors
-    /// [`Error::UserExists`]
+    ///
+    /// Returns [`Error::UserExists`] if the name is in use.
     pub async fn add_user(&self, user: &str, password: &str) -> Result<(), Error> {
         self.add(user, password, false).await
     }
 
-    /// A new user, who has no password: the common name of a client's certificate says who it is.
+    /// Creates a user who authenticates with the common name of a client certificate instead of a password.
     ///
     /// # Errors
-    /// [`Error::UserExists`]
+    ///
+    /// Returns [`Error::UserExists`] if the name is in use.
     pub async fn add_user_without_password(&self, user: &str) -> Result<(), Error> {
         self.add(user, "", true).await
     }
@@ -242,77 +248,80 @@ impl Auth {
         self.change::<_, AuthUserDeleteResponse>(MethodId::UserDelete, request).await
     }
 
-    /// Gives a user another password. Whoever is logged in with the old one must log in again.
+    /// Changes a user's password. Clients that logged in with the old password must log in again.
     pub async fn change_password(&self, user: &str, password: &str) -> Result<(), Error> {
         let (name, password) = (user.to_string(), password.to_string());
         let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
         self.change::<_, AuthUserChangePasswordResponse>(MethodId::UserChangePassword, request).await
     }
 
-    /// Gives a user a role.
+    /// Grants a role to a user.
     pub async fn grant_role(&self, user: &str, role: &str) -> Result<(), Error> {
         let request = AuthUserGrantRoleRequest { user: user.to_string(), role: role.to_string() };
         self.change::<_, AuthUserGrantRoleResponse>(MethodId::UserGrantRole, request).await
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     pub async fn revoke_role(&self, user: &str, role: &str) -> Result<(), Error> {
         let request = AuthUserRevokeRoleRequest { name: user.to_string(), role: role.to_string() };
         self.change::<_, AuthUserRevokeRoleResponse>(MethodId::UserRevokeRole, request).await
     }
 
-    /// The names of all roles.
+    /// Lists the names of all roles.
     pub async fn roles(&self) -> Result<Vec<String>, Error> {
-        let answer: AuthRoleListResponse = self.ask(MethodId::RoleList, AuthRoleListRequest {}).await?;
-        Ok(answer.roles)
+        let response: AuthRoleListResponse = self.query(MethodId::RoleList, AuthRoleListRequest {}).await?;
+        Ok(response.roles)
     }
 
-    /// What a role allows.
+    /// Lists the permissions of a role.
     ///
     /// # Errors
-    /// [`Error::RoleNotFound`]
+    ///
+    /// Returns [`Error::RoleNotFound`] if the role does not exist.
     pub async fn permissions_of(&self, role: &str) -> Result<Vec<Permission>, Error> {
         let request = AuthRoleGetRequest { role: role.to_string() };
-        let answer: AuthRoleGetResponse = self.ask(MethodId::RoleGet, request).await?;
-        Ok(answer.perm.into_iter().map(Permission::from).collect())
+        let response: AuthRoleGetResponse = self.query(MethodId::RoleGet, request).await?;
+        Ok(response.perm.into_iter().map(Permission::from).collect())
     }
 
-    /// A new role, which allows nothing yet.
+    /// Creates a role without permissions.
     ///
     /// # Errors
-    /// [`Error::RoleExists`]
+    ///
+    /// Returns [`Error::RoleExists`] if the name is in use.
     pub async fn add_role(&self, role: &str) -> Result<(), Error> {
         let request = AuthRoleAddRequest { name: role.to_string() };
         self.change::<_, AuthRoleAddResponse>(MethodId::RoleAdd, request).await
     }
 
-    /// Deletes a role, which nobody has then.
+    /// Deletes a role and revokes it from all users.
     pub async fn delete_role(&self, role: &str) -> Result<(), Error> {
         let request = AuthRoleDeleteRequest { role: role.to_string() };
         self.change::<_, AuthRoleDeleteResponse>(MethodId::RoleDelete, request).await
     }
 
-    /// Lets a role allow this. It replaces what the role allows for the same key or range.
+    /// Grants a permission to a role, replacing any permission for the same key or range.
     pub async fn grant_permission(&self, role: &str, permission: Permission) -> Result<(), Error> {
         let request = AuthRoleGrantPermissionRequest { name: role.to_string(), perm: Some(permission.into()) };
         self.change::<_, AuthRoleGrantPermissionResponse>(MethodId::RoleGrantPermission, request).await
     }
 
-    /// Takes a permission from a role. Only its key or range counts, which must be one that was granted.
+    /// Revokes a permission from a role. The key or range must match exactly; the access type is ignored.
     ///
     /// # Errors
-    /// [`Error::PermissionNotGranted`]
+    ///
+    /// Returns [`Error::PermissionNotGranted`] if the role has no such permission.
     pub async fn revoke_permission(&self, role: &str, permission: Permission) -> Result<(), Error> {
         let Permission { key, end, .. } = permission;
         let request = AuthRoleRevokePermissionRequest { role: role.to_string(), key, range_end: end };
         self.change::<_, AuthRoleRevokePermissionResponse>(MethodId::RoleRevokePermission, request).await
     }
 
-    async fn ask<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S, Error> {
-        Ok(self.client.unary(method, Repeat::Yes, &request).await?)
+    async fn query<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S, Error> {
+        Ok(self.client.unary(method, RetryPolicy::Yes, &request).await?)
     }
 
     async fn change<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<(), Error> {
-        Ok(self.client.unary::<_, S>(method, Repeat::No, &request).await.map(drop)?)
+        Ok(self.client.unary::<_, S>(method, RetryPolicy::No, &request).await.map(drop)?)
     }
 }

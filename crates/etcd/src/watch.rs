@@ -1,4 +1,4 @@
-//! Watches: streams of events that go on where they broke off.
+//! Implements watches, which stream events and resume after a lost connection.
 
 use crate::bytes::{OPEN, all_from, all_with_prefix};
 use crate::client::{Command, Layer, Queue, Scope, Taken, reason};
@@ -16,19 +16,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc::UnboundedSender;
 
-/// What to watch: see [`Client::watch`]. Await it to begin.
+/// A request to start a watch, created by [`Client::watch`]. Await it to get a [`Watcher`].
 #[derive(Clone, Debug)]
-#[must_use = "await it"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct Watch {
     request: WatchCreateRequest,
     client: Client,
 }
 
 impl Client {
-    /// Watches a key, or with [`Watch::prefix`] and its like many.
+    /// Watches a key. Use [`Watch::prefix`] or [`Watch::range`] to watch several keys.
     ///
-    /// The watch is registered when `await` returns: it tells of everything that is written after that. A broken
-    /// connection is no end; it goes on at the next revision, at any endpoint, without a gap or a repeat.
+    /// Once the future completes, the watch is registered and receives every later change. If the connection is lost,
+    /// the watch resumes on any endpoint without gaps or duplicates.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -39,7 +39,7 @@ impl Client {
     /// while let Some(event) = jobs.try_next().await? {
     ///     match event {
     ///         Event::Put(job) => println!("{} is now {}", job.key_str(), job.value_str()),
-    ///         Event::Delete(job) => println!("{} is gone", job.key_str()),
+    ///         Event::Delete(job) => println!("{} was deleted", job.key_str()),
     ///     }
     /// #   break;
     /// }
@@ -52,24 +52,24 @@ impl Client {
 }
 
 impl Watch {
-    /// All keys from this one to before `end`.
+    /// Watches the keys in the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Watch {
         self.request.range_end = end.into_bytes();
         self
     }
-    /// All keys that start with the key.
+    /// Watches all keys that start with the given key.
     pub fn prefix(mut self) -> Watch {
         all_with_prefix(&mut self.request.key, &mut self.request.range_end);
         self
     }
-    /// The key and all after it.
+    /// Watches all keys greater than or equal to the given key.
     pub fn from_key(mut self) -> Watch {
         all_from(&mut self.request.key, &mut self.request.range_end);
         self
     }
-    /// From this revision on, which may lie in the past; 0 means from now on.
+    /// Starts at `revision`, which may be in the past. 0 starts with the next change.
     ///
-    /// What a read found and what a watch tells fit together if the watch begins at the revision behind the read's:
+    /// To see every change after a read, start at the read's revision plus one:
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -81,22 +81,22 @@ impl Watch {
         self.request.start_revision = revision;
         self
     }
-    /// Each event with what was there before it: see [`KeyValue::previous`].
+    /// Includes the previous key-value pair in each event. See [`KeyValue::previous`].
     pub fn prev_kv(mut self) -> Watch {
         self.request.prev_kv = true;
         self
     }
-    /// Without deletions.
+    /// Delivers only put events.
     pub fn only_puts(mut self) -> Watch {
         self.request.filters.push(FilterType::Nodelete as i32);
         self
     }
-    /// Only deletions.
+    /// Delivers only delete events.
     pub fn only_deletes(mut self) -> Watch {
         self.request.filters.push(FilterType::Noput as i32);
         self
     }
-    /// The server says now and then how far the watch is, also while nothing happens: see [`Watcher::revision`].
+    /// Enables periodic progress notifications, which advance [`Watcher::revision`] while there are no events.
     pub fn progress_notify(mut self) -> Watch {
         self.request.progress_notify = true;
         self
@@ -105,10 +105,10 @@ impl Watch {
     async fn begin(self) -> Result<Watcher, Error> {
         let Watch { mut request, client } = self;
         if request.key.is_empty() {
-            // As servers take it.
+            // Servers treat an empty key as `\0`.
             request.key = OPEN;
         }
-        client.scope.namespace.enter(&mut request.key, &mut request.range_end)?;
+        client.scope.namespace.prefix_range(&mut request.key, &mut request.range_end)?;
         let raw = RawWatcher::new(&client, request);
         let created = raw.created();
         match client.scope.timeout {
@@ -118,7 +118,7 @@ impl Watch {
         let revision = raw.queue.first_revision() - 1;
         let Scope { namespace, layer, .. } = client.scope;
         let mut watcher = Watcher { raw, events: VecDeque::new(), revision, namespace, layer };
-        watcher.refused()?;
+        watcher.check_created()?;
         Ok(watcher)
     }
 }
@@ -131,17 +131,17 @@ impl IntoFuture for Watch {
     }
 }
 
-/// What happened to a key.
+/// A change to a key.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Event {
-    /// It was written.
+    /// The key was written.
     Put(KeyValue),
-    /// It was deleted, at the revision `mod_revision`.
+    /// The key was deleted. `mod_revision` is the revision of the delete.
     Delete(KeyValue),
 }
 
 impl Event {
-    /// The key that it happened to; its value is empty if it was deleted.
+    /// Returns the affected key-value pair. The value is empty for a delete.
     pub fn kv(&self) -> &KeyValue {
         match self {
             Event::Put(kv) | Event::Delete(kv) => kv,
@@ -154,17 +154,17 @@ impl Event {
         }
     }
 
-    /// The revision at which it happened.
+    /// Returns the revision of the change.
     pub fn revision(&self) -> i64 {
         self.kv().mod_revision
     }
 
-    /// True if the key was written and had not been there.
+    /// Returns `true` if the event created the key.
     pub fn is_create(&self) -> bool {
         matches!(self, Event::Put(kv) if kv.create_revision == kv.mod_revision)
     }
 
-    /// True if the key was written and had been there.
+    /// Returns `true` if the event updated an existing key.
     pub fn is_modify(&self) -> bool {
         matches!(self, Event::Put(kv) if kv.create_revision < kv.mod_revision)
     }
@@ -179,77 +179,86 @@ impl From<mvccpb::Event> for Event {
     }
 }
 
-/// A running watch: a `Stream` of events. It ends when it is dropped, or with an error.
+/// An active watch, as a [`Stream`] of events.
+///
+/// The stream ends after an error. Dropping the watcher cancels the watch.
 #[derive(Debug)]
 pub struct Watcher {
     raw: RawWatcher,
-    /// What came in the last answer and was not taken yet.
+    /// The undelivered events of the last response.
     events: VecDeque<Event>,
-    /// How far the last answer told.
+    /// The revision that the last response reached.
     revision: i64,
     namespace: Namespace,
-    /// Wants to know what was seen.
+    /// The layer to notify of observed revisions.
     layer: Option<Arc<dyn Layer>>,
 }
 
 impl Watcher {
-    /// The next event. None behind an error: the watch is over. Dropping the future loses nothing.
+    /// Returns the next event, or `None` after an error has ended the watch.
+    ///
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// [`Error::Compacted`] if the watch was to tell of revisions that are gone; [`Error::PermissionDenied`] and others
-    /// that will not pass.
+    ///
+    /// Returns [`Error::Compacted`] if the watch needs revisions that were compacted, or another permanent error such
+    /// as [`Error::PermissionDenied`].
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         poll_fn(|cx| self.poll_event(cx)).await
     }
 
-    /// The next event, for a loop with `while let Some(event) = watcher.try_next().await?`. Dropping the future loses
-    /// nothing.
+    /// Returns the next event, in a form that suits `while let Some(event) = watcher.try_next().await?`.
+    ///
+    /// This method is cancel safe.
     ///
     /// # Errors
-    /// As [`Watcher::next`].
+    ///
+    /// See [`Watcher::next`].
     pub async fn try_next(&mut self) -> Result<Option<Event>, Error> {
         self.next().await.transpose()
     }
 
-    /// The next events that came together, all of a revision among them. None of them: the server only said how far the
-    /// watch is. Dropping the future loses nothing.
+    /// Returns the next batch of events. An empty batch is a progress notification.
+    ///
+    /// The events of one revision are never split across batches. This method is cancel safe.
     ///
     /// # Errors
-    /// As [`Watcher::next`].
+    ///
+    /// See [`Watcher::next`].
     pub async fn batch(&mut self) -> Result<Option<Vec<Event>>, Error> {
         poll_fn(|cx| self.poll_batch(cx)).await
     }
 
     pub(crate) fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Vec<Event>>, Error>> {
-        if self.events.is_empty() && !ready!(self.poll_answer(cx))? {
+        if self.events.is_empty() && !ready!(self.poll_response(cx))? {
             return Poll::Ready(Ok(None));
         }
         Poll::Ready(Ok(Some(std::mem::take(&mut self.events).into())))
     }
 
-    /// All events up to this revision were taken.
+    /// Returns the revision up to which all events have been delivered.
     pub fn revision(&self) -> i64 {
         self.events.front().map_or(self.revision, |next| next.revision() - 1)
     }
 
-    /// Asks the server how far the watch is. Its answer moves [`Watcher::revision`], and comes as an empty
+    /// Requests a progress notification, which advances [`Watcher::revision`] and arrives as an empty
     /// [`Watcher::batch`].
     pub fn request_progress(&self) {
         self.raw.request_progress();
     }
 
-    /// A handle to ask how far the watch is while it is read elsewhere.
+    /// Returns a handle for requesting progress from another task.
     pub(crate) fn progress(&self) -> Progress {
         self.raw.progress()
     }
 
-    /// The error, if the server did not create the watch.
-    fn refused(&mut self) -> Result<(), Error> {
+    /// Returns the error if the server did not create the watch.
+    fn check_created(&mut self) -> Result<(), Error> {
         if self.raw.queue.is_created() {
             return Ok(());
         }
         let mut cx = Context::from_waker(std::task::Waker::noop());
-        match self.poll_answer(&mut cx) {
+        match self.poll_response(&mut cx) {
             Poll::Ready(Err(error)) => Err(error),
             _ => Ok(()),
         }
@@ -260,7 +269,7 @@ impl Watcher {
             if let Some(event) = self.events.pop_front() {
                 return Poll::Ready(Some(Ok(event)));
             }
-            match ready!(self.poll_answer(cx)) {
+            match ready!(self.poll_response(cx)) {
                 Ok(true) => {}
                 Ok(false) => return Poll::Ready(None),
                 Err(error) => return Poll::Ready(Some(Err(error))),
@@ -268,27 +277,27 @@ impl Watcher {
         }
     }
 
-    /// Takes the next answer apart. False: the watch is over.
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Error>> {
-        let answer = match ready!(self.raw.poll_next(cx)) {
-            Ok(Some(answer)) => answer,
+    /// Polls for the next response and buffers its events. Returns `false` if the watch has ended.
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Error>> {
+        let response = match ready!(self.raw.poll_next(cx)) {
+            Ok(Some(response)) => response,
             Ok(None) => return Poll::Ready(Ok(false)),
             Err(status) => return Poll::Ready(Err(status.into())),
         };
-        if let Some(error) = error_of(&answer) {
+        if let Some(error) = error_of(&response) {
             return Poll::Ready(Err(error));
         }
-        self.events.extend(answer.events.into_iter().map(Event::from));
-        let told = match self.events.back() {
+        self.events.extend(response.events.into_iter().map(Event::from));
+        let reached = match self.events.back() {
             Some(last) => last.revision(),
-            None => answer.header.map_or(0, |header| header.revision),
+            None => response.header.map_or(0, |header| header.revision),
         };
-        self.revision = self.revision.max(told);
+        self.revision = self.revision.max(reached);
         if let Some(layer) = &self.layer {
-            layer.saw(self.revision);
+            layer.observe(self.revision);
         }
-        if !self.namespace.is_everything() {
-            self.events.iter_mut().for_each(|event| self.namespace.leave_kv(event.kv_mut()));
+        if !self.namespace.is_root() {
+            self.events.iter_mut().for_each(|event| self.namespace.strip_kv(event.kv_mut()));
         }
         Poll::Ready(Ok(true))
     }
@@ -301,22 +310,22 @@ impl Stream for Watcher {
     }
 }
 
-/// Why an answer ended its watch; None if it did not.
-fn error_of(answer: &WatchResponse) -> Option<Error> {
-    if answer.compact_revision != 0 {
-        return Some(Error::Compacted { revision: answer.compact_revision });
+/// Returns the error if the response ends the watch.
+fn error_of(response: &WatchResponse) -> Option<Error> {
+    if response.compact_revision != 0 {
+        return Some(Error::Compacted { revision: response.compact_revision });
     }
-    if !answer.canceled {
+    if !response.canceled {
         return None;
     }
-    Some(match reason(answer) {
-        // So etcd refuses a revision that has not been yet.
+    Some(match reason(response) {
+        // etcd rejects a future revision with an empty reason.
         "" => Error::FutureRevision,
         reason => Status::new(Code::FailedPrecondition, reason).into(),
     })
 }
 
-/// A watch with the answers as they came. Fragments are put together, and it goes on over broken connections.
+/// A watch that yields protobuf responses. It reassembles fragments and resumes after a lost connection.
 #[derive(Debug)]
 pub struct RawWatcher {
     queue: Arc<Queue>,
@@ -324,54 +333,55 @@ pub struct RawWatcher {
 }
 
 impl RawWatcher {
-    /// Begins a watch. Must be called on a runtime.
+    /// Starts a watch. Must be called within a Tokio runtime.
     pub fn new(client: &Client, request: WatchCreateRequest) -> RawWatcher {
         let queue = Arc::new(Queue::new(request));
         let commands = client.subscribe(&queue);
         RawWatcher { queue, commands }
     }
 
-    /// Waits until the server has registered the watch, or refused it.
+    /// Waits until the server has created or rejected the watch.
     pub fn created(&self) -> impl Future<Output = ()> + Send + use<> {
         let queue = Arc::clone(&self.queue);
         poll_fn(move |cx| queue.poll_created(cx))
     }
 
-    /// Who registered the watch, and at which revision; None if nobody has yet.
+    /// Returns the header of the first "created" response, or `None` if the watch has not been created.
     pub fn header(&self) -> Option<ResponseHeader> {
         self.queue.header()
     }
 
-    /// The first revision that it tells of, once it is registered.
+    /// Returns the first revision that the watch covers, once it is created.
     pub fn first_revision(&self) -> i64 {
         self.queue.first_revision()
     }
 
-    /// The next answer; None at the end. The last one says why the server cancelled the watch.
+    /// Polls for the next response, or `None` at the end. If the server cancels the watch, the last response has the
+    /// reason.
     pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<WatchResponse>, Status>> {
         let resume = || {
-            // A task that is gone has ended its watches.
+            // If the task has exited, it has already ended this watch.
             let _ = self.commands.send(Command::Create(Arc::clone(&self.queue)));
         };
         Poll::Ready(match ready!(self.queue.poll_take(cx, resume)) {
-            Taken::Answer(answer) => Ok(Some(answer)),
+            Taken::Response(response) => Ok(Some(response)),
             Taken::Failed(status) => Err(status),
-            Taken::Over => Ok(None),
+            Taken::Done => Ok(None),
         })
     }
 
-    /// Asks the server how far the watch is.
+    /// Requests a progress notification.
     pub fn request_progress(&self) {
-        self.progress().ask();
+        self.progress().request();
     }
 
-    /// A handle to ask how far the watch is while it is read elsewhere.
+    /// Returns a handle for requesting progress from another task.
     pub fn progress(&self) -> Progress {
         Progress { queue: Arc::clone(&self.queue), commands: self.commands.clone() }
     }
 }
 
-/// Asks how far a watch is: see [`RawWatcher::progress`].
+/// A handle for requesting progress notifications, created by [`RawWatcher::progress`].
 #[derive(Clone, Debug)]
 pub struct Progress {
     queue: Arc<Queue>,
@@ -379,10 +389,10 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Asks. The answer comes to the reader of the watch, without events.
-    pub fn ask(&self) {
+    /// Requests a progress notification. The watcher receives it as a response without events.
+    pub fn request(&self) {
         self.queue.want_progress();
-        // A task that is gone has ended its watches.
+        // If the task has exited, it has already ended this watch.
         let _ = self.commands.send(Command::Progress);
     }
 }

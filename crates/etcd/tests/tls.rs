@@ -145,11 +145,11 @@ fn files_that_are_wrong_are_named_when_the_client_is_made() {
     let (missing, empty) = (folder.path().join("missing.crt"), folder.path().join("empty.crt"));
     std::fs::write(&empty, "").expect("written");
     assert!(build(Tls::new().ca_file(missing)).contains("missing.crt: No such file"));
-    assert!(build(Tls::new().ca_file(&empty)).contains("empty.crt: there is no certificate in it"));
+    assert!(build(Tls::new().ca_file(&empty)).contains("empty.crt: no certificate found"));
     let ours = authority("one");
     let (mine, other) = (signed(&ours, |_| ()), signed(&ours, |_| ()));
     let tls = Tls::new().ca_pem(ours.pem());
-    assert!(build(tls.clone().identity_pem(&mine.0, "no key")).contains("there is no private key in it"));
+    assert!(build(tls.clone().identity_pem(&mine.0, "no key")).contains("no private key found"));
     assert!(build(tls.identity_pem(&mine.0, &other.1)).contains("match"));
 }
 
@@ -182,5 +182,5 @@ async fn a_server_without_tls_is_told_from_one_with_a_wrong_certificate() {
     let server = Options::new().start().expect("a server");
     let endpoint = format!("https://{}", server.endpoint());
     let client = Client::builder(endpoint).tls(Tls::new().danger_accept_any_certificate()).build().expect("a client");
-    assert!(cause(client.get("a").await.map(drop)).contains("does not speak TLS"));
+    assert!(cause(client.get("a").await.map(drop)).contains("does not use TLS"));
 }

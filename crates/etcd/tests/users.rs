@@ -1,7 +1,7 @@
 //! Users, roles, and what they may do.
 
 use crate::common::Etcd;
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::raw::proto::etcdserverpb::{self as pb, request_op::Request as Op};
 use cetera_etcd::raw::proto::{authpb, services::MethodId};
 use cetera_etcd::{Access, Client, Error, Permission};
@@ -107,7 +107,7 @@ async fn answers(endpoint: &str) -> Vec<String> {
     macro_rules! call {
         ($($method:ident: $request:expr => $response:ident;)+) => {$(
             for (caller, client) in &callers {
-                let end = client.call_raw::<_, pb::$response>(MethodId::$method, Repeat::No, &$request).await;
+                let end = client.call_raw::<_, pb::$response>(MethodId::$method, RetryPolicy::No, &$request).await;
                 let end = end.map_or_else(|status| format!("{:?} {}", status.code, status.message), |_| "OK".into());
                 answers.push(format!("{} for {caller}: {end}", stringify!($method)));
             }
@@ -192,7 +192,7 @@ async fn signed_tokens_are_good_at_an_etcd_and_here() {
         open.auth().grant_role("root", "root").await.expect("granted");
         open.auth().enable().await.expect("enabled");
         let log_in = pb::AuthenticateRequest { name: "root".into(), password: "secret".into() };
-        let logged_in = open.call_raw::<_, pb::AuthenticateResponse>(MethodId::Authenticate, Repeat::No, &log_in);
+        let logged_in = open.call_raw::<_, pb::AuthenticateResponse>(MethodId::Authenticate, RetryPolicy::No, &log_in);
         tokens.push(logged_in.await.expect("logged in").token);
     }
     for endpoint in &endpoints {

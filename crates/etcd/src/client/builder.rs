@@ -1,4 +1,4 @@
-//! A client with more than its endpoints.
+//! Builds a client with custom settings.
 
 use super::Client;
 use crate::Error;
@@ -7,12 +7,12 @@ use crate::tls::Tls;
 use crate::transport::endpoint::Endpoint;
 use std::time::Duration;
 
-/// Largest request sent unless told otherwise (clientv3 `defaultClientMaxCallSendMsgSize`).
+/// The default request size limit (clientv3 `defaultClientMaxCallSendMsgSize`).
 const MAX_SEND_BYTES: usize = 2 << 20;
-/// Largest answer taken unless told otherwise (clientv3 `defaultClientMaxCallRecvMsgSize`).
+/// The default response size limit (clientv3 `defaultClientMaxCallRecvMsgSize`).
 const MAX_RECEIVE_BYTES: usize = i32::MAX as usize;
 
-/// Makes a [`Client`] with more than its endpoints.
+/// A builder for [`Client`], created by [`Client::builder`].
 ///
 /// ```
 /// use cetera_etcd::Client;
@@ -36,7 +36,7 @@ impl ClientBuilder {
         let dial_timeout = Duration::from_secs(5);
         let config = Config {
             dial_timeout,
-            patience: Some(dial_timeout),
+            connection_wait: Some(dial_timeout),
             keep_alive_time: Duration::from_secs(10),
             keep_alive_timeout: Duration::from_secs(6),
             timeout: None,
@@ -50,70 +50,79 @@ impl ClientBuilder {
         };
         ClientBuilder { endpoints: endpoints.addresses(), config }
     }
-    /// How long a call waits for a connection to any endpoint before it fails with [`Error::Unreachable`]. 5 s unless
-    /// told otherwise.
+    /// Sets how long a request waits for a connection before it fails with [`Error::Unreachable`].
+    ///
+    /// The default is 5 seconds.
     pub fn dial_timeout(mut self, timeout: Duration) -> ClientBuilder {
         self.config.dial_timeout = timeout;
-        self.config.patience = Some(timeout);
+        self.config.connection_wait = Some(timeout);
         self
     }
-    /// Calls wait for a connection as long as their own time lasts, for ever if it has no end. `dial_timeout` is then
-    /// the time of one attempt to connect.
+    /// Makes requests wait for a connection until their own timeout expires, or indefinitely if they have none.
+    ///
+    /// The dial timeout then limits each connection attempt. Call this method after
+    /// [`dial_timeout`](Self::dial_timeout), which overrides it.
     pub fn wait_for_connection(mut self) -> ClientBuilder {
-        self.config.patience = None;
+        self.config.connection_wait = None;
         self
     }
-    /// How long a call may take, connecting and repeated attempts included. Without one: as long as it takes. See also
-    /// [`Client::with_timeout`].
+    /// Sets the timeout for each request, including connecting and retries.
+    ///
+    /// By default there is no timeout. [`Client::with_timeout`] overrides this setting.
     pub fn timeout(mut self, timeout: Duration) -> ClientBuilder {
         self.config.timeout = Some(timeout);
         self
     }
-    /// Pings a connection on which calls wait each `time` (10 s at least: servers of the Go family cut off who pings more
-    /// often), and gives it up when an answer takes longer than `timeout`.
+    /// Configures HTTP/2 keepalive pings.
+    ///
+    /// While requests are in flight, the client pings the server every `time` and closes the connection if no response
+    /// arrives within `timeout`. The defaults are 10 and 6 seconds. An interval below 10 seconds is raised to 10,
+    /// because Go gRPC servers disconnect clients that ping too often.
     pub fn keep_alive(mut self, time: Duration, timeout: Duration) -> ClientBuilder {
         self.config.keep_alive_time = time;
         self.config.keep_alive_timeout = timeout;
         self
     }
-    /// Logs in with a password: once for all calls, and again when the server asks for it.
+    /// Authenticates with a username and password.
+    ///
+    /// All requests share one token, and the client logs in again when the server rejects it.
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> ClientBuilder {
         self.config.user = Some((name.into(), password.into()));
         self
     }
-    /// Sends this token, in place of one earned with a password.
+    /// Authenticates with an existing token instead of a password.
     pub fn token(mut self, token: impl Into<String>) -> ClientBuilder {
         self.config.token = Some(token.into());
         self
     }
-    /// Speaks TLS to endpoints that do not say `http://`.
+    /// Enables TLS for all endpoints except those with the `http` or `unix` scheme.
     pub fn tls(mut self, tls: Tls) -> ClientBuilder {
         self.config.tls = Some(tls);
         self
     }
-    /// The largest request that is sent, in bytes.
+    /// Sets the maximum request size in bytes. The default is 2 MiB.
     pub fn max_send_bytes(mut self, bytes: usize) -> ClientBuilder {
         self.config.max_send_bytes = bytes.min(u32::MAX as usize);
         self
     }
-    /// The largest answer that is taken, in bytes.
+    /// Sets the maximum response size in bytes. The default is 2 GiB.
     pub fn max_receive_bytes(mut self, bytes: usize) -> ClientBuilder {
         self.config.max_receive_bytes = bytes;
         self
     }
-    /// Replaces the endpoints with what the members say, each `interval` from the first call on: see [`Client::sync`].
+    /// Calls [`Client::sync`] every `interval`, starting from the first request.
     pub fn sync_every(mut self, interval: Duration) -> ClientBuilder {
         self.config.sync_interval = Some(interval);
         self
     }
-    /// Is told of each failed attempt of a call, before it is repeated or given up.
+    /// Sets a callback that runs after each failed attempt, before the client retries or returns the error.
     ///
     /// ```
     /// use cetera_etcd::{Client, FailedAttempt};
     /// use std::sync::Arc;
     ///
-    /// let tell = |failed: &FailedAttempt<'_>| eprintln!("{} at {}: {}", failed.method, failed.endpoint, failed.status);
-    /// let client = Client::builder("a:2379,b:2379").on_failed_attempt(Arc::new(tell)).build()?;
+    /// let log = |failed: &FailedAttempt<'_>| eprintln!("{} at {}: {}", failed.method, failed.endpoint, failed.status);
+    /// let client = Client::builder("a:2379,b:2379").on_failed_attempt(Arc::new(log)).build()?;
     /// # Ok::<(), cetera_etcd::Error>(())
     /// ```
     pub fn on_failed_attempt(mut self, listener: Listener) -> ClientBuilder {
@@ -121,13 +130,15 @@ impl ClientBuilder {
         self
     }
 
-    /// The client. Nothing is sent yet, and no runtime is needed.
+    /// Creates the client. This does not connect and does not need a runtime.
     ///
     /// # Errors
-    /// [`Error::Invalid`]: no endpoint, one that cannot be an address, or a certificate that cannot be read.
+    ///
+    /// Returns [`Error::Invalid`] if there are no endpoints, an endpoint is malformed, or a TLS certificate or key
+    /// cannot be loaded.
     pub fn build(self) -> Result<Client, Error> {
         if self.endpoints.is_empty() {
-            return Err(Error::Invalid("there is no endpoint".to_string()));
+            return Err(Error::Invalid("no endpoints were specified".to_string()));
         }
         if let Some(tls) = &self.config.tls {
             tls.check()?;

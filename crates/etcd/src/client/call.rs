@@ -1,7 +1,7 @@
-//! One call: which endpoint, which metadata, when to try again.
+//! Sends RPCs: selects a connection, attaches metadata and retries failures.
 //!
-//! A write is repeated only if no server acted on it. A read is repeated while what went wrong may pass. Both stop when
-//! the call's time is up.
+//! Reads are retried on transient errors. Writes are retried only if no server processed them. Retries stop at the
+//! request's deadline.
 
 use super::{Client, Token};
 use crate::config::FailedAttempt;
@@ -19,35 +19,36 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{Instrument, debug, debug_span};
 
-/// Attempts of one call (clientv3 `defaultUnaryMaxRetries`).
+/// The maximum number of attempts per request (clientv3 `defaultUnaryMaxRetries`).
 pub(super) const MAX_ATTEMPTS: u32 = 100;
-/// Pause before another attempt once every endpoint had its turn (clientv3 `defaultBackoffWaitBetween`).
-pub(super) const PAUSE: Duration = Duration::from_millis(25);
+/// The delay after each round of attempts over all endpoints (clientv3 `defaultBackoffWaitBetween`).
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(25);
 
-/// A server watches the time of a call too, and may end it a little before our own timer does.
+/// The server enforces the deadline too, and may reset the stream up to this long before the client's timer fires.
 const TIMER_SLACK: Duration = Duration::from_millis(20);
 
-/// Whether a call that may have reached a server may be sent again.
+/// Whether the client may retry a request that might have reached a server.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum Repeat {
-    /// It changes nothing.
+pub enum RetryPolicy {
+    /// Retry on any transient error. Use this for reads and other idempotent requests.
     Yes,
-    /// It may have taken effect.
+    /// Retry only if no server processed the request. Use this for writes.
     No,
 }
 
 impl Client {
-    /// Logs in now, as the first call would: tells whether the password is good before there is anything to do. Sends
-    /// nothing if there is no password.
+    /// Logs in now instead of on the first request, so that a wrong password is reported early.
+    ///
+    /// Does nothing if the client has no password.
     pub async fn log_in_raw(&self) -> Result<(), Status> {
         self.token().await.map(drop)
     }
 
-    /// Sends `request` and waits for its answer, from whichever endpoint answers first in turn.
+    /// Sends a unary request, with retries, and returns the response.
     pub(crate) async fn unary<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
-        repeat: Repeat,
+        retry: RetryPolicy,
         request: &Q,
     ) -> Result<S, Status> {
         let (bytes, limit) = (request.encoded_len(), self.core.config.max_send_bytes);
@@ -58,14 +59,14 @@ impl Client {
         let encoded = encode(request);
         let deadline = self.scope.timeout.map(|timeout| Instant::now() + timeout);
         let span = debug_span!("etcd", method = method.method().path);
-        let attempts = self.attempts(method, repeat, encoded, deadline).instrument(span);
+        let attempts = self.attempts(method, retry, encoded, deadline).instrument(span);
         let Some(deadline) = deadline else { return attempts.await };
         match timeout_at(deadline, attempts).await {
-            Ok(answer) => answer,
-            Err(_late) => {
+            Ok(response) => response,
+            Err(_elapsed) => {
                 let mut status = Status::deadline();
                 if self.core.balancer.pick(Choice::Any).is_none() {
-                    // That no endpoint answers is why the time ran out.
+                    // The request timed out because no endpoint is reachable, so report the connection errors.
                     status = Status { unreachable: true, message: self.core.balancer.failures(), ..status };
                 }
                 self.report(method, "", 0, &status);
@@ -77,7 +78,7 @@ impl Client {
     async fn attempts<S: Message + Default>(
         &self,
         method: MethodId,
-        repeat: Repeat,
+        retry: RetryPolicy,
         request: Bytes,
         deadline: Option<Instant>,
     ) -> Result<S, Status> {
@@ -88,28 +89,28 @@ impl Client {
             let connection = self.connection(choice).await?;
             let metadata = self.metadata(&token, deadline);
             let limit = self.core.config.max_receive_bytes;
-            let answer = unary(&connection, method, metadata, request.clone(), limit).await;
-            let Err(mut status) = answer else { return answer };
+            let response = unary(&connection, method, metadata, request.clone(), limit).await;
+            let Err(mut status) = response else { return response };
             if status.broken && deadline.is_some_and(|deadline| Instant::now() + TIMER_SLACK >= deadline) {
                 status = Status::deadline();
             }
             self.report(method, &connection.endpoint, attempt, &status);
             choice = Choice::Not(connection.id);
-            let again = status.never_processed
-                || (repeat == Repeat::Yes && status.is_transient())
-                || self.asked_wrong_member(&status)
-                || (status.wants_new_token() && self.renew_token(&token, &mut choice).await?);
+            let should_retry = status.never_processed
+                || (retry == RetryPolicy::Yes && status.is_transient())
+                || self.is_wrong_member(&status)
+                || (status.needs_new_token() && self.refresh_token(&token, &mut choice).await?);
             attempt += 1;
-            if !again || attempt >= MAX_ATTEMPTS {
+            if !should_retry || attempt >= MAX_ATTEMPTS {
                 return Err(status);
             }
             if (attempt as usize).is_multiple_of(self.core.balancer.len().max(1)) {
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// One attempt: the connection that it took, and the answer.
+    /// Makes a single attempt. Returns the connection ID and the response.
     pub(crate) async fn once<Q: Message, S: Message + Default>(
         &self,
         choice: Choice,
@@ -119,11 +120,11 @@ impl Client {
     ) -> Result<(u64, S), Status> {
         let connection = self.connection(choice).await?;
         let limit = self.core.config.max_receive_bytes;
-        let answer = unary(&connection, method, self.metadata(token, None), encode(request), limit).await?;
-        Ok((connection.id, answer))
+        let response = unary(&connection, method, self.metadata(token, None), encode(request), limit).await?;
+        Ok((connection.id, response))
     }
 
-    /// Opens a call on which at least the server streams. What the server refuses shows on the stream.
+    /// Opens a streaming RPC. If the server rejects it, the error arrives on the stream.
     pub(crate) async fn open<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
@@ -140,48 +141,49 @@ impl Client {
         }
     }
 
-    /// Asks one question on a call that streams: its first answer, and what brings the others. Repeated as a read is,
-    /// until there is a first answer.
-    pub(crate) async fn ask_stream<Q: Message, S: Message + Default>(
+    /// Sends one request on a streaming RPC. Returns the first response and a receiver for the rest.
+    ///
+    /// Retries like a read until the first response arrives.
+    pub(crate) async fn request_stream<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
         request: &Q,
     ) -> Result<(S, Receiver<S>), Status> {
         let mut choice = Choice::Any;
-        let asking = async {
+        let attempts = async {
             for _ in 0..MAX_ATTEMPTS {
                 let token = self.token().await?;
-                let (mut requests, mut answers): (Sender<Q>, Receiver<S>) = self.open(method, &token, choice).await?;
+                let (mut requests, mut responses): (Sender<Q>, Receiver<S>) = self.open(method, &token, choice).await?;
                 requests.push(request);
-                let answer = async {
+                let response = async {
                     requests.flush().await?;
                     requests.finish()?;
-                    answers.message().await
+                    responses.message().await
                 };
-                let answer = answer.await;
-                choice = Choice::Not(answers.connection().id);
-                match answer {
-                    Ok(Some(answer)) => return Ok((answer, answers)),
-                    Err(e) if e.wants_new_token() && self.renew_token(&token, &mut choice).await? => {}
-                    Err(e) if !e.is_transient() && !self.asked_wrong_member(&e) => return Err(e),
-                    Ok(None) | Err(_) => sleep(PAUSE).await,
+                let response = response.await;
+                choice = Choice::Not(responses.connection().id);
+                match response {
+                    Ok(Some(response)) => return Ok((response, responses)),
+                    Err(e) if e.needs_new_token() && self.refresh_token(&token, &mut choice).await? => {}
+                    Err(e) if !e.is_transient() && !self.is_wrong_member(&e) => return Err(e),
+                    Ok(None) | Err(_) => sleep(RETRY_DELAY).await,
                 }
             }
-            Err(Status::broken("every attempt broke off"))
+            Err(Status::broken("failed to open the stream: too many failed attempts"))
         };
         match self.scope.timeout {
-            Some(timeout) => tokio::time::timeout(timeout, asking).await.unwrap_or_else(|_| Err(Status::deadline())),
-            None => asking.await,
+            Some(timeout) => tokio::time::timeout(timeout, attempts).await.unwrap_or_else(|_| Err(Status::deadline())),
+            None => attempts.await,
         }
     }
 
-    /// The connection to take. All calls come by here.
+    /// Selects a connection. Every RPC goes through this method.
     async fn connection(&self, choice: Choice) -> Result<Arc<Connection>, Status> {
-        self.follow_members();
+        self.start_sync();
         self.core.balancer.connection(choice).await
     }
 
-    /// What requests carry beside their message.
+    /// Builds the gRPC metadata for a request.
     fn metadata(&self, token: &Token, deadline: Option<Instant>) -> HeaderMap {
         let mut metadata = HeaderMap::with_capacity(8);
         metadata.insert("client-api-version", HeaderValue::from_static("3.7"));
@@ -192,7 +194,7 @@ impl Client {
             metadata.insert("hasleader", HeaderValue::from_static("true"));
         }
         if let Some(deadline) = deadline {
-            // gRPC allows eight digits.
+            // gRPC limits the timeout to eight digits.
             let ms = deadline.saturating_duration_since(Instant::now()).as_millis().clamp(1, 99_999_999);
             if let Ok(text) = HeaderValue::try_from(format!("{ms}m")) {
                 metadata.insert("grpc-timeout", text);
@@ -201,11 +203,11 @@ impl Client {
         metadata
     }
 
-    /// True if a member refused what another endpoint may do: a learner, or one that is asked to hand on the leadership and
-    /// does not lead. It did nothing, so a write may be repeated too.
-    pub(super) fn asked_wrong_member(&self, status: &Status) -> bool {
-        let refused = ["etcdserver: rpc not supported for learner", "etcdserver: not leader"];
-        self.core.balancer.len() > 1 && refused.contains(&status.message.as_str())
+    /// Returns `true` if another endpoint might accept the request: this member is a learner, or is a follower that
+    /// received MoveLeader. The member did not process the request, so writes can be retried too.
+    pub(super) fn is_wrong_member(&self, status: &Status) -> bool {
+        let rejections = ["etcdserver: rpc not supported for learner", "etcdserver: not leader"];
+        self.core.balancer.len() > 1 && rejections.contains(&status.message.as_str())
     }
 
     fn report(&self, method: MethodId, endpoint: &str, attempt: u32, status: &Status) {

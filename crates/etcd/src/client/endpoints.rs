@@ -1,6 +1,6 @@
-//! Where a client finds its cluster: the endpoints, and how they follow the members.
+//! Manages the client's endpoints and syncs them with the cluster membership.
 
-use super::{Client, Repeat};
+use super::{Client, RetryPolicy};
 use crate::Error;
 use crate::config::Endpoints;
 use crate::transport::balancer::lock;
@@ -13,69 +13,72 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::debug;
 
-/// Longest time that one look at the members takes (clientv3 `autoSync`).
+/// The timeout for one automatic sync (clientv3 `autoSync`).
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// The endpoints, as they were given.
+    /// Returns the current endpoints, as they were specified.
     pub fn endpoints(&self) -> Vec<String> {
         self.core.balancer.endpoints()
     }
 
-    /// Replaces the endpoints, for all clones. Calls that are under way are finished where they are.
+    /// Replaces the endpoints for all clones. Requests in flight complete on their existing connections.
     ///
     /// # Errors
-    /// [`Error::Invalid`]: no endpoint, or one that cannot be an address.
+    ///
+    /// Returns [`Error::Invalid`] if `endpoints` is empty or contains a malformed address.
     pub fn set_endpoints(&self, endpoints: impl Endpoints) -> Result<(), Error> {
         let endpoints = endpoints.addresses();
         if endpoints.is_empty() {
-            return Err(Error::Invalid("there is no endpoint".to_string()));
+            return Err(Error::Invalid("no endpoints were specified".to_string()));
         }
         let endpoints = endpoints.iter().map(|e| Endpoint::parse(e)).collect::<Result<_, _>>()?;
         self.core.balancer.set_endpoints(endpoints);
         Ok(())
     }
 
-    /// Replaces the endpoints, for all clones, with what the members say: the client URLs of all that have started and
-    /// have a vote. [`ClientBuilder::sync_every`](crate::ClientBuilder::sync_every) does it again and again.
+    /// Replaces the endpoints for all clones with the client URLs of the voting members that have started.
+    ///
+    /// Use [`ClientBuilder::sync_every`](crate::ClientBuilder::sync_every) to do this periodically.
     ///
     /// # Errors
-    /// [`Error::Invalid`], and the endpoints stay, if the members name no URL at all.
+    ///
+    /// Returns [`Error::Invalid`] and keeps the current endpoints if no member advertises a client URL.
     pub async fn sync(&self) -> Result<(), Error> {
         let request = MemberListRequest { linearizable: true };
-        let answer: MemberListResponse = self.unary(MethodId::MemberList, Repeat::Yes, &request).await?;
-        // One that has no name has not started yet.
-        let serving = answer.members.iter().filter(|member| !member.name.is_empty() && !member.is_learner);
+        let response: MemberListResponse = self.unary(MethodId::MemberList, RetryPolicy::Yes, &request).await?;
+        // A member without a name has not started yet.
+        let serving = response.members.iter().filter(|member| !member.name.is_empty() && !member.is_learner);
         self.set_endpoints(serving.flat_map(|member| &member.client_urls).collect::<Vec<_>>())
     }
 
-    /// Begins to follow the members, if the client is to do so and does not yet.
-    pub(crate) fn follow_members(&self) {
+    /// Starts the sync task if it is configured and not running.
+    pub(crate) fn start_sync(&self) {
         let Some(interval) = self.core.config.sync_interval else { return };
-        let mut following = lock(&self.core.following.0);
-        // It ended with its runtime, if it did.
-        if following.as_ref().is_some_and(|task| !task.is_finished()) {
+        let mut sync_task = lock(&self.core.sync_task.0);
+        // The task only finishes when its runtime shuts down.
+        if sync_task.as_ref().is_some_and(|task| !task.is_finished()) {
             return;
         }
         let core = Arc::downgrade(&self.core);
-        let follow = async move {
+        let sync_loop = async move {
             loop {
                 sleep(interval).await;
                 let Some(core) = core.upgrade() else { return };
                 if let Err(error) = Client::on(core).with_timeout(SYNC_TIMEOUT).sync().await {
-                    debug!(%error, "the endpoints stay as they are");
+                    debug!(%error, "failed to sync endpoints; keeping the current ones");
                 }
             }
         };
-        *following = Some(tokio::spawn(follow).abort_handle());
+        *sync_task = Some(tokio::spawn(sync_loop).abort_handle());
     }
 }
 
-/// The task that follows the members, if there is one.
+/// The task that syncs the endpoints, if it has started.
 #[derive(Default)]
-pub(crate) struct Following(Mutex<Option<AbortHandle>>);
+pub(crate) struct SyncTask(Mutex<Option<AbortHandle>>);
 
-impl Drop for Following {
+impl Drop for SyncTask {
     fn drop(&mut self) {
         if let Some(task) = lock(&self.0).take() {
             task.abort();

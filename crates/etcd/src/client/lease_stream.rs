@@ -1,8 +1,8 @@
-//! One stream on which all leases of a client are renewed, opened again where it broke off.
+//! Renews all of a client's leases on one keep-alive stream, and reconnects when the stream fails.
 //!
-//! A lease is asked for again each third of its time. An answer that stays away for long moves the stream to another
-//! endpoint, so that a host that stands still costs no lease. A lease is given up only when its own time is over, counted
-//! from the moment when the last renewal that was answered was sent: the server cannot have ended it before.
+//! Each lease is renewed after a third of its TTL. If a response is late, the stream moves to another endpoint, so a
+//! stalled host does not cause leases to expire. The client considers a lease lost only after a full TTL, measured from
+//! when it sent the last acknowledged renewal. The server cannot have expired the lease before then.
 
 use super::{Client, Token};
 use crate::transport::balancer::{Choice, lock};
@@ -20,34 +20,34 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::debug;
 
-/// How long an answer may take before another endpoint is asked: a twelfth of the lease's time, within these. Twice as long
-/// with each that stays away, for servers that are slow rather than gone.
-const PATIENCE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_secs(3));
-/// The patience is doubled no more often than this.
-const SILENT_MAX: u32 = 3;
-/// Renewals that are due within so short a time are sent together: a wake-up serves many leases.
-const TOGETHER: Duration = Duration::from_millis(250);
-/// Pause before a broken stream is opened again; doubles up to the last.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
+/// The bounds on the wait for a renewal response, which is a twelfth of the TTL. The wait doubles after each timeout in
+/// case the servers are slow rather than down.
+const RESPONSE_TIMEOUT: (Duration, Duration) = (Duration::from_millis(300), Duration::from_secs(3));
+/// The maximum number of times that the response timeout doubles.
+const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
+/// Renewals that are due within this window are sent together to reduce wakeups.
+const BATCH_WINDOW: Duration = Duration::from_millis(250);
+/// The bounds of the exponential backoff for reopening the stream.
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
-/// Why a lease is lost.
+/// The reason that a lease was lost.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LeaseLost {
-    /// The server has no such lease: it ran out there, or was revoked.
+    /// The lease expired on the server or was revoked.
     Ended,
-    /// No server renewed it before its time was over.
+    /// No server acknowledged a renewal before the TTL elapsed.
     NotRenewed,
-    /// The server refuses to renew it.
+    /// The server rejected the renewal with a permanent error.
     Refused(Error),
 }
 
 impl fmt::Display for LeaseLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LeaseLost::Ended => f.write_str("the lease has ended or was revoked"),
-            LeaseLost::NotRenewed => f.write_str("no server renewed the lease in time"),
-            LeaseLost::Refused(error) => write!(f, "the server refuses to renew the lease: {error}"),
+            LeaseLost::Ended => f.write_str("the lease expired or was revoked"),
+            LeaseLost::NotRenewed => f.write_str("the lease was not renewed in time"),
+            LeaseLost::Refused(error) => write!(f, "the server rejected the lease renewal: {error}"),
         }
     }
 }
@@ -63,146 +63,147 @@ impl From<LeaseLost> for Error {
     }
 }
 
-/// One renewal of a lease.
+/// A successful lease renewal.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Renewal {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// The lease.
+    /// The ID of the lease.
     pub id: LeaseId,
-    /// The time that it has from now on.
+    /// The TTL of the lease after this renewal.
     pub ttl: Duration,
 }
 
-/// Longest time of a lease (etcd's `MaxLeaseTTL`). A server that says more cannot make a clock overflow.
+/// etcd's `MaxLeaseTTL`. Clamping to it prevents a larger value from overflowing an `Instant`.
 const MAX_TTL: u64 = 9_000_000_000;
 
-/// The time that a server gives a lease.
+/// Converts a TTL from the server to a duration.
 pub(crate) fn duration(ttl: i64) -> Duration {
     Duration::from_secs(ttl.unsigned_abs().min(MAX_TTL))
 }
 
-/// A lease that somebody wants to live.
+/// A lease that is registered for renewal.
 #[derive(Debug)]
-pub(crate) struct Kept {
+pub(crate) struct Registration {
     pub(crate) id: i64,
     pub(crate) state: watch::Sender<State>,
 }
 
-/// How a lease is.
+/// The current state of a lease.
 #[derive(Clone, Debug)]
 pub(crate) struct State {
-    /// How often it was renewed.
+    /// The number of successful renewals.
     pub(crate) renewals: u64,
-    /// The last one, or its grant.
+    /// The latest renewal, or the grant.
     pub(crate) last: Renewal,
-    /// Until then it certainly lives, unless it is revoked.
+    /// The lease is guaranteed to exist until this time, unless it is revoked.
     pub(crate) expires_at: Instant,
-    /// Why it is lost, if it is.
+    /// The reason that the lease was lost, if it was.
     pub(crate) lost: Option<LeaseLost>,
 }
 
 enum Command {
-    /// Renews it from now on. It lives until the instant without being renewed.
-    Keep(Arc<Kept>, Instant),
-    Forget(Arc<Kept>),
+    /// Starts renewing a lease that would otherwise expire at the given time.
+    Keep(Arc<Registration>, Instant),
+    Forget(Arc<Registration>),
 }
 
-/// The way to the task that renews leases, while there are any.
+/// The channel to the keep-alive task, which runs while there are leases to renew.
 #[derive(Default)]
 pub(crate) struct Keeper(Mutex<Option<UnboundedSender<Command>>>);
 
 impl Client {
-    /// Renews a lease until it is forgotten or lost.
-    pub(crate) fn keep(&self, kept: &Arc<Kept>, expires_at: Instant) {
+    /// Renews a lease until it is unregistered or lost.
+    pub(crate) fn keep(&self, registration: &Arc<Registration>, expires_at: Instant) {
         let mut keeper = lock(&self.core.leases.0);
-        let mut keep = Command::Keep(Arc::clone(kept), expires_at);
+        let mut keep = Command::Keep(Arc::clone(registration), expires_at);
         if let Some(commands) = &*keeper {
             match commands.send(keep) {
                 Ok(()) => return,
-                // The task ended with its runtime.
+                // The task's runtime has shut down.
                 Err(unsent) => keep = unsent.0,
             }
         }
         let (commands, receiver) = unbounded_channel();
-        // The receiver is in this function: it cannot be closed.
+        // Cannot fail: the receiver is still in scope.
         let _ = commands.send(keep);
         *keeper = Some(commands);
-        tokio::spawn(Renewing::new(self.for_all(), receiver).run());
+        tokio::spawn(KeepAliveTask::new(self.for_shared_task(), receiver).run());
     }
 
-    /// Renews it no more.
-    pub(crate) fn forget(&self, kept: &Arc<Kept>) {
+    /// Stops renewing a lease.
+    pub(crate) fn forget(&self, registration: &Arc<Registration>) {
         if let Some(commands) = &*lock(&self.core.leases.0) {
-            // A task that is gone renews nothing.
-            let _ = commands.send(Command::Forget(Arc::clone(kept)));
+            // If the task has exited, the lease is no longer renewed anyway.
+            let _ = commands.send(Command::Forget(Arc::clone(registration)));
         }
     }
 }
 
-struct Renewing {
+struct KeepAliveTask {
     client: Client,
     commands: UnboundedReceiver<Command>,
-    leases: HashMap<i64, Renewed>,
-    /// When each lease is to be looked at: to renew it, to wait for an answer no longer, or to give it up.
+    leases: HashMap<i64, Entry>,
+    /// The next deadline of each lease: a renewal, a response timeout or its expiry.
     timers: BTreeSet<(Instant, i64)>,
     token: Token,
-    /// Streams in a row that were left because an answer stayed away.
-    silent: u32,
+    /// The number of consecutive streams that were abandoned after a response timeout.
+    timeouts: u32,
 }
 
-/// A lease, and who wants it to live: mostly one.
-struct Renewed {
-    kept: Vec<Arc<Kept>>,
-    look_at: Instant,
+/// A lease and the handles that keep it alive (usually one).
+struct Entry {
+    registration: Vec<Arc<Registration>>,
+    deadline: Instant,
     expires_at: Instant,
-    /// When the renewal was sent that has no answer yet.
-    asked_at: Option<Instant>,
+    /// When the renewal in flight was sent.
+    sent_at: Option<Instant>,
 }
 
-impl Renewing {
-    fn new(client: Client, commands: UnboundedReceiver<Command>) -> Renewing {
-        Renewing {
+impl KeepAliveTask {
+    fn new(client: Client, commands: UnboundedReceiver<Command>) -> KeepAliveTask {
+        KeepAliveTask {
             client,
             commands,
             leases: HashMap::new(),
             timers: BTreeSet::new(),
             token: Token::default(),
-            silent: 0,
+            timeouts: 0,
         }
     }
 
-    /// Runs until there is no lease to renew.
+    /// Runs until there are no leases left.
     async fn run(mut self) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         let mut choice = Choice::Any;
         while self.has_leases() {
-            let began = Instant::now();
+            let started = Instant::now();
             let Err(status) = self.serve(&mut choice).await else { continue };
-            debug!(%status, "the renewal stream broke off");
+            debug!(%status, "lease keep-alive stream failed");
             let (client, token) = (self.client.clone(), self.token.clone());
-            let Some(may_go_on) = self.meanwhile(client.may_open_again(&status, &token, &mut choice)).await else {
+            let Some(should_retry) = self.while_disconnected(client.should_reopen(&status, &token, &mut choice)).await
+            else {
                 continue;
             };
-            if !may_go_on {
+            if !should_retry {
                 self.lose_all(&LeaseLost::Refused(status.into()));
                 continue;
             }
-            if began.elapsed() > LAST_PAUSE {
-                pause = FIRST_PAUSE;
+            if started.elapsed() > MAX_BACKOFF {
+                backoff = MIN_BACKOFF;
             }
-            self.meanwhile(sleep(pause)).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            self.while_disconnected(sleep(backoff)).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
-    /// False: there is no lease, and none can come any more.
+    /// Returns `false`, and detaches this task from the client, if there are no leases left.
     fn has_leases(&mut self) -> bool {
         let client = self.client.clone();
-        // New leases are given to this task under the same lock.
+        // New leases are sent to this task under the same lock.
         let mut keeper = lock(&client.core.leases.0);
         while let Ok(command) = self.commands.try_recv() {
-            self.note(command);
+            self.handle_command(command);
         }
         if self.leases.is_empty() {
             *keeper = None;
@@ -210,89 +211,89 @@ impl Renewing {
         !self.leases.is_empty()
     }
 
-    /// Waits for `future`, while leases come, go, and run out. None: there is no lease left to wait for.
-    async fn meanwhile<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
+    /// Awaits `future` while processing commands and expiring leases. Returns `None` if no leases are left.
+    async fn while_disconnected<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
         while let Some(&(at, _)) = self.timers.first() {
             tokio::select! {
                 done = &mut future => return Some(done),
-                () = sleep_until(at) => self.look(None).ok()?,
-                Some(command) = self.commands.recv() => self.note(command),
+                () = sleep_until(at) => self.run_timers(None).ok()?,
+                Some(command) = self.commands.recv() => self.handle_command(command),
             }
         }
         None
     }
 
-    /// Opens a stream and renews all leases on it. Ok: there are none any more.
+    /// Opens a stream and renews all leases on it. Returns `Ok` when no leases are left.
     async fn serve(&mut self, choice: &mut Choice) -> Result<(), Status> {
         let client = self.client.clone();
         let chosen = *choice;
         let open = async {
             let token = client.token().await?;
-            let (requests, answers): (Sender<LeaseKeepAliveRequest>, Receiver<LeaseKeepAliveResponse>) =
+            let (requests, responses): (Sender<LeaseKeepAliveRequest>, Receiver<LeaseKeepAliveResponse>) =
                 client.open(MethodId::LeaseKeepAlive, &token, chosen).await?;
-            Ok::<_, Status>((token, requests, answers))
+            Ok::<_, Status>((token, requests, responses))
         };
-        let Some(opened) = self.meanwhile(open).await else { return Ok(()) };
-        let (token, mut requests, mut answers) = opened?;
+        let Some(opened) = self.while_disconnected(open).await else { return Ok(()) };
+        let (token, mut requests, mut responses) = opened?;
         self.token = token;
-        *choice = Choice::Not(answers.connection().id);
-        self.ask_again();
+        *choice = Choice::Not(responses.connection().id);
+        self.resend_in_flight();
         while let Some(&(at, _)) = self.timers.first() {
             tokio::select! {
-                answer = answers.message() => {
-                    self.take(answer?.ok_or_else(|| Status::broken("the server ended the stream"))?);
+                response = responses.message() => {
+                    self.handle_response(response?.ok_or_else(|| Status::broken("the server closed the stream"))?);
                 }
-                () = sleep_until(at) => self.look(Some(&mut requests))?,
-                Some(command) = self.commands.recv() => self.note(command),
+                () = sleep_until(at) => self.run_timers(Some(&mut requests))?,
+                Some(command) = self.commands.recv() => self.handle_command(command),
                 sent = requests.flush(), if requests.is_waiting() => sent?,
             }
         }
         Ok(())
     }
 
-    fn note(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         match command {
-            Command::Keep(kept, expires_at) => {
-                let ttl = kept.state.borrow().last.ttl;
-                let look_at = (Instant::now() + ttl / 3).min(expires_at);
-                let id = kept.id;
-                let new = Renewed { kept: Vec::new(), look_at, expires_at, asked_at: None };
+            Command::Keep(registration, expires_at) => {
+                let ttl = registration.state.borrow().last.ttl;
+                let deadline = (Instant::now() + ttl / 3).min(expires_at);
+                let id = registration.id;
+                let new = Entry { registration: Vec::new(), deadline, expires_at, sent_at: None };
                 let lease = self.leases.entry(id).or_insert(new);
-                lease.kept.push(kept);
-                self.timers.insert((lease.look_at, id));
+                lease.registration.push(registration);
+                self.timers.insert((lease.deadline, id));
             }
-            Command::Forget(kept) => {
-                let Some(lease) = self.leases.get_mut(&kept.id) else { return };
-                lease.kept.retain(|k| !Arc::ptr_eq(k, &kept));
-                if lease.kept.is_empty() {
-                    self.timers.remove(&(lease.look_at, kept.id));
-                    self.leases.remove(&kept.id);
+            Command::Forget(registration) => {
+                let Some(lease) = self.leases.get_mut(&registration.id) else { return };
+                lease.registration.retain(|k| !Arc::ptr_eq(k, &registration));
+                if lease.registration.is_empty() {
+                    self.timers.remove(&(lease.deadline, registration.id));
+                    self.leases.remove(&registration.id);
                 }
             }
         }
     }
 
-    /// What a broken stream left without an answer is asked for at once on the new one.
-    fn ask_again(&mut self) {
+    /// Reschedules renewals that were in flight on the previous stream to be sent immediately.
+    fn resend_in_flight(&mut self) {
         let now = Instant::now();
         for (id, lease) in &mut self.leases {
-            if lease.asked_at.take().is_some() {
-                self.timers.remove(&(lease.look_at, *id));
-                lease.look_at = now;
+            if lease.sent_at.take().is_some() {
+                self.timers.remove(&(lease.deadline, *id));
+                lease.deadline = now;
                 self.timers.insert((now, *id));
             }
         }
     }
 
-    /// Does what is due: without a stream, only what ran out is given up.
-    fn look(&mut self, mut requests: Option<&mut Sender<LeaseKeepAliveRequest>>) -> Result<(), Status> {
+    /// Processes the timers that are due. Without a stream, this only expires leases.
+    fn run_timers(&mut self, mut requests: Option<&mut Sender<LeaseKeepAliveRequest>>) -> Result<(), Status> {
         let now = Instant::now();
         while let Some(&(at, id)) = self.timers.first()
-            && at <= now + TOGETHER
+            && at <= now + BATCH_WINDOW
         {
-            let renews = |lease: &Renewed| lease.asked_at.is_none() && requests.is_some();
-            // Only renewals can be early.
+            let renews = |lease: &Entry| lease.sent_at.is_none() && requests.is_some();
+            // Only renewals may run early.
             if at > now && !self.leases.get(&id).is_some_and(renews) {
                 break;
             }
@@ -302,40 +303,44 @@ impl Renewing {
                 self.lose(id, &LeaseLost::NotRenewed);
                 continue;
             }
-            let late = lease.asked_at.is_some();
-            lease.look_at = lease.expires_at;
-            if !late && let Some(requests) = &mut requests {
+            let timed_out = lease.sent_at.is_some();
+            lease.deadline = lease.expires_at;
+            if !timed_out && let Some(requests) = &mut requests {
                 requests.push(&LeaseKeepAliveRequest { id });
-                let ttl = lease.kept.first().map_or(Duration::ZERO, |kept| kept.state.borrow().last.ttl);
-                lease.look_at =
-                    (now + (ttl / 12).clamp(PATIENCE.0, PATIENCE.1) * (1 << self.silent)).min(lease.expires_at);
+                let ttl = lease
+                    .registration
+                    .first()
+                    .map_or(Duration::ZERO, |registration| registration.state.borrow().last.ttl);
+                lease.deadline = (now
+                    + (ttl / 12).clamp(RESPONSE_TIMEOUT.0, RESPONSE_TIMEOUT.1) * (1 << self.timeouts))
+                    .min(lease.expires_at);
             }
-            lease.asked_at.get_or_insert(now);
-            self.timers.insert((lease.look_at, id));
-            if late && requests.is_some() {
-                self.silent = (self.silent + 1).min(SILENT_MAX);
-                return Err(Status::broken("a renewal stays without an answer"));
+            lease.sent_at.get_or_insert(now);
+            self.timers.insert((lease.deadline, id));
+            if timed_out && requests.is_some() {
+                self.timeouts = (self.timeouts + 1).min(MAX_TIMEOUT_DOUBLINGS);
+                return Err(Status::broken("lease renewal timed out"));
             }
         }
         Ok(())
     }
 
-    fn take(&mut self, answer: LeaseKeepAliveResponse) {
-        let LeaseKeepAliveResponse { header, id, ttl } = answer;
+    fn handle_response(&mut self, response: LeaseKeepAliveResponse) {
+        let LeaseKeepAliveResponse { header, id, ttl } = response;
         if ttl <= 0 {
             return self.lose(id, &LeaseLost::Ended);
         }
-        // None: forgotten since, or answered twice.
+        // Ignore responses for unregistered leases, and duplicates.
         let Some(lease) = self.leases.get_mut(&id) else { return };
-        let Some(asked_at) = lease.asked_at.take() else { return };
-        self.silent = 0;
+        let Some(sent_at) = lease.sent_at.take() else { return };
+        self.timeouts = 0;
         let ttl = duration(ttl);
-        self.timers.remove(&(lease.look_at, id));
-        lease.expires_at = asked_at + ttl;
-        lease.look_at = asked_at + ttl / 3;
-        self.timers.insert((lease.look_at, id));
-        for kept in &lease.kept {
-            kept.state.send_modify(|state| {
+        self.timers.remove(&(lease.deadline, id));
+        lease.expires_at = sent_at + ttl;
+        lease.deadline = sent_at + ttl / 3;
+        self.timers.insert((lease.deadline, id));
+        for registration in &lease.registration {
+            registration.state.send_modify(|state| {
                 state.renewals += 1;
                 state.last = Renewal { header: header.into(), id: id.into(), ttl };
                 state.expires_at = lease.expires_at;
@@ -343,22 +348,22 @@ impl Renewing {
         }
     }
 
-    fn lose(&mut self, id: i64, why: &LeaseLost) {
+    fn lose(&mut self, id: i64, reason: &LeaseLost) {
         let Some(lease) = self.leases.remove(&id) else { return };
-        self.timers.remove(&(lease.look_at, id));
-        for kept in lease.kept {
-            kept.state.send_modify(|state| state.lost = Some(why.clone()));
+        self.timers.remove(&(lease.deadline, id));
+        for registration in lease.registration {
+            registration.state.send_modify(|state| state.lost = Some(reason.clone()));
         }
     }
 
-    fn lose_all(&mut self, why: &LeaseLost) {
+    fn lose_all(&mut self, reason: &LeaseLost) {
         let all: Vec<i64> = self.leases.keys().copied().collect();
-        all.into_iter().for_each(|id| self.lose(id, why));
+        all.into_iter().for_each(|id| self.lose(id, reason));
     }
 }
 
-/// Also when the task ends with its runtime: nobody renews them any more.
-impl Drop for Renewing {
+/// Marks the remaining leases as lost when the runtime shuts down.
+impl Drop for KeepAliveTask {
     fn drop(&mut self) {
         self.lose_all(&LeaseLost::NotRenewed);
     }

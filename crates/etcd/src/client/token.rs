@@ -1,8 +1,10 @@
-//! The token of a user: earned with a password before the first call, by one caller for all, and again when a server no
-//! longer knows it.
+//! Obtains and refreshes the auth token.
+//!
+//! The client logs in before its first request and again when a server rejects the token. Concurrent requests share one
+//! login.
 
 use super::Client;
-use super::call::{MAX_ATTEMPTS, PAUSE};
+use super::call::{MAX_ATTEMPTS, RETRY_DELAY};
 use crate::transport::balancer::{Choice, lock};
 use crate::{Code, Config, Status};
 use cetera_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
@@ -13,28 +15,28 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Attempts to log in at endpoints that do not answer, before the call that needs it fails.
+/// The maximum number of login attempts before the request fails.
 const ATTEMPTS: usize = 5;
-/// A login that is not answered for so long is tried at the next endpoint as well: all calls wait for it, and a member that
-/// stands still or has lost its leader says nothing for long. Members may need a moment, as each password is costly to check.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// After so long there will be no answer.
-const LONGEST: Duration = Duration::from_secs(15);
+/// The delay before a login is also sent to the next endpoint. Every request waits for the login, and a stalled or
+/// leaderless member can take a long time to fail. The delay leaves time for the deliberately slow password check.
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
+/// How long to wait for a response after the last attempt has started.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) struct Tokens {
     current: Mutex<Token>,
-    /// Held by the one who logs in.
+    /// Held while a login is in flight.
     login: tokio::sync::Mutex<()>,
 }
 
-/// What requests carry.
+/// The auth token that is attached to requests.
 #[derive(Clone, Default)]
 pub(crate) struct Token {
-    /// Grows with each login, so that one who was refused knows whether another has logged in since.
+    /// Incremented on each login, so a rejected request can detect that a newer token already exists.
     generation: u64,
-    /// None: not logged in, or users are off.
+    /// `None` if the client has not logged in or authentication is disabled.
     pub(crate) value: Option<HeaderValue>,
-    /// Where it was earned: others may hear of it later.
+    /// The connection that issued the token. Other members may not know the token yet.
     at: Choice,
 }
 
@@ -52,7 +54,7 @@ fn header(token: &str) -> Option<HeaderValue> {
 }
 
 impl Client {
-    /// The token to send, earned first if there is a password and none has been earned yet.
+    /// Returns the token to send, logging in first if necessary.
     pub(crate) async fn token(&self) -> Result<Token, Status> {
         let token = lock(&self.core.tokens.current).clone();
         if token.generation == 0 && self.core.config.user.is_some() {
@@ -61,34 +63,38 @@ impl Client {
         Ok(token)
     }
 
-    /// After a refusal of `refused`: true if there is a newer one to try. `choice` rules out the connection that refused it;
-    /// it becomes the one where the new token was earned.
-    pub(crate) async fn renew_token(&self, refused: &Token, choice: &mut Choice) -> Result<bool, Status> {
+    /// Refreshes a rejected token. Returns `true` if there is a newer token to retry with.
+    ///
+    /// On entry, `choice` excludes the connection that rejected the token. On return, it selects the connection that
+    /// issued the new one.
+    pub(crate) async fn refresh_token(&self, rejected: &Token, choice: &mut Choice) -> Result<bool, Status> {
         if self.core.config.user.is_none() {
             return Ok(false);
         }
-        // Who refuses is there and answers, which others may not.
-        let refuser = if let Choice::Not(id) = *choice { Choice::This(id) } else { Choice::Any };
-        *choice = self.log_in(refused, refuser).await?.at;
+        // The member that rejected the token is known to be responsive, so log in there first.
+        let rejected_by = if let Choice::Not(id) = *choice { Choice::This(id) } else { Choice::Any };
+        *choice = self.log_in(rejected, rejected_by).await?.at;
         Ok(true)
     }
 
-    /// After a stream broke off that was opened with `used`: true if another may succeed. If a new token is wanted it is
-    /// earned here; a login that fails for now, while there is no leader for example, is tried again after the next stream.
-    pub(crate) async fn may_open_again(&self, status: &Status, used: &Token, choice: &mut Choice) -> bool {
-        if !status.wants_new_token() {
-            return status.is_transient() || self.asked_wrong_member(status);
+    /// Returns `true` if a failed stream that used the token `used` should be reopened.
+    ///
+    /// Refreshes the token if necessary. If the login fails with a transient error, it is retried after the next stream
+    /// fails.
+    pub(crate) async fn should_reopen(&self, status: &Status, used: &Token, choice: &mut Choice) -> bool {
+        if !status.needs_new_token() {
+            return status.is_transient() || self.is_wrong_member(status);
         }
-        match self.renew_token(used, choice).await {
+        match self.refresh_token(used, choice).await {
             Ok(is_newer) => is_newer,
             Err(failed) => failed.is_transient(),
         }
     }
 
-    /// Logs in, first at the connection that is chosen, unless somebody else has done so since `known`.
+    /// Logs in, starting on the connection `first`, unless another task has already replaced the token `known`.
     async fn log_in(&self, known: &Token, first: Choice) -> Result<Token, Status> {
         let tokens = &self.core.tokens;
-        let _turn = tokens.login.lock().await;
+        let _guard = tokens.login.lock().await;
         let current = lock(&tokens.current).clone();
         if current.generation != known.generation {
             return Ok(current);
@@ -99,45 +105,45 @@ impl Client {
         Ok(token)
     }
 
-    /// Asks one endpoint after the other, and takes the first answer that says whether the password is good.
+    /// Sends staggered logins to the endpoints and returns the first definitive result.
     async fn authenticate(&self, mut choice: Choice) -> Result<(Choice, Option<HeaderValue>), Status> {
-        let mut asked = JoinSet::new();
+        let mut logins = JoinSet::new();
         let mut attempts_left = ATTEMPTS;
         loop {
             if attempts_left > 0 {
                 attempts_left -= 1;
-                asked.spawn(self.for_all().ask_for_token(std::mem::take(&mut choice)));
+                logins.spawn(self.for_shared_task().request_token(std::mem::take(&mut choice)));
             }
-            let patience = if attempts_left > 0 { PATIENCE } else { LONGEST };
-            let answer = timeout(patience, asked.join_next()).await;
-            let another_may_answer = attempts_left > 0 || !asked.is_empty();
-            match answer {
-                Ok(Some(Ok(Err(status)))) if serves_nobody_now(&status) && another_may_answer => {}
-                Ok(Some(Ok(answer))) => return answer,
-                // The runtime ends.
-                Ok(_) => return Err(Status::broken("the login was given up")),
-                Err(_late) if attempts_left > 0 => {}
-                Err(_late) => return Err(Status::broken("no endpoint answers a login")),
+            let wait = if attempts_left > 0 { HEDGE_DELAY } else { LOGIN_TIMEOUT };
+            let response = timeout(wait, logins.join_next()).await;
+            let more_attempts = attempts_left > 0 || !logins.is_empty();
+            match response {
+                Ok(Some(Ok(Err(status)))) if is_unavailable(&status) && more_attempts => {}
+                Ok(Some(Ok(response))) => return response,
+                // The runtime is shutting down.
+                Ok(_) => return Err(Status::broken("authentication was canceled")),
+                Err(_elapsed) if attempts_left > 0 => {}
+                Err(_elapsed) => return Err(Status::broken("authentication timed out on every endpoint")),
             }
         }
     }
 
-    /// Where the token is known, and the token; none if the server's users are off.
-    async fn ask_for_token(self, choice: Choice) -> Result<(Choice, Option<HeaderValue>), Status> {
+    /// Returns the connection that issued the token, and the token, which is `None` if authentication is disabled.
+    async fn request_token(self, choice: Choice) -> Result<(Choice, Option<HeaderValue>), Status> {
         let Some((name, password)) = self.core.config.user.clone() else { return Ok((Choice::Any, None)) };
         let request = AuthenticateRequest { name, password };
-        // Asked without a token: an old one would be refused.
+        // Send no token, because the server would reject a stale one.
         let none = Token::default();
-        let mut answer = self.once(choice, MethodId::Authenticate, &none, &request).await;
-        // A learner cannot check passwords, and may be the only endpoint that is connected so far.
+        let mut response = self.once(choice, MethodId::Authenticate, &none, &request).await;
+        // A learner cannot check passwords, and may be the only endpoint connected so far.
         for _ in 0..MAX_ATTEMPTS {
-            if !answer.as_ref().is_err_and(|status| self.asked_wrong_member(status)) {
+            if !response.as_ref().is_err_and(|status| self.is_wrong_member(status)) {
                 break;
             }
-            sleep(PAUSE).await;
-            answer = self.once(Choice::Any, MethodId::Authenticate, &none, &request).await;
+            sleep(RETRY_DELAY).await;
+            response = self.once(Choice::Any, MethodId::Authenticate, &none, &request).await;
         }
-        match answer {
+        match response {
             Ok((id, AuthenticateResponse { token, .. })) => Ok((Choice::This(id), header(&token))),
             Err(e) if e.message == "etcdserver: authentication is not enabled" => Ok((Choice::Any, None)),
             Err(e) => Err(e),
@@ -145,7 +151,7 @@ impl Client {
     }
 }
 
-/// True if an endpoint was reached that cannot say whether a password is good: it has no leader, or is going away.
-fn serves_nobody_now(status: &Status) -> bool {
+/// Returns `true` if the member is reachable but cannot check a password because it has no leader or is shutting down.
+fn is_unavailable(status: &Status) -> bool {
     status.code == Code::Unavailable && !status.unreachable
 }

@@ -1,14 +1,15 @@
-//! One stream for many watches, opened again where it broke off.
+//! Multiplexes watches on one stream, and reconnects when the stream fails.
 //!
-//! A task owns the stream. It asks for watches and the server answers in the order of the asks, so the oldest ask that
-//! is open is the one that an answer "created" is for; from then on the server's id names the watch. The task never
-//! waits for a reader: where too much waits for one, that watch alone is cancelled at the server, and asked for again
-//! from the next revision when its reader has caught up.
+//! A task owns the stream. The server responds to create requests in order, so each "created" response belongs to the
+//! oldest pending request. After that, the server's watch ID identifies the watch.
+//!
+//! The task never waits for a reader. If a watch buffers too much, the task cancels only that watch on the server, and
+//! recreates it at the next revision once the reader has caught up.
 
 pub(super) mod queue;
 
 use super::{Client, Token};
-use crate::status::is_token_refused;
+use crate::status::is_token_rejected;
 use crate::transport::balancer::{Choice, lock};
 use crate::transport::stream::{Receiver, Sender};
 use crate::{Code, Status};
@@ -23,44 +24,44 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-/// Pause before a broken stream is opened again; doubles up to the last.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
-/// The id of answers that concern all watches of a stream, or one that was not created.
+/// The bounds of the exponential backoff for reopening the stream.
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
+/// The watch ID of a response that applies to all watches, or to a watch that could not be created.
 const NO_ID: i64 = -1;
 
-/// What a watch asks its task for. Not bounded by itself: each watch has a few of them under way at most.
+/// A command for the watch task. The channel is unbounded because each watch has only a few commands in flight.
 pub(crate) enum Command {
-    /// A new watch, or one whose reader has caught up.
+    /// Creates a watch, or resumes one whose reader has caught up.
     Create(Arc<Queue>),
-    /// Nobody reads it any more.
+    /// Cancels a watch whose reader was dropped.
     Forget(Arc<Queue>),
-    /// An answer that says how far all watches are.
+    /// Requests a progress notification for all watches.
     Progress,
 }
 
 type Requests = Sender<WatchRequest>;
 
-/// The tasks of a client: one for watches that want a leader, and one for the others.
+/// The channels to a client's two watch tasks, indexed by `require_leader`.
 #[derive(Default)]
 pub(crate) struct Hubs([Mutex<Option<UnboundedSender<Command>>>; 2]);
 
 impl Client {
-    /// Begins a watch; returns the way to its task.
+    /// Starts a watch and returns the channel to its task.
     pub(crate) fn subscribe(&self, queue: &Arc<Queue>) -> UnboundedSender<Command> {
         let mut hub = lock(&self.core.watches.0[usize::from(self.scope.require_leader)]);
         let mut create = Command::Create(Arc::clone(queue));
         if let Some(commands) = &*hub {
             match commands.send(create) {
                 Ok(()) => return commands.clone(),
-                // The task ended, for want of watches or with its runtime.
+                // The task exited because it had no watches or its runtime shut down.
                 Err(unsent) => create = unsent.0,
             }
         }
         let (commands, receiver) = unbounded_channel();
-        // The receiver is in this function: it cannot be closed.
+        // Cannot fail: the receiver is still in scope.
         let _ = commands.send(create);
-        tokio::spawn(Hub::new(self.for_all(), receiver).run());
+        tokio::spawn(Hub::new(self.for_shared_task(), receiver).run());
         hub.insert(commands).clone()
     }
 }
@@ -68,18 +69,18 @@ impl Client {
 struct Hub {
     client: Client,
     commands: UnboundedReceiver<Command>,
-    /// All watches, those that pause included, by the address of their queue.
+    /// All watches, including paused ones, keyed by the address of their queue.
     watches: HashMap<usize, Watched>,
-    /// Asked for, not yet created, in the order of the asks.
-    asked: VecDeque<Arc<Queue>>,
-    /// Created on this stream, by the server's id.
+    /// Watches that are waiting for a "created" response, in request order.
+    pending: VecDeque<Arc<Queue>>,
+    /// Watches that are active on this stream, keyed by watch ID.
     created: HashMap<i64, Arc<Queue>>,
     token: Token,
 }
 
 struct Watched {
     queue: Arc<Queue>,
-    /// The server's id, while it has one.
+    /// The server's watch ID, while the watch is active.
     id: Option<i64>,
 }
 
@@ -93,41 +94,41 @@ impl Hub {
             client,
             commands,
             watches: HashMap::new(),
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             created: HashMap::new(),
             token: Token::default(),
         }
     }
 
-    /// Runs until the last watch is forgotten.
+    /// Runs until there are no watches left.
     async fn run(mut self) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         let mut choice = Choice::Any;
         while self.has_watches() {
-            let began = Instant::now();
+            let started = Instant::now();
             let Err(status) = self.serve(&mut choice).await else { continue };
-            debug!(%status, "the watch stream broke off");
-            if !self.may_go_on(&status, &mut choice).await {
+            debug!(%status, "watch stream failed");
+            if !self.should_retry(&status, &mut choice).await {
                 self.end_all(&status, |_| true);
                 continue;
             }
             if status.unreachable {
-                // Whoever waits for a first answer is told; whoever had one goes on when somebody can be reached.
+                // Fail the watches that were never established. The others resume after reconnecting.
                 self.end_all(&status, |queue| !queue.is_created());
             }
-            if began.elapsed() > LAST_PAUSE {
-                pause = FIRST_PAUSE;
+            if started.elapsed() > MAX_BACKOFF {
+                backoff = MIN_BACKOFF;
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
-    /// True if another stream may succeed where this one failed.
-    async fn may_go_on(&mut self, status: &Status, choice: &mut Choice) -> bool {
-        // Who wants a leader wants to know that there is none.
-        let is_told = self.client.scope.require_leader && status.message == "etcdserver: no leader";
-        !is_told && self.client.may_open_again(status, &self.token, choice).await
+    /// Returns `true` if the stream should be reopened after this error.
+    async fn should_retry(&mut self, status: &Status, choice: &mut Choice) -> bool {
+        // With `require_leader`, the caller must see the "no leader" error.
+        let must_report = self.client.scope.require_leader && status.message == "etcdserver: no leader";
+        !must_report && self.client.should_reopen(status, &self.token, choice).await
     }
 
     fn end_all(&mut self, status: &Status, which: impl Fn(&Queue) -> bool) {
@@ -140,11 +141,12 @@ impl Hub {
         });
     }
 
-    /// Takes commands in while there is no stream. False: there is no watch, and none can come any more.
+    /// Processes commands between streams. Returns `false`, and detaches this task from the client, if there are no
+    /// watches left.
     fn has_watches(&mut self) -> bool {
-        self.asked.clear();
+        self.pending.clear();
         self.created.clear();
-        // New watches are given to this task under the same lock.
+        // New watches are sent to this task under the same lock.
         let mut hub = lock(&self.client.core.watches.0[usize::from(self.client.scope.require_leader)]);
         while let Ok(command) = self.commands.try_recv() {
             match command {
@@ -159,23 +161,23 @@ impl Hub {
         !self.watches.is_empty()
     }
 
-    /// Opens a stream and serves all watches on it. Ok: there are none any more.
+    /// Opens a stream and serves all watches on it. Returns `Ok` when no watches are left.
     async fn serve(&mut self, choice: &mut Choice) -> Result<(), Status> {
         self.token = self.client.token().await?;
-        let (mut requests, mut answers): (Requests, Receiver<WatchResponse>) =
+        let (mut requests, mut responses): (Requests, Receiver<WatchResponse>) =
             self.client.open(MethodId::Watch, &self.token, *choice).await?;
-        *choice = Choice::Not(answers.connection().id);
+        *choice = Choice::Not(responses.connection().id);
         let watches: Vec<_> = self.watches.values().map(|w| Arc::clone(&w.queue)).collect();
-        watches.into_iter().for_each(|queue| self.ask(queue, &mut requests));
+        watches.into_iter().for_each(|queue| self.send_create(queue, &mut requests));
         while !self.watches.is_empty() {
             tokio::select! {
-                answer = answers.message() => {
-                    let answer = answer?.ok_or_else(|| Status::broken("the server ended the stream"))?;
-                    self.take(answer, &mut requests)?;
+                response = responses.message() => {
+                    let response = response?.ok_or_else(|| Status::broken("the server closed the stream"))?;
+                    self.handle_response(response, &mut requests)?;
                 }
                 command = self.commands.recv() => {
                     if let Some(command) = command {
-                        self.carry_out(command, &mut requests);
+                        self.dispatch(command, &mut requests);
                     }
                 }
                 sent = requests.flush(), if requests.is_waiting() => sent?,
@@ -184,22 +186,22 @@ impl Hub {
         Ok(())
     }
 
-    /// Asks the server for a watch, unless it pauses.
-    fn ask(&mut self, queue: Arc<Queue>, requests: &mut Requests) {
+    /// Sends a create request, unless the watch is paused.
+    fn send_create(&mut self, queue: Arc<Queue>, requests: &mut Requests) {
         if let Some(create) = queue.request() {
             requests.push(&request(RequestUnion::CreateRequest(create)));
-            self.asked.push_back(queue);
+            self.pending.push_back(queue);
         }
     }
 
-    fn carry_out(&mut self, command: Command, requests: &mut Requests) {
+    fn dispatch(&mut self, command: Command, requests: &mut Requests) {
         match command {
             Command::Create(queue) => {
                 self.watches.insert(address(&queue), Watched { queue: Arc::clone(&queue), id: None });
-                self.ask(queue, requests);
+                self.send_create(queue, requests);
             }
             Command::Forget(queue) => {
-                // One that was asked for, but is not created yet, is cancelled when it is.
+                // A pending watch is canceled when its "created" response arrives.
                 if let Some(id) = self.watches.remove(&address(&queue)).and_then(|w| w.id) {
                     self.cancel(id, requests);
                 }
@@ -213,23 +215,23 @@ impl Hub {
         requests.push(&request(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: id })));
     }
 
-    fn take(&mut self, answer: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
-        if answer.created {
-            return self.take_created(answer, requests);
+    fn handle_response(&mut self, response: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
+        if response.created {
+            return self.handle_created(response, requests);
         }
-        let id = answer.watch_id;
+        let id = response.watch_id;
         if id == NO_ID {
-            // How far all are. Those that pause are not, nor those that were not created yet.
-            self.created.values().for_each(|queue| queue.progress(&answer));
+            // A progress notification. It does not apply to paused or pending watches.
+            self.created.values().for_each(|queue| queue.progress(&response));
             return Ok(());
         }
-        // None: cancelled here, and this was on its way.
+        // Ignore responses that were in flight when the watch was canceled.
         let Some(queue) = self.created.get(&id).cloned() else { return Ok(()) };
-        if answer.canceled {
+        if response.canceled {
             self.created.remove(&id);
             self.watches.remove(&address(&queue));
-            queue.push(answer);
-        } else if queue.push(answer) {
+            queue.push(response);
+        } else if queue.push(response) {
             if let Some(watched) = self.watches.get_mut(&address(&queue)) {
                 watched.id = None;
             }
@@ -238,22 +240,25 @@ impl Hub {
         Ok(())
     }
 
-    /// The answer to the oldest ask.
-    fn take_created(&mut self, answer: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
-        let queue = self.asked.pop_front().ok_or_else(|| Status::broken("the server created a watch unasked"))?;
-        if answer.canceled && is_token_refused(reason(&answer)) {
-            return Err(Status::new(Code::Unauthenticated, reason(&answer)));
+    /// Handles the response to the oldest pending create request.
+    fn handle_created(&mut self, response: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
+        let queue = self
+            .pending
+            .pop_front()
+            .ok_or_else(|| Status::broken("the server created a watch that was not requested"))?;
+        if response.canceled && is_token_rejected(reason(&response)) {
+            return Err(Status::new(Code::Unauthenticated, reason(&response)));
         }
-        let (id, watched) = (answer.watch_id, self.watches.get_mut(&address(&queue)));
+        let (id, watched) = (response.watch_id, self.watches.get_mut(&address(&queue)));
         match watched {
-            _ if answer.canceled => {
+            _ if response.canceled => {
                 self.watches.remove(&address(&queue));
-                queue.push(answer);
+                queue.push(response);
             }
             None => self.cancel(id, requests),
             Some(watched) => {
                 watched.id = Some(id);
-                queue.created(answer.header.unwrap_or_default());
+                queue.created(response.header.unwrap_or_default());
                 self.created.insert(id, queue);
             }
         }
@@ -261,10 +266,10 @@ impl Hub {
     }
 }
 
-/// Also when the task ends with its runtime: nobody waits for what cannot come.
+/// Fails the remaining watches when the runtime shuts down, so that their readers do not hang.
 impl Drop for Hub {
     fn drop(&mut self) {
-        self.end_all(&Status::broken("the runtime that this watch ran on has ended"), |_| true);
+        self.end_all(&Status::broken("the runtime that drives this watch has shut down"), |_| true);
     }
 }
 
@@ -272,8 +277,8 @@ fn request(union: RequestUnion) -> WatchRequest {
     WatchRequest { request_union: Some(union) }
 }
 
-/// Why the server cancelled a watch, in etcd's words alone: it may put gRPC's in front.
-pub(crate) fn reason(answer: &WatchResponse) -> &str {
-    let reason = answer.cancel_reason.as_str();
+/// Returns the cancel reason without the gRPC prefix that the server may add.
+pub(crate) fn reason(response: &WatchResponse) -> &str {
+    let reason = response.cancel_reason.as_str();
     reason.rsplit_once("desc = ").map_or(reason, |(_, text)| text)
 }

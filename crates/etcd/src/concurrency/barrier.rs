@@ -1,10 +1,12 @@
-//! Barriers that hold up whoever comes, until they are lifted.
+//! Implements a barrier that blocks waiters until it is released.
 
-use super::wait::{deletion, outlive, read, settle, unique};
+use super::wait::{back_off, commit_idempotent, deletion, read, unique};
 use crate::{Client, Compare, Error, Get, IntoBytes, LeaseId, Put, Txn};
 use ::bytes::Bytes;
 
-/// A barrier that holds up whoever comes, until it is lifted: Go's `recipe.Barrier`, with the same key.
+/// A barrier that blocks waiters until it is released.
+///
+/// Interoperates with Go's `recipe.Barrier`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -12,7 +14,7 @@ use ::bytes::Bytes;
 ///
 /// let barrier = Barrier::new(&client, "/deploy/migrating");
 /// barrier.hold().await?;
-/// // Elsewhere, `barrier.wait().await?` returns only when this is done:
+/// // Elsewhere, `barrier.wait().await?` blocks until this call:
 /// barrier.release().await?;
 /// # }
 /// ```
@@ -23,45 +25,47 @@ pub struct Barrier {
 }
 
 impl Barrier {
-    /// The barrier that stands while this key is there.
+    /// Creates a handle to the barrier at `key`. The barrier is held while the key exists.
     pub fn new(client: &Client, key: impl IntoBytes) -> Barrier {
         Barrier { client: client.clone(), key: key.into_bytes() }
     }
 
-    /// Puts the barrier up, until it is lifted: also if this program dies.
+    /// Holds the barrier until it is released, even if this process exits.
     ///
     /// # Errors
-    /// [`Error::Locked`] if it is up already.
+    ///
+    /// Returns [`Error::Locked`] if the barrier is already held.
     pub async fn hold(&self) -> Result<(), Error> {
         self.hold_with(LeaseId::default()).await
     }
 
-    /// Puts the barrier up, until it is lifted or this lease ends: give a `&Session`, a `&Lease` or an id.
+    /// Holds the barrier until it is released or `lease` expires. Pass a `&Session`, a `&Lease` or a lease ID.
     ///
     /// # Errors
-    /// [`Error::Locked`] if it is up already.
+    ///
+    /// Returns [`Error::Locked`] if the barrier is already held.
     pub async fn hold_with(&self, lease: impl Into<LeaseId>) -> Result<(), Error> {
-        // The value tells whose it is, if an answer is lost.
+        // The unique value identifies this request's write if a response is lost.
         let own = Bytes::from(unique());
         let put = Put::new(&self.key, &own).lease(lease);
         let txn = Txn::new().when(Compare::missing(&self.key)).then(put).or_else(Get::new(&self.key));
-        let answer = settle(&self.client, &txn, &mut false).await?;
-        let is_up = answer.succeeded || answer.kvs().any(|kv| kv.value == own);
+        let response = commit_idempotent(&self.client, &txn, &mut false).await?;
+        let is_up = response.succeeded || response.kvs().any(|kv| kv.value == own);
         if is_up { Ok(()) } else { Err(Error::Locked) }
     }
 
-    /// Lifts the barrier, whoever put it up.
+    /// Releases the barrier, regardless of which client holds it.
     pub async fn release(&self) -> Result<(), Error> {
         self.client.delete(&self.key).await.map(drop)
     }
 
-    /// Waits until the barrier is lifted; returns at once if it is not up. Waits out whatever passes.
+    /// Waits until the barrier is released, retrying transient errors. Returns immediately if it is not held.
     pub async fn wait(&self) -> Result<(), Error> {
         let get = Get::new(&self.key).keys_only();
         let mut found = self.client.execute(get.clone()).await?;
         while !found.is_empty() {
             if let Err(error) = deletion(&self.client, &self.key, found.revision()).await {
-                outlive(error).await?;
+                back_off(error).await?;
             }
             found = read(&self.client, &get).await?;
         }

@@ -1,13 +1,15 @@
-//! Barriers that a number of programs enter together, and leave together.
+//! Implements a barrier that synchronizes the start and the end of a computation.
 
 use super::Holder;
-use super::place::{Claim, Place, directory};
-use super::wait::{deletion, outlive, read, settle, unique};
+use super::wait::{back_off, commit_idempotent, deletion, read, unique};
+use super::waiter::{Claim, Waiter, directory};
 use crate::{Client, Delete, Error, Get, IntoBytes, LeaseLost, Put, Txn};
 use ::bytes::Bytes;
 use std::cmp::Ordering;
 
-/// A barrier that a number of programs enter together and leave together: Go's `recipe.DoubleBarrier`, with the same keys.
+/// A barrier that a fixed number of participants enter together and leave together.
+///
+/// Interoperates with Go's `recipe.DoubleBarrier`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -17,10 +19,10 @@ use std::cmp::Ordering;
 /// #     let other = DoubleBarrier::new(&client, "/bench/round1", 3);
 /// #     tokio::spawn(async move { other.enter().await?.leave().await });
 /// # }
-/// let inside = DoubleBarrier::new(&client, "/bench/round1", 3).enter().await?;
-/// // All three begin here,
-/// inside.leave().await?;
-/// // and go on here when the last has finished.
+/// let guard = DoubleBarrier::new(&client, "/bench/round1", 3).enter().await?;
+/// // All three participants start here together.
+/// guard.leave().await?;
+/// // All three have finished.
 /// # }
 /// ```
 #[derive(Clone, Debug)]
@@ -32,61 +34,64 @@ pub struct DoubleBarrier {
 
 #[derive(Clone, Debug)]
 struct Keys {
-    /// The prefix of those who are here.
+    /// The prefix of the participants' keys.
     waiters: Bytes,
-    /// Put when all are.
+    /// The key that is written when all participants have arrived.
     ready: Bytes,
 }
 
 impl DoubleBarrier {
-    /// The barrier of this name for `count` programs. This one is there as `&session`, or with `&client` as a session of
-    /// its own.
+    /// Creates a handle to the barrier `name` for `count` participants.
+    ///
+    /// Pass `&session` to share a session, or `&client` to use a dedicated one.
     pub fn new(holder: impl Into<Holder>, name: impl IntoBytes, count: usize) -> DoubleBarrier {
         let directory = directory(name);
         let key = |last: &str| [&directory, last.as_bytes()].concat().into();
         DoubleBarrier { holder: holder.into(), keys: Keys { waiters: key("waiters/"), ready: key("ready") }, count }
     }
 
-    /// Waits until `count` are here. Dropping the future leaves again.
+    /// Waits until `count` participants have entered. Dropping the future withdraws this participant.
     ///
     /// # Errors
-    /// [`Error::BarrierFull`] if so many are here already; [`Error::LeaseLost`] if the session was lost.
-    pub async fn enter(&self) -> Result<Inside, Error> {
+    ///
+    /// Returns [`Error::BarrierFull`] if `count` participants have already entered, or [`Error::LeaseLost`] if the
+    /// session is lost.
+    pub async fn enter(&self) -> Result<BarrierGuard, Error> {
         let session = self.holder.session().await?;
         let (client, keys) = (session.client(), &self.keys);
         let key = [&keys.waiters, unique().as_bytes()].concat().into();
-        let claim = Claim { key, value: Bytes::new(), line: keys.waiters.clone() };
+        let claim = Claim { key, value: Bytes::new(), prefix: keys.waiters.clone() };
         let entering = async {
-            let turn = session.turns().next(&claim.key).await;
-            let (place, _) = Place::take(&session, turn, &claim, Txn::new()).await?.ok_or(Error::LeaseLost)?;
-            let here = read(client, &waiters(keys)).await?;
-            let before = here.kvs.iter().position(|kv| kv.key == place.kv.key).ok_or(Error::LeaseLost)?;
-            let came_at = place.kv.create_revision;
+            let key_lock = session.key_locks().lock(&claim.key).await;
+            let (waiter, _) = Waiter::take(&session, key_lock, &claim, Txn::new()).await?.ok_or(Error::LeaseLost)?;
+            let participants = read(client, &waiters(keys)).await?;
+            let before = participants.kvs.iter().position(|kv| kv.key == waiter.kv.key).ok_or(Error::LeaseLost)?;
+            let arrived_at = waiter.kv.create_revision;
             let opened_at = match (before + 1).cmp(&self.count) {
-                Ordering::Less => opened(client, &keys.ready, came_at).await?,
+                Ordering::Less => opened(client, &keys.ready, arrived_at).await?,
                 Ordering::Equal => {
-                    // Only while this is here: a request that takes effect late must not open the next round.
-                    let open = Txn::new().when(place.is_kept()).then(Put::new(&keys.ready, ""));
-                    settle(client, &open, &mut false).await?;
-                    came_at
+                    // The condition prevents a delayed request from opening the next round.
+                    let open = Txn::new().when(waiter.exists()).then(Put::new(&keys.ready, ""));
+                    commit_idempotent(client, &open, &mut false).await?;
+                    arrived_at
                 }
-                Ordering::Greater => return place.leave().await.and(Err(Error::BarrierFull)),
+                Ordering::Greater => return waiter.leave().await.and(Err(Error::BarrierFull)),
             };
-            Ok(Inside { place, keys: keys.clone(), opened_at })
+            Ok(BarrierGuard { waiter, keys: keys.clone(), opened_at })
         };
         session.while_alive(entering).await
     }
 }
 
-/// All who are here, in the order in which they came.
+/// Returns a read of all participants in arrival order.
 fn waiters(keys: &Keys) -> Get {
     Get::new(&keys.waiters).prefix().sort_by_create_revision().keys_only()
 }
 
-/// Waits until the key `ready` is put after this revision. When.
+/// Waits until the `ready` key is written after the revision `after`. Returns the revision of that write.
 async fn opened(client: &Client, ready: &Bytes, mut after: i64) -> Result<i64, Error> {
     loop {
-        // From the revision at which this came: who was faster may have left, and deleted the key.
+        // Watch from the arrival revision: faster participants may already have left and deleted the key.
         let waiting = async {
             let mut puts = client.watch(ready).only_puts().from_revision(after + 1).await?;
             puts.try_next().await
@@ -101,36 +106,39 @@ async fn opened(client: &Client, ready: &Bytes, mut after: i64) -> Result<i64, E
                 }
                 after = found.revision();
             }
-            Err(error) => outlive(error).await?,
+            Err(error) => back_off(error).await?,
         }
     }
 }
 
-/// A program's presence inside a double barrier. Dropped, it leaves in the background and holds up nobody.
+/// A participant's membership in a [`DoubleBarrier`].
+///
+/// Dropping the guard leaves the barrier in the background, without blocking the other participants.
 #[derive(Debug)]
-#[must_use = "dropped, it leaves"]
-pub struct Inside {
-    place: Place,
+#[must_use = "dropping the guard leaves the barrier"]
+pub struct BarrierGuard {
+    waiter: Waiter,
     keys: Keys,
-    /// Who came later is of the next round.
+    /// The revision at which the barrier opened. Later arrivals belong to the next round.
     opened_at: i64,
 }
 
-impl Inside {
-    /// Waits until all who entered together leave, or are lost.
+impl BarrierGuard {
+    /// Leaves the barrier, and waits until every other participant has left or lost its session.
     pub async fn leave(self) -> Result<(), Error> {
-        let Inside { place, keys, opened_at } = self;
-        let (session, own) = (place.session.clone(), place.kv.clone());
+        let BarrierGuard { waiter, keys, opened_at } = self;
+        let (session, own) = (waiter.session.clone(), waiter.kv.clone());
         let client = session.client();
-        let mut place = Some(place);
+        let mut waiter = Some(waiter);
         let leaving = async {
             loop {
                 let found = read(client, &waiters(&keys).max_create_revision(opened_at)).await?;
                 let (Some(lowest), Some(highest)) = (found.kvs.first(), found.kvs.last()) else { return Ok(()) };
-                // The first waits for the last, one after the other; all others go at once, and wait for the first.
+                // The oldest participant waits for the others, newest first. The others leave immediately and wait for
+                // the oldest.
                 let other = if lowest.key != own.key {
-                    if let Some(place) = place.take() {
-                        place.leave().await?;
+                    if let Some(waiter) = waiter.take() {
+                        waiter.leave().await?;
                     }
                     lowest
                 } else if highest.key != own.key {
@@ -139,19 +147,19 @@ impl Inside {
                     break;
                 };
                 if let Err(error) = deletion(client, &other.key, found.revision()).await {
-                    outlive(error).await?;
+                    back_off(error).await?;
                 }
             }
-            let Some(place) = place.take() else { return Ok(()) };
-            let last = Txn::new().when(place.is_kept()).then(Delete::new(&keys.ready));
-            settle(client, &last, &mut false).await?;
-            place.leave().await
+            let Some(waiter) = waiter.take() else { return Ok(()) };
+            let last = Txn::new().when(waiter.exists()).then(Delete::new(&keys.ready));
+            commit_idempotent(client, &last, &mut false).await?;
+            waiter.leave().await
         };
         session.while_alive(leaving).await
     }
 
-    /// Waits until the presence is lost with its session, and tells why.
+    /// Waits until the session is lost and returns the reason.
     pub async fn lost(&self) -> LeaseLost {
-        self.place.session.lost().await
+        self.waiter.session.lost().await
     }
 }

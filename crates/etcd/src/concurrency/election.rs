@@ -1,152 +1,168 @@
-//! Elections: of all candidates, the one that came first leads.
+//! Implements leader election, in which the oldest candidate is the leader.
 
-use super::place::{Claim, Place, directory, own_key};
+use super::waiter::{Claim, Waiter, directory, own_key};
 use super::{Holder, Observer, Session};
 use crate::{Client, Compare, Error, Header, IntoBytes, KeyValue, LeaseLost, Put, Txn};
 use ::bytes::Bytes;
 
-/// An election: Go's `concurrency.Election`, with the same keys. Of all candidates the one that came first leads, until it
-/// resigns or its session is lost; then the next does.
+/// A leader election.
+///
+/// The oldest candidate is the leader until it resigns or loses its session, and then the next candidate takes over.
+/// Interoperates with Go's `concurrency.Election`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
 /// let election = client.election("/scheduler/leader");
 /// let leadership = election.campaign("host-7").await?;
-/// // This host leads. Others ask who does:
-/// println!("{} leads", election.leader().await?.value_str());
+/// // This host is now the leader. Any client can look it up:
+/// println!("the leader is {}", election.leader().await?.value_str());
 /// leadership.resign().await?;
 /// # }
 /// ```
 #[derive(Clone, Debug)]
 pub struct Election {
     holder: Holder,
-    line: Bytes,
+    prefix: Bytes,
 }
 
 impl Client {
-    /// The election of this name, with a session of its own: [`Election::new`] takes one that is there.
+    /// Returns a handle to the election `name`, with a dedicated session. Use [`Election::new`] to share a session.
     pub fn election(&self, name: impl IntoBytes) -> Election {
         Election::new(self, name)
     }
 }
 
 impl Election {
-    /// The election of this name, with `&session` as candidate, or with `&client` a session of its own.
+    /// Creates a handle to the election `name`.
+    ///
+    /// Pass `&session` to share a session, or `&client` to use a dedicated one.
     pub fn new(holder: impl Into<Holder>, name: impl IntoBytes) -> Election {
-        Election { holder: holder.into(), line: directory(name) }
+        Election { holder: holder.into(), prefix: directory(name) }
     }
 
-    /// Stands for election with this proposal, mostly the candidate's name or address, and waits until it leads. Whatever
-    /// passes is waited out, as long as the session lives. Dropping the future gives up the candidacy.
+    /// Joins the election and waits to become the leader.
+    ///
+    /// `proposal` is the value that observers see, typically the candidate's name or address. Transient errors are
+    /// retried while the session is alive. Dropping the future withdraws the candidate.
     ///
     /// # Errors
-    /// [`Error::LeaseLost`] if the session was lost; [`Error::Unreachable`] if no server could be reached at first.
+    ///
+    /// Returns [`Error::LeaseLost`] if the session is lost, or [`Error::Unreachable`] if the initial request cannot
+    /// reach a server.
     pub async fn campaign(&self, proposal: impl IntoBytes) -> Result<Leadership, Error> {
         let (proposal, session) = (proposal.into_bytes(), self.holder.session().await?);
-        let claim = Claim { key: own_key(&self.line, &session), value: proposal.clone(), line: self.line.clone() };
-        let leadership = Leadership { place: Place::wait_for(&session, claim).await? };
-        if leadership.place.kv.value != proposal {
-            // The candidacy is one that this session had before.
+        let claim =
+            Claim { key: own_key(&self.prefix, &session), value: proposal.clone(), prefix: self.prefix.clone() };
+        let leadership = Leadership { waiter: Waiter::wait_for(&session, claim).await? };
+        if leadership.waiter.kv.value != proposal {
+            // The session already had a candidate key, with a different value.
             leadership.proclaim(proposal).await?;
         }
         Ok(leadership)
     }
 
-    /// Who leads: its key, and its proposal as value.
+    /// Returns the leader's key and value.
     ///
     /// # Errors
-    /// [`Error::NoElected`] if nobody does.
+    ///
+    /// Returns [`Error::NoElected`] if there is no leader.
     pub async fn leader(&self) -> Result<KeyValue, Error> {
-        let found = self.holder.client().get(&self.line).first_created().await?;
+        let found = self.holder.client().get(&self.prefix).first_created().await?;
         found.into_iter().next().ok_or(Error::NoElected)
     }
 
-    /// Tells who leads, beginning with now, and what it proclaims.
+    /// Returns a stream of the current leader and of each later change of leader or value.
     pub fn observe(&self) -> Observer {
-        Observer::new(self.holder.client().clone(), self.line.clone())
+        Observer::new(self.holder.client().clone(), self.prefix.clone())
     }
 
-    /// Takes up a leadership that this session has already, from its [`Leadership::key`] and [`Leadership::revision`]: in
-    /// a program that began again and kept its lease.
+    /// Resumes a leadership from its [`Leadership::key`] and [`Leadership::revision`].
+    ///
+    /// Use this in a process that restarted and kept its lease.
     ///
     /// # Errors
-    /// [`Error::NotElected`] if it does not lead any more.
+    ///
+    /// Returns [`Error::NotElected`] if that key is no longer the leader.
     pub async fn resume(&self, key: impl IntoBytes, revision: i64) -> Result<Leadership, Error> {
         let (key, session) = (key.into_bytes(), self.holder.session().await?);
-        let turn = session.turns().next(&key).await;
-        let found = session.client().get(&self.line).first_created().await?;
+        let key_lock = session.key_locks().lock(&key).await;
+        let found = session.client().get(&self.prefix).first_created().await?;
         let header = found.header;
         let leads = |kv: &KeyValue| kv.key == key && kv.create_revision == revision;
         let kv = found.into_iter().find(leads).ok_or(Error::NotElected)?;
-        Ok(Leadership { place: Place::resume(&session, turn, kv, header) })
+        Ok(Leadership { waiter: Waiter::resume(&session, key_lock, kv, header) })
     }
 }
 
-/// The leadership of an election. Dropped, it is given up in the background; [`Leadership::resign`] waits until another
-/// can lead.
+/// A guard that represents the leadership of an [`Election`].
+///
+/// Dropping it resigns in the background. Call [`Leadership::resign`] to wait for the resignation.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
 /// let leadership = client.election("/scheduler/leader").campaign("host-7").await?;
 /// tokio::select! {
-///     why = leadership.lost() => println!("{why}: another may lead"),
+///     reason = leadership.lost() => println!("leadership lost: {reason}"),
 ///     () = work() => leadership.resign().await?,
 /// }
 /// # async fn work() {}
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "dropped, it is given up"]
+#[must_use = "dropping this value resigns the leadership"]
 pub struct Leadership {
-    place: Place,
+    waiter: Waiter,
 }
 
 impl Leadership {
-    /// Changes the proposal, without another election.
+    /// Changes the leader's value without a new election.
     ///
     /// # Errors
-    /// [`Error::NotElected`] if the leadership is lost.
+    ///
+    /// Returns [`Error::NotElected`] if the leadership was lost.
     pub async fn proclaim(&self, proposal: impl IntoBytes) -> Result<Header, Error> {
         let put = Put::new(self.key(), proposal).lease(self.session());
-        let answer = self.session().client().execute(Txn::new().when(self.is_leader()).then(put)).await?;
-        if answer.succeeded { Ok(answer.header) } else { Err(Error::NotElected) }
+        let response = self.session().client().execute(Txn::new().when(self.is_leader()).then(put)).await?;
+        if response.succeeded { Ok(response.header) } else { Err(Error::NotElected) }
     }
 
-    /// Gives the leadership up, and waits until another can lead. If that fails it goes on in the background.
+    /// Resigns and waits until the next candidate can take over. If the request fails, it is retried in the background.
     ///
     /// # Errors
-    /// [`Error::LeaseLost`] if it was lost before.
+    ///
+    /// Returns [`Error::LeaseLost`] if the leadership was already lost.
     pub async fn resign(self) -> Result<(), Error> {
-        self.place.leave().await
+        self.waiter.leave().await
     }
 
-    /// Waits until the leadership is lost with its session, and tells why.
+    /// Waits until the session is lost and returns the reason.
     pub async fn lost(&self) -> LeaseLost {
-        self.place.session.lost().await
+        self.waiter.session.lost().await
     }
 
-    /// A condition for transactions that holds as long as this candidate leads.
+    /// Returns a transaction condition that is true while this candidate is the leader.
     pub fn is_leader(&self) -> Compare {
-        self.place.is_kept()
+        self.waiter.exists()
     }
 
-    /// The key that stands for the candidate.
+    /// Returns the leader's key.
     pub fn key(&self) -> &Bytes {
-        &self.place.kv.key
+        &self.waiter.kv.key
     }
 
-    /// The revision at which its key was created. It grows with each leader, and tells writes of earlier ones apart.
+    /// Returns the creation revision of the leader's key. It increases with each leader, so it can serve as a fencing
+    /// token.
     pub fn revision(&self) -> i64 {
-        self.place.kv.create_revision
+        self.waiter.kv.create_revision
     }
 
-    /// Who said that it leads, and at which revision of the store.
+    /// Returns the header of the response that confirmed the leadership.
     pub fn header(&self) -> Header {
-        self.place.header
+        self.waiter.header
     }
 
-    /// The session that leads.
+    /// Returns the leader's session.
     pub fn session(&self) -> &Session {
-        &self.place.session
+        &self.waiter.session
     }
 }

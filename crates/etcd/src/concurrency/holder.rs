@@ -1,11 +1,13 @@
-//! Whose session a recipe uses.
+//! Selects the session that a recipe uses.
 
 use super::Session;
 use crate::{Client, Error};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// In whose name a recipe holds its keys: `&session` for a session that others use too, `&client` for one of its own.
+/// The owner of a recipe's keys.
+///
+/// Convert from `&Session` to share a session, or from `&Client` to give the recipe a dedicated one.
 #[derive(Clone, Debug)]
 pub struct Holder(Kind);
 
@@ -35,7 +37,7 @@ impl Holder {
         }
     }
 
-    /// The session. One of its own is begun when it is first needed, and after it was lost.
+    /// Returns the session. A dedicated session is created on first use and again after it is lost.
     pub(super) async fn session(&self) -> Result<Session, Error> {
         let (client, current) = match &self.0 {
             Kind::Shared(session) => return Ok(session.clone()),

@@ -1,12 +1,14 @@
-//! Locks that one holder has at a time, on whatever host.
+//! Implements a distributed mutex.
 
-use super::place::{Claim, Place, directory, own_key};
+use super::waiter::{Claim, Waiter, directory, own_key};
 use super::{Holder, Session};
 use crate::{Client, Compare, Error, Header, IntoBytes, LeaseLost};
 use ::bytes::Bytes;
 
-/// A lock that one holder has at a time: Go's `concurrency.Mutex`, with the same keys. Who waits is served in order. Other
-/// than in Go, tasks that share a session exclude each other too.
+/// A distributed mutual exclusion lock.
+///
+/// Waiters acquire the lock in FIFO order. Interoperates with Go's `concurrency.Mutex`, but unlike in Go, tasks that
+/// share a session also exclude each other.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -14,7 +16,7 @@ use ::bytes::Bytes;
 /// use tokio::time::timeout;
 ///
 /// let mutex = client.mutex("/cron/lock/job9");
-/// // Whoever gives up has left the line.
+/// // On a timeout, the dropped future leaves the wait queue.
 /// if let Ok(locked) = timeout(Duration::from_secs(5), mutex.lock()).await {
 ///     let lock = locked?;
 ///     // …
@@ -25,52 +27,61 @@ use ::bytes::Bytes;
 #[derive(Clone, Debug)]
 pub struct Mutex {
     holder: Holder,
-    line: Bytes,
+    prefix: Bytes,
 }
 
 impl Client {
-    /// The lock of this name, with a session of its own: [`Mutex::new`] takes one that is there.
+    /// Returns a handle to the lock `name`, with a dedicated session. Use [`Mutex::new`] to share a session.
     pub fn mutex(&self, name: impl IntoBytes) -> Mutex {
         Mutex::new(self, name)
     }
 }
 
 impl Mutex {
-    /// The lock of this name, held by `&session`, or with `&client` by a session of its own.
+    /// Creates a handle to the lock `name`.
+    ///
+    /// Pass `&session` to share a session, or `&client` to use a dedicated one.
     pub fn new(holder: impl Into<Holder>, name: impl IntoBytes) -> Mutex {
-        Mutex { holder: holder.into(), line: directory(name) }
+        Mutex { holder: holder.into(), prefix: directory(name) }
     }
 
-    /// Takes the lock, or waits for it. Whatever passes is waited out, as long as the session lives. Dropping the future
-    /// gives up the place in the line.
+    /// Acquires the lock, waiting until it is available.
+    ///
+    /// Transient errors are retried while the session is alive. Dropping the future removes it from the wait queue.
     ///
     /// # Errors
-    /// [`Error::LeaseLost`] if the session was lost; [`Error::Unreachable`] if no server could be reached at first.
+    ///
+    /// Returns [`Error::LeaseLost`] if the session is lost, or [`Error::Unreachable`] if the initial request cannot
+    /// reach a server.
     pub async fn lock(&self) -> Result<Guard, Error> {
         let session = self.holder.session().await?;
-        Ok(Guard { place: Place::wait_for(&session, self.claim(&session)).await? })
+        Ok(Guard { waiter: Waiter::wait_for(&session, self.claim(&session)).await? })
     }
 
-    /// Takes the lock if it is free, and nobody waits for it.
+    /// Acquires the lock without waiting.
     ///
     /// # Errors
-    /// [`Error::Locked`] if it is not.
+    ///
+    /// Returns [`Error::Locked`] if the lock is held or has waiters.
     pub async fn try_lock(&self) -> Result<Guard, Error> {
         let session = self.holder.session().await?;
-        Ok(Guard { place: Place::try_for(&session, self.claim(&session)).await? })
+        Ok(Guard { waiter: Waiter::try_for(&session, self.claim(&session)).await? })
     }
 
     fn claim(&self, session: &Session) -> Claim {
-        Claim { key: own_key(&self.line, session), value: Bytes::new(), line: self.line.clone() }
+        Claim { key: own_key(&self.prefix, session), value: Bytes::new(), prefix: self.prefix.clone() }
     }
 }
 
-/// A lock that is held. Bound to nothing, it can be given to a task that works on.
+/// A guard that represents a held lock.
 ///
-/// Dropped, it is given back in the background; [`Guard::unlock`] waits until it is free.
+/// The guard does not borrow the lock, so it can be moved to another task. Dropping it releases the lock in the
+/// background. Call [`Guard::unlock`] to wait for the release.
 ///
-/// A program that stands still for longer than its session's time loses the lock without noticing. Writes that must not
-/// come too late carry a proof: [`Guard::is_owner`] in a transaction, or [`Guard::fencing_token`] to any other store.
+/// # Fencing
+///
+/// A process that stalls for longer than its session's TTL loses the lock without noticing. To reject its late writes,
+/// add [`Guard::is_owner`] to etcd transactions, or send [`Guard::fencing_token`] to other storage systems.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -78,52 +89,54 @@ impl Mutex {
 ///
 /// let lock = client.mutex("/cron/lock/job9").lock().await?;
 /// let written = client.txn().when(lock.is_owner()).then(Put::new("/cron/last/job9", "done")).await?;
-/// assert!(written.succeeded, "somebody else has taken over");
+/// assert!(written.succeeded, "the lock was lost");
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "dropped, it is unlocked"]
+#[must_use = "dropping the guard releases the lock"]
 pub struct Guard {
-    pub(super) place: Place,
+    pub(super) waiter: Waiter,
 }
 
 impl Guard {
-    /// Gives the lock back, and waits until it is free. If that fails it goes on in the background.
+    /// Releases the lock and waits for confirmation. If the request fails, it is retried in the background.
     ///
     /// # Errors
-    /// [`Error::LeaseLost`] if the lock was lost before: somebody else may have held it meanwhile.
+    ///
+    /// Returns [`Error::LeaseLost`] if the lock was already lost. Another client may have held it in the meantime.
     pub async fn unlock(self) -> Result<(), Error> {
-        self.place.leave().await
+        self.waiter.leave().await
     }
 
-    /// A number that grows with each holder: the revision at which its key was created. A store that refuses numbers
-    /// smaller than one it has seen refuses holders that were replaced.
+    /// Returns a number that increases with each holder: the creation revision of the holder's key.
+    ///
+    /// A storage system can fence off former holders by rejecting any token lower than the highest it has seen.
     pub fn fencing_token(&self) -> i64 {
-        self.place.kv.create_revision
+        self.waiter.kv.create_revision
     }
 
-    /// A condition for transactions that holds as long as the lock is held.
+    /// Returns a transaction condition that is true while this guard holds the lock.
     pub fn is_owner(&self) -> Compare {
-        self.place.is_kept()
+        self.waiter.exists()
     }
 
-    /// Waits until the lock is lost with its session, and tells why.
+    /// Waits until the session is lost and returns the reason.
     pub async fn lost(&self) -> LeaseLost {
-        self.place.session.lost().await
+        self.waiter.session.lost().await
     }
 
-    /// The key that stands for the holder.
+    /// Returns the holder's key.
     pub fn key(&self) -> &Bytes {
-        &self.place.kv.key
+        &self.waiter.kv.key
     }
 
-    /// Who gave the lock, and at which revision of the store.
+    /// Returns the header of the response that granted the lock.
     pub fn header(&self) -> Header {
-        self.place.header
+        self.waiter.header
     }
 
-    /// The session that holds it.
+    /// Returns the session that holds the lock.
     pub fn session(&self) -> &Session {
-        &self.place.session
+        &self.waiter.session
     }
 }

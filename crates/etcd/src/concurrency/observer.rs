@@ -1,7 +1,7 @@
-//! Who leads an election, as it changes.
+//! Streams the leader changes of an election.
 
-use super::wait::{outlive, read};
-use crate::stream::{Source, Steps, awaited};
+use super::wait::{back_off, read};
+use crate::stream::{Source, SourceStream, awaited};
 use crate::{Client, Error, Event, Get, KeyValue, Watcher};
 use ::bytes::Bytes;
 use futures_core::Stream;
@@ -9,55 +9,57 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Who leads an election: a `Stream` of its leaders' keys, with their proposals as values. A leader that proclaims
-/// another proposal comes again; one that led only for a moment may be left out, the last one never.
+/// A [`Stream`] of an election's leaders, created by [`Election::observe`](super::Election::observe).
 ///
-/// It waits out whatever passes, and ends behind an error.
+/// Each item is the leader's key and value. A leader appears again when it proclaims a new value. Short-lived leaders
+/// may be skipped, but the latest leader is always delivered.
+///
+/// The stream retries transient errors and ends after any other error.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
 /// # let leadership = client.election("/scheduler/leader").campaign("host-7").await?;
 /// let mut leaders = client.election("/scheduler/leader").observe();
 /// while let Some(leader) = leaders.try_next().await? {
-///     println!("{} leads", leader.value_str());
+///     println!("the leader is {}", leader.value_str());
 /// #   break;
 /// }
 /// # }
 /// ```
 pub struct Observer {
-    steps: Steps<Observing>,
+    source: SourceStream<Observing>,
 }
 
-awaited!(Observer, KeyValue, "leader, or the next proposal of the same");
+awaited!(Observer, KeyValue, "leader or leader value");
 
 impl Observer {
-    pub(super) fn new(client: Client, line: Bytes) -> Observer {
-        let first = Get::new(&line).first_created();
-        Observer { steps: Steps::Idle(Observing { client, line, first, last: None, events: None }) }
+    pub(super) fn new(client: Client, prefix: Bytes) -> Observer {
+        let first = Get::new(&prefix).first_created();
+        Observer { source: SourceStream::Idle(Observing { client, prefix, first, last: None, events: None }) }
     }
 }
 
 impl Stream for Observer {
     type Item = Result<KeyValue, Error>;
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.steps.poll(cx)
+        self.source.poll(cx)
     }
 }
 
 impl fmt::Debug for Observer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Observer").field("over", &matches!(self.steps, Steps::Over)).finish()
+        f.debug_struct("Observer").field("over", &matches!(self.source, SourceStream::Done)).finish()
     }
 }
 
 struct Observing {
     client: Client,
-    line: Bytes,
+    prefix: Bytes,
     /// The read that finds the leader.
     first: Get,
-    /// The leader as it was told last.
+    /// The most recently delivered leader.
     last: Option<KeyValue>,
-    /// What happens to its key.
+    /// The watch on the leader's key.
     events: Option<Watcher>,
 }
 
@@ -68,7 +70,7 @@ impl Source for Observing {
         loop {
             let event = match &mut self.events {
                 Some(events) => events.try_next().await,
-                None => match self.look().await? {
+                None => match self.find_leader().await? {
                     Some(leader) => Ok(Some(Event::Put(leader))),
                     None => continue,
                 },
@@ -78,11 +80,11 @@ impl Source for Observing {
                     self.last = Some(leader.clone());
                     return Ok(Some(leader));
                 }
-                // It leads no more.
+                // The leader's key was deleted.
                 Ok(_) => self.events = None,
                 Err(error) => {
                     self.events = None;
-                    outlive(error).await?;
+                    back_off(error).await?;
                 }
             }
         }
@@ -90,27 +92,27 @@ impl Source for Observing {
 }
 
 impl Observing {
-    /// Finds the leader and watches its key; without one, waits for a candidate. None: nothing new, look again.
-    async fn look(&mut self) -> Result<Option<KeyValue>, Error> {
+    /// Finds the leader and watches its key, or waits for a candidate. Returns `None` if the caller should check again.
+    async fn find_leader(&mut self) -> Result<Option<KeyValue>, Error> {
         let found = match self.last {
-            // Nobody was reached yet: it may be that nobody can be.
+            // Do not retry the first read, so that an unreachable cluster is reported.
             None => self.client.execute(self.first.clone()).await?,
             Some(_) => read(&self.client, &self.first).await?,
         };
         let from = found.revision() + 1;
         let Some(leader) = found.into_iter().next() else {
             let waiting = async {
-                let mut candidates = self.client.watch(&self.line).prefix().only_puts().from_revision(from).await?;
+                let mut candidates = self.client.watch(&self.prefix).prefix().only_puts().from_revision(from).await?;
                 candidates.try_next().await
             };
             return match waiting.await {
                 Ok(_) => Ok(None),
-                Err(error) => outlive(error).await.map(|()| None),
+                Err(error) => back_off(error).await.map(|()| None),
             };
         };
         match self.client.watch(&leader.key).from_revision(from).await {
             Ok(events) => self.events = Some(events),
-            Err(error) => return outlive(error).await.map(|()| None),
+            Err(error) => return back_off(error).await.map(|()| None),
         }
         let is_new = self.last.as_ref() != Some(&leader);
         Ok(is_new.then_some(leader))

@@ -1,13 +1,13 @@
-//! Queues whose most urgent item comes first.
+//! Implements a distributed priority queue.
 
-use super::place::directory;
 use super::queue::Items;
+use super::waiter::directory;
 use crate::{Client, Compare, Error, Get, IntoBytes, KeyValue, Put, Txn};
 
-/// A queue whose items come out by priority, and in the order in which they came in within one: Go's
-/// `recipe.PriorityQueue`, with the same keys.
+/// A distributed queue that delivers items by priority, and in FIFO order within a priority.
 ///
-/// An item that was taken is gone: a program that dies with it has lost it.
+/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Interoperates with Go's
+/// `recipe.PriorityQueue`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -25,17 +25,17 @@ pub struct PriorityQueue {
 }
 
 impl PriorityQueue {
-    /// The queue of this name.
+    /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> PriorityQueue {
         let directory = directory(name);
         PriorityQueue { items: Items { client: client.clone(), first: Get::new(&directory).first_key(), directory } }
     }
 
-    /// Puts an item behind all others of the same priority. 0 comes first.
+    /// Adds an item after all others of the same priority. Lower numbers are dequeued first.
     pub async fn enqueue(&self, item: impl IntoBytes, priority: u16) -> Result<(), Error> {
         let Items { client, directory, .. } = &self.items;
         let (item, prefix) = (item.into_bytes(), [directory, format!("{priority:05}").as_bytes()].concat());
-        // Written with each item, so that of two that find the same last number one begins anew.
+        // Every enqueue writes this key, so if two pick the same sequence number, one of them retries.
         let counter = [b"__", &prefix[..]].concat();
         loop {
             let found = client.get(&prefix).last_key().keys_only().await?;
@@ -51,21 +51,25 @@ impl PriorityQueue {
         }
     }
 
-    /// Takes the first item, or waits for one. Waits out whatever passes. If the future is dropped while an item is being
-    /// taken, the item is put back.
+    /// Removes and returns the first item, waiting if the queue is empty.
+    ///
+    /// Transient errors are retried while waiting. If the future is dropped while it removes an item, the item is put
+    /// back.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.items.dequeue().await
     }
 
-    /// Takes the first item, if there is any.
+    /// Removes and returns the first item, or returns `None` if the queue is empty.
     pub async fn try_dequeue(&self) -> Result<Option<KeyValue>, Error> {
         self.items.try_dequeue().await
     }
 }
 
-/// The number at the end of an item's key.
+/// Parses the sequence number at the end of an item's key.
 fn number(key: &[u8]) -> Result<u64, Error> {
     let digits = key.rsplit(|&b| b == b'/').next().and_then(|last| std::str::from_utf8(last).ok());
     let number = digits.and_then(|digits| digits.parse::<u64>().ok()).filter(|&number| number < u64::MAX);
-    number.ok_or_else(|| Error::Invalid(format!("{:?} is no item of a queue", String::from_utf8_lossy(key))))
+    number.ok_or_else(|| {
+        Error::Invalid(format!("key {:?} is not a valid priority queue item", String::from_utf8_lossy(key)))
+    })
 }

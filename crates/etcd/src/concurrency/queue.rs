@@ -1,15 +1,15 @@
-//! Queues: what one program puts in, one other takes out.
+//! Implements a distributed FIFO queue.
 
-use super::place::directory;
-use super::wait::{outlive, read, unique};
+use super::wait::{back_off, read, unique};
+use super::waiter::directory;
 use crate::{Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Put, Txn};
 use ::bytes::Bytes;
 use tokio::runtime::Handle;
 
-/// A queue that many programs put items in, and take them out of in the same order: Go's `recipe.Queue`, with the same
-/// keys.
+/// A distributed multi-producer, multi-consumer FIFO queue.
 ///
-/// An item that was taken is gone: a program that dies with it has lost it.
+/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Interoperates with Go's
+/// `recipe.Queue`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -27,37 +27,39 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// The queue of this name.
+    /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> Queue {
         let directory = directory(name);
         Queue { items: Items { client: client.clone(), first: Get::new(&directory).first_modified(), directory } }
     }
 
-    /// Puts an item at the end.
+    /// Adds an item to the back of the queue.
     pub async fn enqueue(&self, item: impl IntoBytes) -> Result<(), Error> {
         let key = [&self.items.directory, unique().as_bytes()].concat();
         self.items.client.put(key, item).await.map(drop)
     }
 
-    /// Takes the first item, or waits for one. Waits out whatever passes. If the future is dropped while an item is being
-    /// taken, the item is put back, at the end.
+    /// Removes and returns the first item, waiting if the queue is empty.
+    ///
+    /// Transient errors are retried while waiting. If the future is dropped while it removes an item, the item is put
+    /// at the back of the queue.
     pub async fn dequeue(&self) -> Result<KeyValue, Error> {
         self.items.dequeue().await
     }
 
-    /// Takes the first item, if there is any.
+    /// Removes and returns the first item, or returns `None` if the queue is empty.
     pub async fn try_dequeue(&self) -> Result<Option<KeyValue>, Error> {
         self.items.try_dequeue().await
     }
 }
 
-/// The items of a queue.
+/// The dequeue logic shared by both queue types.
 #[derive(Clone, Debug)]
 pub(super) struct Items {
     pub(super) client: Client,
-    /// The prefix of their keys.
+    /// The prefix of the items' keys.
     pub(super) directory: Bytes,
-    /// The read that finds the next one.
+    /// The read that finds the next item.
     pub(super) first: Get,
 }
 
@@ -84,7 +86,7 @@ impl Items {
                 }
                 None => {
                     if let Err(error) = self.arrival(revision).await {
-                        outlive(error).await?;
+                        back_off(error).await?;
                     }
                 }
             }
@@ -92,18 +94,18 @@ impl Items {
         }
     }
 
-    /// Waits until an item is put after this revision.
+    /// Waits until an item is added after `revision`.
     async fn arrival(&self, revision: i64) -> Result<(), Error> {
         let mut puts = self.client.watch(&self.directory).prefix().only_puts().from_revision(revision + 1).await?;
         puts.try_next().await.map(drop)
     }
 
-    /// Takes an item out. None: another was faster.
+    /// Removes an item. Returns `None` if another consumer removed it first.
     async fn take(&self, item: KeyValue) -> Result<Option<KeyValue>, Error> {
         let delete = Txn::new().when(Compare::mod_revision(&item.key).eq(item.mod_revision));
         let delete = delete.then(Delete::new(&item.key));
         let mut taken = Taken { client: self.client.clone(), runtime: Handle::current(), item: None };
-        // A task of its own: it knows what became of the item, also when nobody waits for it any more.
+        // Use a separate task, so that the outcome is observed even if the caller drops this future.
         let taking = tokio::spawn(async move {
             if taken.client.execute(delete).await?.succeeded {
                 taken.item = Some(item);
@@ -114,7 +116,7 @@ impl Items {
     }
 }
 
-/// An item on its way to who takes it. Dropped before it is there, it is put back.
+/// An item that was removed but not yet delivered. Dropping it puts the item back.
 struct Taken {
     client: Client,
     runtime: Handle,
@@ -128,7 +130,7 @@ impl Drop for Taken {
             self.runtime.spawn(async move {
                 let put = Txn::new().when(Compare::missing(&item.key)).then(Put::new(&item.key, &item.value));
                 if let Err(error) = client.execute(put).await {
-                    tracing::warn!(key = %item.key_str(), %error, "an item that nobody waited for may be lost");
+                    tracing::warn!(key = %item.key_str(), %error, "failed to requeue an item after a canceled dequeue");
                 }
             });
         }

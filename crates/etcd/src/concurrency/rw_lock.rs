@@ -1,14 +1,15 @@
-//! Locks that many readers have at a time, or one writer.
+//! Implements a distributed reader-writer lock.
 
-use super::place::{Claim, Place, directory};
 use super::wait::unique;
+use super::waiter::{Claim, Waiter, directory};
 use super::{Guard, Holder};
 use crate::{Error, IntoBytes};
 use ::bytes::Bytes;
 
-/// A lock that many readers have at a time, or one writer: Go's `recipe.RWMutex`, with the same keys.
+/// A distributed lock that allows many readers or one writer.
 ///
-/// All are served in order: a reader that comes after a waiting writer waits for it.
+/// Waiters are served in FIFO order, so a reader that arrives after a waiting writer waits for that writer.
+/// Interoperates with Go's `recipe.RWMutex`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -28,44 +29,48 @@ pub struct RwLock {
 }
 
 impl RwLock {
-    /// The lock of this name, held by `&session`, or with `&client` by a session of its own.
+    /// Creates a handle to the lock `name`.
+    ///
+    /// Pass `&session` to share a session, or `&client` to use a dedicated one.
     pub fn new(holder: impl Into<Holder>, name: impl IntoBytes) -> RwLock {
         RwLock { holder: holder.into(), all: directory(name) }
     }
 
-    /// Takes the lock for reading, beside other readers. Waits, and gives up, as [`Mutex::lock`](super::Mutex::lock).
+    /// Acquires shared read access. Retries and cancellation work as in [`Mutex::lock`](super::Mutex::lock).
     pub async fn read(&self) -> Result<Guard, Error> {
         self.wait_for(self.reader()).await
     }
 
-    /// Takes the lock for writing, for itself alone. Waits, and gives up, as [`Mutex::lock`](super::Mutex::lock).
+    /// Acquires exclusive write access. Retries and cancellation work as in [`Mutex::lock`](super::Mutex::lock).
     pub async fn write(&self) -> Result<Guard, Error> {
         self.wait_for(self.writer()).await
     }
 
-    /// Takes the lock for reading if nobody writes, or waits to write.
+    /// Acquires shared read access without waiting.
     ///
     /// # Errors
-    /// [`Error::Locked`] if somebody does.
+    ///
+    /// Returns [`Error::Locked`] if a writer holds the lock or is waiting for it.
     pub async fn try_read(&self) -> Result<Guard, Error> {
         self.try_for(self.reader()).await
     }
 
-    /// Takes the lock for writing if nobody has it, or waits for it.
+    /// Acquires exclusive write access without waiting.
     ///
     /// # Errors
-    /// [`Error::Locked`] if somebody does.
+    ///
+    /// Returns [`Error::Locked`] if the lock is held or has waiters.
     pub async fn try_write(&self) -> Result<Guard, Error> {
         self.try_for(self.writer()).await
     }
 
-    /// Waits for writers alone.
+    /// Returns a claim that waits only for writers.
     fn reader(&self) -> Claim {
-        Claim { key: self.key("read"), value: Bytes::new(), line: [&self.all, "write/".as_bytes()].concat().into() }
+        Claim { key: self.key("read"), value: Bytes::new(), prefix: [&self.all, "write/".as_bytes()].concat().into() }
     }
 
     fn writer(&self) -> Claim {
-        Claim { key: self.key("write"), value: Bytes::new(), line: self.all.clone() }
+        Claim { key: self.key("write"), value: Bytes::new(), prefix: self.all.clone() }
     }
 
     fn key(&self, kind: &str) -> Bytes {
@@ -73,10 +78,10 @@ impl RwLock {
     }
 
     async fn wait_for(&self, claim: Claim) -> Result<Guard, Error> {
-        Ok(Guard { place: Place::wait_for(&self.holder.session().await?, claim).await? })
+        Ok(Guard { waiter: Waiter::wait_for(&self.holder.session().await?, claim).await? })
     }
 
     async fn try_for(&self, claim: Claim) -> Result<Guard, Error> {
-        Ok(Guard { place: Place::try_for(&self.holder.session().await?, claim).await? })
+        Ok(Guard { waiter: Waiter::try_for(&self.holder.session().await?, claim).await? })
     }
 }

@@ -1,6 +1,6 @@
-//! Sessions: a lease that renews itself, and all that ends with it.
+//! Implements sessions, which tie locks and other keys to an automatically renewed lease.
 
-use super::turn::Turns;
+use super::key_lock::KeyLocks;
 use crate::{Client, Error, Lease, LeaseId, LeaseLost};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-/// A lease that renews itself, and the locks, candidacies and keys that live as long as it does. Clones share it.
+/// An automatically renewed lease that owns locks, election candidates and other keys.
 ///
-/// When the last clone and the last guard are dropped it is closed in the background.
+/// Clones share the lease. When the last clone and the last guard are dropped, the session is closed in the background.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -31,79 +31,82 @@ pub struct Session {
 
 struct Inner {
     lease: Lease,
-    turns: Turns,
-    /// Where work goes on that nobody waits for. Not known if the session was made outside of a runtime and not used yet.
+    key_locks: KeyLocks,
+    /// The runtime for background cleanup. Unset if the session was created outside a runtime and has not been used
+    /// yet.
     runtime: OnceLock<Handle>,
-    /// Each [`UnderWay`] holds a receiver.
-    under_way: watch::Sender<()>,
+    /// Each [`InFlight`] holds a receiver.
+    in_flight: watch::Sender<()>,
 }
 
 impl Session {
-    /// How long a session outlives a program that died, unless told otherwise.
+    /// The default TTL, which is how long a session outlives a crashed process.
     pub const DEFAULT_TTL: Duration = Duration::from_secs(60);
 
-    /// A session that outlives a program that died by [`Session::DEFAULT_TTL`].
+    /// Creates a session with a TTL of [`Session::DEFAULT_TTL`].
     pub async fn new(client: &Client) -> Result<Session, Error> {
         Session::with_ttl(client, Session::DEFAULT_TTL).await
     }
 
-    /// A session that outlives a program that died by `ttl`, in whole seconds.
+    /// Creates a session with the given TTL, rounded up to whole seconds.
     pub async fn with_ttl(client: &Client, ttl: Duration) -> Result<Session, Error> {
         Ok(client.lease(ttl).await?.into())
     }
 
-    /// The client it was made with.
+    /// Returns the client that created the session.
     pub fn client(&self) -> &Client {
         &self.inner.lease.client
     }
 
-    /// Its lease.
+    /// Returns the session's lease.
     pub fn lease(&self) -> &Lease {
         &self.inner.lease
     }
 
-    /// Waits until the session is lost, and tells why. All that hangs on it is lost with it.
+    /// Waits until the session is lost and returns the reason. Its locks and keys are lost with it.
     pub async fn lost(&self) -> LeaseLost {
         self.inner.lease.lost().await
     }
 
-    /// False if it is known to be lost.
+    /// Returns `false` if the lease was lost or its TTL has elapsed without a renewal.
     pub fn is_alive(&self) -> bool {
         self.inner.lease.is_alive()
     }
 
-    /// Ends the session now, and deletes all its keys. Guards and clones find it lost.
+    /// Revokes the lease, which deletes the session's keys. All clones and guards see the session as lost.
     pub async fn close(self) -> Result<(), Error> {
         let ttl = self.inner.lease.ttl();
-        // Nobody renews it any more: later than this it has ended by itself.
+        // Renewals have stopped, so the lease expires after one TTL anyway.
         tokio::time::timeout(ttl, self.inner.lease.revoke()).await.map_err(|_| Error::DeadlineExceeded)?
     }
 
-    /// Renews the session no more, but leaves its keys until its time is over, also those that are being given back: see
-    /// [`Session::settled`]. Another process can take it over by [`Client::keep_lease`].
+    /// Stops renewing the lease without revoking it, and returns its ID.
+    ///
+    /// The session's keys remain until the lease expires, including keys whose background release has not finished (see
+    /// [`Session::settled`]). Another process can take over the lease with [`Client::keep_lease`].
     pub fn orphan(self) -> LeaseId {
-        self.inner.lease.give_up(LeaseLost::NotRenewed);
+        self.inner.lease.mark_lost(LeaseLost::NotRenewed);
         self.inner.lease.id()
     }
 
-    /// Waits until all that was dropped, guards and lines that were left, is given back.
+    /// Waits for the background cleanup of dropped guards and canceled waits to finish.
     pub async fn settled(&self) {
-        self.inner.under_way.closed().await;
+        self.inner.in_flight.closed().await;
     }
 
-    pub(super) fn turns(&self) -> &Turns {
-        &self.inner.turns
+    pub(super) fn key_locks(&self) -> &KeyLocks {
+        &self.inner.key_locks
     }
 
-    /// Carries out `work`, unless the session is lost before it is done.
+    /// Runs `work`, and fails if the session is lost first.
     pub(super) async fn while_alive<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.inner.notice_runtime();
+        self.inner.capture_runtime();
         tokio::select! {
             biased;
             _ = self.lost() => Err(Error::LeaseLost),
             done = work => match done {
                 Err(Error::LeaseNotFound) => {
-                    self.inner.lease.give_up(LeaseLost::Ended);
+                    self.inner.lease.mark_lost(LeaseLost::Ended);
                     Err(Error::LeaseLost)
                 }
                 done => done,
@@ -111,13 +114,13 @@ impl Session {
         }
     }
 
-    /// Carries out `work`, which nobody waits for, unless the session ends before: that gives back everything.
-    pub(super) fn in_background<W>(&self, work: impl FnOnce(UnderWay) -> W)
+    /// Runs `work` in the background. Stops early if the session ends, because that deletes all its keys.
+    pub(super) fn in_background<W>(&self, work: impl FnOnce(InFlight) -> W)
     where
         W: Future<Output = ()> + Send + 'static,
     {
         let Some(runtime) = self.inner.runtime.get() else { return };
-        let work = work(UnderWay(self.inner.under_way.subscribe()));
+        let work = work(InFlight(self.inner.in_flight.subscribe()));
         let mut renewals = self.inner.lease.renewals();
         runtime.spawn(async move {
             tokio::select! {
@@ -128,15 +131,19 @@ impl Session {
     }
 }
 
-/// Work that [`Session::settled`] waits for, until this is dropped.
-pub(super) struct UnderWay(#[expect(dead_code, reason = "its sender counts it")] watch::Receiver<()>);
+/// Marks background work that [`Session::settled`] waits for.
+pub(super) struct InFlight(#[expect(dead_code, reason = "held only so that the sender counts it")] watch::Receiver<()>);
 
-/// The lease is the session's from now on, and ends with it.
+/// Creates a session that takes ownership of the lease.
 impl From<Lease> for Session {
     fn from(lease: Lease) -> Session {
-        let inner =
-            Inner { lease, turns: Turns::default(), runtime: OnceLock::new(), under_way: watch::Sender::new(()) };
-        inner.notice_runtime();
+        let inner = Inner {
+            lease,
+            key_locks: KeyLocks::default(),
+            runtime: OnceLock::new(),
+            in_flight: watch::Sender::new(()),
+        };
+        inner.capture_runtime();
         Session { inner: Arc::new(inner) }
     }
 }
@@ -148,7 +155,7 @@ impl From<&Session> for LeaseId {
 }
 
 impl Inner {
-    fn notice_runtime(&self) {
+    fn capture_runtime(&self) {
         if let Ok(runtime) = Handle::try_current() {
             self.runtime.get_or_init(|| runtime);
         }
@@ -162,7 +169,7 @@ impl Drop for Inner {
         {
             let (client, id) = (self.lease.client.clone(), self.lease.id());
             runtime.spawn(async move {
-                // Otherwise it ends by itself.
+                // If this fails, the lease expires on its own.
                 let _ = client.revoke_lease(id).await;
             });
         }

@@ -1,4 +1,4 @@
-//! Software transactional memory: code that reads and writes keys as if it were alone.
+//! Implements software transactional memory (STM) with optimistic concurrency control.
 
 mod attempt;
 
@@ -8,29 +8,32 @@ use crate::{Client, Error, Header, IntoBytes};
 use ::bytes::Bytes;
 use attempt::Reads;
 
-/// How much of what others do a transaction may notice. The levels are Go's.
+/// The isolation level of an [`Stm`] transaction. The levels match Go's.
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Isolation {
-    /// All reads are of one revision, and what was read or is written has not changed since.
+    /// Reads come from one revision. The transaction retries if a key that it read or writes has changed.
     #[default]
     SerializableSnapshot,
-    /// All reads are of one revision, and what was read has not changed since.
+    /// Reads come from one revision. The transaction retries if a key that it read has changed.
     Serializable,
-    /// What was read has not changed since. Reads need no majority, and may be of different revisions.
+    /// Reads need no quorum and may come from different revisions. The transaction retries if a key that it read has
+    /// changed.
     RepeatableReads,
-    /// Reads need no majority, and what was read may have changed since.
+    /// Reads need no quorum, and conflicts are not detected.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// All reads are of one revision.
+    /// Returns `true` if all reads come from one revision.
     fn reads_snapshot(self) -> bool {
         matches!(self, Isolation::SerializableSnapshot | Isolation::Serializable)
     }
 }
 
-/// A transaction in code: Go's `concurrency.STM`. The closure reads and writes keys; what it writes takes effect at once
-/// when it returns, or it is run again because others were faster.
+/// A transaction written as a closure, created by [`Client::stm`].
+///
+/// The closure reads and writes keys. When it returns, its writes are committed atomically. If another client made a
+/// conflicting change, the closure runs again. This corresponds to Go's `concurrency.STM`.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -45,13 +48,13 @@ impl Isolation {
 ///     Ok(true)
 /// });
 /// if !sold.await?.value {
-///     println!("there is none left");
+///     println!("out of stock");
 /// }
 /// # }
 /// ```
 ///
-/// The closure is `async |txn|`, without `move`: it may run more than once, so it borrows what is around it. It cannot write
-/// to that either. Where it has to, write `|txn| { runs += 1; async move { … } }`.
+/// Because the closure may run more than once, write it as `async |txn|` without `move`. It can borrow its environment
+/// but not mutate it. To mutate captured state, write `|txn| { runs += 1; async move { … } }`.
 #[derive(Clone, Debug)]
 #[must_use = "call `run`"]
 pub struct Stm {
@@ -60,47 +63,48 @@ pub struct Stm {
     prefetch: Vec<Bytes>,
 }
 
-/// A transaction that has taken effect.
+/// The result of a committed [`Stm`] transaction.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Committed<T> {
-    /// What the closure returned.
+    /// The closure's return value.
     pub value: T,
-    /// Who answered, and at which revision it took effect.
+    /// The header of the commit response.
     pub header: Header,
 }
 
 impl<T> Committed<T> {
-    /// The revision at which it took effect.
+    /// Returns the revision at which the transaction committed.
     pub fn revision(&self) -> i64 {
         self.header.revision
     }
 }
 
 impl Client {
-    /// A transaction in code. [`Client::txn`] makes one out of conditions and operations.
+    /// Starts a transaction written as a closure. Use [`Client::txn`] to build one from conditions and operations.
     pub fn stm(&self) -> Stm {
         Stm { client: self.clone(), isolation: Isolation::default(), prefetch: Vec::new() }
     }
 }
 
 impl Stm {
-    /// How much of what others do it may notice: as little as possible, unless told otherwise.
+    /// Sets the isolation level. The default is the strictest, [`Isolation::SerializableSnapshot`].
     pub fn isolation(mut self, isolation: Isolation) -> Stm {
         self.isolation = isolation;
         self
     }
 
-    /// Reads these keys together before the closure begins, which saves a round trip for each.
+    /// Reads these keys in one request before the closure runs, which saves a round trip per key.
     pub fn prefetch<K: IntoBytes>(mut self, keys: impl IntoIterator<Item = K>) -> Stm {
         self.prefetch.extend(keys.into_iter().map(IntoBytes::into_bytes));
         self
     }
 
-    /// Runs the closure until what it wrote takes effect, without others in between.
+    /// Runs the closure, retrying on conflicts, and commits its writes.
     ///
     /// # Errors
-    /// Those of the closure: nothing is written then. Those of the last request, which may have taken effect if the
-    /// connection broke or the time was up.
+    ///
+    /// If the closure fails, nothing is written and its error is returned. If the commit fails with a timeout or a lost
+    /// connection, it may still have been applied.
     pub async fn run<T, F, R>(self, body: F) -> Result<Committed<T>, Error>
     where
         F: FnMut(Attempt) -> R,
@@ -109,37 +113,40 @@ impl Stm {
         self.try_run(body).await
     }
 
-    /// The same for a closure that has errors of its own. Whatever it had written before one is forgotten.
+    /// Works like [`Stm::run`], but lets the closure return its own error type.
+    ///
+    /// If the closure fails, its writes are discarded.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
     /// # client.put("/account/a", "3").await?;
-    /// enum Refused {
-    ///     NotEnough,
+    /// enum PaymentError {
+    ///     InsufficientFunds,
     ///     Etcd(cetera_etcd::Error),
     /// }
-    /// impl From<cetera_etcd::Error> for Refused {
-    ///     fn from(error: cetera_etcd::Error) -> Refused {
-    ///         Refused::Etcd(error)
+    /// impl From<cetera_etcd::Error> for PaymentError {
+    ///     fn from(error: cetera_etcd::Error) -> PaymentError {
+    ///         PaymentError::Etcd(error)
     ///     }
     /// }
     ///
     /// let paid = client.stm().try_run(async |txn| {
     ///     let balance: i64 = txn.get("/account/a").await?.and_then(|kv| kv.value_str().parse().ok()).unwrap_or(0);
     ///     txn.put("/account/a", (balance - 5).to_string());
-    ///     if balance < 5 { Err(Refused::NotEnough) } else { Ok(()) }
+    ///     if balance < 5 { Err(PaymentError::InsufficientFunds) } else { Ok(()) }
     /// });
     /// match paid.await {
     ///     Ok(_) => println!("paid"),
-    ///     Err(Refused::NotEnough) => println!("there is not enough"),
-    ///     Err(Refused::Etcd(error)) => return Err(error.into()),
+    ///     Err(PaymentError::InsufficientFunds) => println!("insufficient funds"),
+    ///     Err(PaymentError::Etcd(error)) => return Err(error.into()),
     /// }
     /// # assert_eq!(client.get("/account/a").await?.kvs[0].value, "3");
     /// # }
     /// ```
     ///
     /// # Errors
-    /// As [`Stm::run`].
+    ///
+    /// See [`Stm::run`].
     pub async fn try_run<T, E, F, R>(self, mut body: F) -> Result<Committed<T>, E>
     where
         E: From<Error>,
@@ -154,9 +161,9 @@ impl Stm {
                 Err(error) => Err(error.into()),
             };
             reads = match (attempt.failure().await, ran) {
-                // Its revision is gone: a new attempt reads another.
+                // The snapshot revision was compacted, so retry at a newer one.
                 (Some(Error::Compacted { .. }), _) => Reads::default(),
-                // Whatever the closure made of it.
+                // A failed read fails the transaction even if the closure ignored the error.
                 (Some(error), _) => return Err(error.into()),
                 (None, Err(error)) => return Err(error),
                 (None, Ok(value)) => match attempt.commit().await? {

@@ -1,4 +1,4 @@
-//! Reads that are never older than what was seen before.
+//! Guarantees monotonic reads.
 
 use super::Kind;
 use crate::op::txn::is_read_only;
@@ -8,10 +8,11 @@ use cetera_proto::etcdserverpb::request_op::Request;
 use std::sync::atomic::{AtomicI64, Ordering as Atomic};
 
 impl Client {
-    /// The same client, whose reads are never older than what it and its clones have seen, in answers and in watches.
+    /// Returns a clone whose reads are never older than any response or watch event that it or its clones have seen.
     ///
-    /// That is always so, but for [`Get::serializable`](crate::Get::serializable) reads: these come from a member that may
-    /// lag behind the one that answered before. Here, another is asked then, and in the end a majority.
+    /// Linearizable reads already have this property, but a [serializable](crate::Get::serializable) read may reach a
+    /// member that is behind. This client then tries the other endpoints, and finally falls back to a linearizable
+    /// read.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -31,30 +32,30 @@ pub(super) struct Ordering {
 }
 
 impl Ordering {
-    pub(super) fn saw(&self, revision: i64) {
+    pub(super) fn observe(&self, revision: i64) {
         self.seen.fetch_max(revision, Atomic::Relaxed);
     }
 
     pub(super) async fn execute(&self, below: &Client, mut op: Op) -> Result<OpResponse, Error> {
         let seen = self.seen.load(Atomic::Relaxed);
         if is_serializable(&op) {
-            // Each endpoint has its turn.
+            // Requests are sent round-robin, so this tries each endpoint once.
             for _ in 0..below.core.balancer.len() {
                 let response = below.execute(op.clone()).await?;
                 if response.revision() >= seen {
-                    self.saw(response.revision());
+                    self.observe(response.revision());
                     return Ok(response);
                 }
             }
-            ask_majority(&mut op);
+            make_linearizable(&mut op);
         }
         let response = below.execute(op).await?;
-        self.saw(response.revision());
+        self.observe(response.revision());
         Ok(response)
     }
 }
 
-/// True if one member answers it by itself.
+/// Returns `true` if a member may serve the operation from its local state.
 fn is_serializable(op: &Op) -> bool {
     match op {
         Op::Get(get) => get.request.serializable,
@@ -63,19 +64,19 @@ fn is_serializable(op: &Op) -> bool {
     }
 }
 
-fn ask_majority(op: &mut Op) {
+fn make_linearizable(op: &mut Op) {
     match op {
         Op::Get(get) => get.request.serializable = false,
-        Op::Txn(txn) => ask_majority_in(&mut txn.request),
+        Op::Txn(txn) => make_txn_linearizable(&mut txn.request),
         Op::Put(_) | Op::Delete(_) => {}
     }
 }
 
-fn ask_majority_in(txn: &mut TxnRequest) {
+fn make_txn_linearizable(txn: &mut TxnRequest) {
     for op in txn.success.iter_mut().chain(&mut txn.failure) {
         match &mut op.request {
             Some(Request::RequestRange(get)) => get.serializable = false,
-            Some(Request::RequestTxn(txn)) => ask_majority_in(txn),
+            Some(Request::RequestTxn(txn)) => make_txn_linearizable(txn),
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! A member's database as it is at one moment, streamed and saved.
+//! Downloads, verifies and saves database snapshots.
 
 use super::MemberClient;
 use crate::Error;
@@ -16,15 +16,17 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
-/// The file ends with the checksum of all before it.
-const SUM_BYTES: usize = digest::SHA256_OUTPUT_LEN;
-/// Databases have whole pages, so this is how a file with a checksum is told from one without (`hasChecksum` in Go).
+/// The size of the checksum at the end of a snapshot.
+const CHECKSUM_BYTES: usize = digest::SHA256_OUTPUT_LEN;
+/// A database is a multiple of this size, so the remainder shows whether a checksum follows (Go's `hasChecksum`).
 const PAGE_BYTES: u64 = 512;
-/// Pieces that wait for the disk. A piece has 32 KiB.
-const MAX_WAITING_PIECES: usize = 32;
+/// The number of 32 KiB chunks that can be queued for the writer.
+const MAX_QUEUED_CHUNKS: usize = 32;
 
 impl MemberClient {
-    /// The member's database as it is now: everything that a cluster can be restored from, by `etcdutl snapshot restore`.
+    /// Starts downloading a snapshot of the member's database.
+    ///
+    /// `etcdutl snapshot restore` can restore a cluster from the saved file.
     ///
     /// ```no_run
     /// # async fn example(client: cetera_etcd::Client) -> Result<(), cetera_etcd::Error> {
@@ -33,55 +35,62 @@ impl MemberClient {
     /// # }
     /// ```
     pub async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let (first, answers) = self.client.ask_stream(MethodId::Snapshot, &SnapshotRequest {}).await?;
-        Ok(Snapshot::new(first, answers))
+        let (first, responses) = self.client.request_stream(MethodId::Snapshot, &SnapshotRequest {}).await?;
+        Ok(Snapshot::new(first, responses))
     }
 }
 
-/// A database on its way here: a `Stream` of the pieces of a file. It is verified at the end, so what came before an
-/// error is worth nothing.
+/// A snapshot download, as a [`Stream`] of chunks.
+///
+/// The checksum is verified at the end of the stream. If the stream fails, discard all its chunks.
 pub struct Snapshot {
     first: Option<Bytes>,
-    answers: Receiver<SnapshotResponse>,
+    responses: Receiver<SnapshotResponse>,
     version: String,
     size: u64,
     received: u64,
-    sum: Sum,
-    over: bool,
+    checksum: Checksum,
+    done: bool,
 }
 
 impl Snapshot {
-    fn new(first: SnapshotResponse, answers: Receiver<SnapshotResponse>) -> Snapshot {
+    fn new(first: SnapshotResponse, responses: Receiver<SnapshotResponse>) -> Snapshot {
         let SnapshotResponse { remaining_bytes, blob, version, .. } = first;
-        let size = remaining_bytes.saturating_add((blob.len() + SUM_BYTES) as u64);
-        Snapshot { first: Some(blob), answers, version, size, received: 0, sum: Sum::new(), over: false }
+        let size = remaining_bytes.saturating_add((blob.len() + CHECKSUM_BYTES) as u64);
+        Snapshot { first: Some(blob), responses, version, size, received: 0, checksum: Checksum::new(), done: false }
     }
 
-    /// The version of its format: restore it with that etcd. Empty before 3.6, and in the first seconds of a cluster.
+    /// Returns the storage version, which is the etcd version to restore the snapshot with.
+    ///
+    /// Empty before etcd 3.6, and during the first seconds of a new cluster.
     pub fn version(&self) -> &str {
         &self.version
     }
 
-    /// How many bytes it has.
+    /// Returns the total size in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// How many of them were taken so far.
+    /// Returns the number of bytes received so far.
     pub fn received(&self) -> u64 {
         self.received
     }
 
-    /// Saves it in a file, which appears, or is replaced, when it is whole, verified and on the disk. Until then it grows
-    /// beside it, with `.part` behind its name.
+    /// Saves the snapshot to `path`.
+    ///
+    /// The data is written to `<path>.part`, verified, synced to disk and then renamed, which replaces any existing
+    /// file.
     ///
     /// # Errors
-    /// [`Error::File`] if it cannot be written; [`Error::DamagedSnapshot`].
+    ///
+    /// Returns [`Error::File`] if the file cannot be written, or [`Error::DamagedSnapshot`] if the checksum does not
+    /// match.
     pub async fn save(self, path: impl AsRef<Path>) -> Result<(), Error> {
         self.save_with(path, |_| {}).await
     }
 
-    /// The same, and tells how far it is after each piece.
+    /// Works like [`Snapshot::save`], but calls `on_progress` after each chunk.
     ///
     /// ```no_run
     /// # async fn example(client: cetera_etcd::Client) -> Result<(), cetera_etcd::Error> {
@@ -90,59 +99,59 @@ impl Snapshot {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn save_with(mut self, path: impl AsRef<Path>, told: impl FnMut(&Snapshot)) -> Result<(), Error> {
+    pub async fn save_with(mut self, path: impl AsRef<Path>, on_progress: impl FnMut(&Snapshot)) -> Result<(), Error> {
         let path = path.as_ref().to_path_buf();
-        let (pieces, waiting) = mpsc::channel(MAX_WAITING_PIECES);
+        let (chunks, waiting) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let writing = tokio::task::spawn_blocking(move || write(&path, waiting));
-        let sent = self.send(pieces, told).await;
+        let sent = self.send(chunks, on_progress).await;
         let written = writing.await.unwrap_or_else(|panic| Err(panic.to_string()));
         sent?;
         written.map_err(|cause| Error::File { cause })
     }
 
-    async fn send(&mut self, pieces: mpsc::Sender<Piece>, mut told: impl FnMut(&Snapshot)) -> Result<(), Error> {
-        while let Some(piece) = self.try_next().await? {
-            told(self);
-            if pieces.send(Piece::Next(piece)).await.is_err() {
-                // The writer has failed, and tells why.
+    async fn send(&mut self, chunks: mpsc::Sender<Chunk>, mut on_progress: impl FnMut(&Snapshot)) -> Result<(), Error> {
+        while let Some(chunk) = self.try_next().await? {
+            on_progress(self);
+            if chunks.send(Chunk::Next(chunk)).await.is_err() {
+                // The writer failed and returns the error itself.
                 return Ok(());
             }
         }
-        let _ = pieces.send(Piece::Whole).await;
+        let _ = chunks.send(Chunk::Complete).await;
         Ok(())
     }
 
-    /// Looks at what came. None at the end.
+    /// Adds a chunk to the checksum, or verifies the checksum at the end of the stream (`None`).
     fn take(&mut self, blob: Option<Bytes>) -> Option<Result<Bytes, Error>> {
         if let Some(blob) = blob {
             self.received += blob.len() as u64;
-            self.sum.add(&blob);
+            self.checksum.add(&blob);
             return Some(Ok(blob));
         }
-        self.over = true;
-        let whole = self.received % PAGE_BYTES == SUM_BYTES as u64 && self.sum.is_right();
-        (!whole).then_some(Err(Error::DamagedSnapshot))
+        self.done = true;
+        let valid = self.received % PAGE_BYTES == CHECKSUM_BYTES as u64 && self.checksum.matches();
+        (!valid).then_some(Err(Error::DamagedSnapshot))
     }
 }
 
-awaited!(Snapshot, Bytes, "piece");
+awaited!(Snapshot, Bytes, "chunk");
 
 impl Stream for Snapshot {
     type Item = Result<Bytes, Error>;
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
-        if this.over {
+        if this.done {
             return Poll::Ready(None);
         }
         if let Some(first) = this.first.take() {
             return Poll::Ready(this.take(Some(first)));
         }
-        // Nothing is lost with this future.
-        let answer = ready!(pin!(this.answers.message()).poll(cx));
-        Poll::Ready(match answer {
-            Ok(answer) => this.take(answer.map(|answer| answer.blob)),
+        // `message` is cancel safe, so each poll can use a new future.
+        let response = ready!(pin!(this.responses.message()).poll(cx));
+        Poll::Ready(match response {
+            Ok(response) => this.take(response.map(|response| response.blob)),
             Err(status) => {
-                this.over = true;
+                this.done = true;
                 Some(Err(status.into()))
             }
         })
@@ -155,71 +164,71 @@ impl std::fmt::Debug for Snapshot {
     }
 }
 
-/// Compares a stream's last bytes with the checksum of those before them.
-struct Sum {
+/// Verifies a stream that ends with the SHA-256 of the preceding bytes.
+struct Checksum {
     before: digest::Context,
     last: Vec<u8>,
 }
 
-impl Sum {
-    fn new() -> Sum {
-        Sum { before: digest::Context::new(&SHA256), last: Vec::with_capacity(SUM_BYTES) }
+impl Checksum {
+    fn new() -> Checksum {
+        Checksum { before: digest::Context::new(&SHA256), last: Vec::with_capacity(CHECKSUM_BYTES) }
     }
 
     fn add(&mut self, bytes: &[u8]) {
-        let (early, late) = bytes.split_at(bytes.len().saturating_sub(SUM_BYTES));
-        let pushed_out = (self.last.len() + late.len()).saturating_sub(SUM_BYTES);
+        let (early, late) = bytes.split_at(bytes.len().saturating_sub(CHECKSUM_BYTES));
+        let pushed_out = (self.last.len() + late.len()).saturating_sub(CHECKSUM_BYTES);
         self.before.update(&self.last[..pushed_out]);
         self.last.drain(..pushed_out);
         self.before.update(early);
         self.last.extend_from_slice(late);
     }
 
-    fn is_right(&self) -> bool {
+    fn matches(&self) -> bool {
         self.before.clone().finish().as_ref() == self.last
     }
 }
 
-enum Piece {
+enum Chunk {
     Next(Bytes),
-    /// That was all, and it is verified.
-    Whole,
+    /// The snapshot is complete and verified.
+    Complete,
 }
 
-/// Writes what comes beside `path`, and puts it there when it is whole.
-fn write(path: &Path, mut pieces: mpsc::Receiver<Piece>) -> Result<(), String> {
+/// Writes the chunks to a temporary file, and renames it to `path` once it is complete.
+fn write(path: &Path, mut chunks: mpsc::Receiver<Chunk>) -> Result<(), String> {
     let mut name = path.as_os_str().to_os_string();
     name.push(".part");
     let part = PathBuf::from(name);
     let failed = |path: &Path, e: io::Error| format!("{}: {e}", path.display());
-    let written = write_part(&part, &mut pieces).map_err(|e| failed(&part, e));
-    let placed = written.and_then(|()| place(&part, path).map_err(|e| failed(path, e)));
-    if placed.is_err() {
-        // What it was for has failed: this cannot make it worse.
+    let written = write_part(&part, &mut chunks).map_err(|e| failed(&part, e));
+    let renamed = written.and_then(|()| rename_durably(&part, path).map_err(|e| failed(path, e)));
+    if renamed.is_err() {
+        // Best effort: the original error matters more.
         let _ = fs::remove_file(&part);
     }
-    placed
+    renamed
 }
 
-fn write_part(part: &Path, pieces: &mut mpsc::Receiver<Piece>) -> io::Result<()> {
+fn write_part(part: &Path, chunks: &mut mpsc::Receiver<Chunk>) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true);
-    // Everything is in it, passwords too.
+    // The snapshot contains all keys and password hashes, so restrict it to its owner.
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(part)?;
     loop {
-        match pieces.blocking_recv() {
-            Some(Piece::Next(bytes)) => file.write_all(&bytes)?,
-            Some(Piece::Whole) => return file.sync_all(),
-            None => return Err(io::Error::other("the snapshot was given up")),
+        match chunks.blocking_recv() {
+            Some(Chunk::Next(bytes)) => file.write_all(&bytes)?,
+            Some(Chunk::Complete) => return file.sync_all(),
+            None => return Err(io::Error::other("the snapshot download was interrupted")),
         }
     }
 }
 
-fn place(part: &Path, path: &Path) -> io::Result<()> {
+fn rename_durably(part: &Path, path: &Path) -> io::Result<()> {
     fs::rename(part, path)?;
-    // The new name is on the disk when its directory is.
+    // Sync the directory to make the rename durable. `File::open` cannot open a directory on Windows.
     if cfg!(unix) {
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         File::open(directory)?.sync_all()?;
@@ -232,17 +241,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_bytes_are_the_sum_of_the_others_however_they_are_cut() {
+    fn the_checksum_is_verified_for_any_chunk_size() {
         let mut file = vec![7; 1000];
         file.extend_from_slice(digest::digest(&SHA256, &file).as_ref());
         for size in [1, 5, 31, 32, 33, 500, 1032] {
-            let mut sum = Sum::new();
-            file.chunks(size).for_each(|piece| sum.add(piece));
-            assert!(sum.is_right(), "{size}");
+            let mut checksum = Checksum::new();
+            file.chunks(size).for_each(|chunk| checksum.add(chunk));
+            assert!(checksum.matches(), "{size}");
         }
         file[500] = 8;
-        let mut sum = Sum::new();
-        sum.add(&file);
-        assert!(!sum.is_right());
+        let mut checksum = Checksum::new();
+        checksum.add(&file);
+        assert!(!checksum.matches());
     }
 }

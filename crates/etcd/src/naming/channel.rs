@@ -1,4 +1,4 @@
-//! Channels of `tonic` to all instances of a service.
+//! Creates `tonic` channels that balance requests across the instances of a service.
 
 use super::{Instance, Service, ServiceChange, ServiceChanges};
 use std::time::Duration;
@@ -8,14 +8,16 @@ use tonic::transport::channel::Change;
 use tonic::transport::{Channel, Endpoint};
 use tracing::debug;
 
-/// Changes that wait for the channel to take them.
+/// The capacity of the queue of endpoint changes.
 const MAX_WAITING_CHANGES: usize = 64;
-/// Pause before the instances are read anew after an error.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The delay before reloading the instances after an error.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Service {
-    /// A channel for a client made by `tonic`, whose calls go to all instances of the service, also to those that come
-    /// later. While there is none, they wait. Needs the feature `tonic`, and a runtime.
+    /// Returns a `tonic` channel that balances requests across the current and future instances of the service.
+    ///
+    /// Requests wait while there are no instances. Requires the `tonic` feature and must be called within a Tokio
+    /// runtime.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -25,7 +27,7 @@ impl Service {
     /// # }
     /// ```
     ///
-    /// An address without a scheme is `http://`.
+    /// Addresses without a scheme use `http://`.
     pub fn channel(&self) -> Channel {
         self.channel_with(|instance| {
             let address = &instance.address;
@@ -34,7 +36,9 @@ impl Service {
         })
     }
 
-    /// The same, with endpoints as you make them: with TLS, with time limits, or none for an instance that is not wanted.
+    /// Works like [`Service::channel`], but builds each endpoint with a closure.
+    ///
+    /// Use this to configure TLS or timeouts. Return `None` to skip an instance.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -54,7 +58,7 @@ impl Service {
     }
 }
 
-/// Tells a channel of its instances, for as long as somebody has it.
+/// Forwards instance changes to the channel until the channel is dropped.
 async fn feed(
     mut changes: ServiceChanges,
     instances: Sender<Change<String, Endpoint>>,
@@ -72,9 +76,9 @@ async fn feed(
             },
             Ok(Some(ServiceChange::Remove(id))) => Change::Remove(id),
             ended => {
-                debug!(?ended, "the instances stay as they are until they can be read anew");
-                sleep(PAUSE).await;
-                changes.begin_again();
+                debug!(?ended, "instance watch failed; keeping the current instances");
+                sleep(RETRY_DELAY).await;
+                changes.restart();
                 continue;
             }
         };

@@ -1,4 +1,4 @@
-//! Conditions of transactions, which read like the sentence they mean.
+//! Builds transaction conditions.
 
 use crate::bytes::all_with_prefix;
 use crate::{IntoBytes, LeaseId};
@@ -6,7 +6,7 @@ use ::bytes::Bytes;
 use cetera_proto::etcdserverpb;
 use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
-/// A condition of a transaction.
+/// A condition of a [`Txn`](crate::Txn).
 ///
 /// ```
 /// use cetera_etcd::Compare;
@@ -19,50 +19,50 @@ use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUn
 pub struct Compare(pub(crate) etcdserverpb::Compare);
 
 impl Compare {
-    /// The revision at which a key was created; 0 if there is none.
+    /// Compares the revision at which a key was created, which is 0 for a missing key.
     pub fn create_revision(key: impl IntoBytes) -> Comparable<i64> {
         Comparable::new(key, CompareTarget::Create, TargetUnion::CreateRevision)
     }
-    /// The revision of a key's last write; 0 if there is none.
+    /// Compares the revision at which a key was last modified, which is 0 for a missing key.
     pub fn mod_revision(key: impl IntoBytes) -> Comparable<i64> {
         Comparable::new(key, CompareTarget::Mod, TargetUnion::ModRevision)
     }
-    /// How often a key was written since it was created; 0 if there is none.
+    /// Compares the number of writes since a key was created, which is 0 for a missing key.
     pub fn version(key: impl IntoBytes) -> Comparable<i64> {
         Comparable::new(key, CompareTarget::Version, TargetUnion::Version)
     }
-    /// The lease of a key.
+    /// Compares the lease attached to a key.
     pub fn lease(key: impl IntoBytes) -> Comparable<LeaseId> {
         Comparable::new(key, CompareTarget::Lease, |id: LeaseId| TargetUnion::Lease(id.get()))
     }
-    /// The value of a key. Never holds where there is no key.
+    /// Compares the value of a key. The condition is always false for a missing key.
     pub fn value(key: impl IntoBytes) -> Comparable<Bytes> {
         Comparable::new(key, CompareTarget::Value, TargetUnion::Value)
     }
-    /// There is such a key.
+    /// Requires that the key exists.
     pub fn exists(key: impl IntoBytes) -> Compare {
         Compare::version(key).gt(0)
     }
-    /// There is no such key.
+    /// Requires that the key does not exist.
     pub fn missing(key: impl IntoBytes) -> Compare {
         Compare::version(key).eq(0)
     }
 
-    /// Holds if it does for every key from the key to before `end`.
+    /// Applies the condition to every key in the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Compare {
         self.0.range_end = end.into_bytes();
         self
     }
-    /// Holds if it does for every key that starts with the key.
+    /// Applies the condition to every key that starts with the given key.
     pub fn prefix(mut self) -> Compare {
         all_with_prefix(&mut self.0.key, &mut self.0.range_end);
         self
     }
 }
 
-/// One side of a condition: say how it compares with what.
+/// The left-hand side of a condition. Call `eq`, `ne`, `gt` or `lt` to get a [`Compare`].
 #[derive(Debug)]
-#[must_use = "compare it with something"]
+#[must_use = "call `eq`, `ne`, `gt` or `lt` to build a condition"]
 pub struct Comparable<T> {
     key: Bytes,
     target: CompareTarget,
@@ -88,19 +88,19 @@ impl<T> Comparable<T> {
 macro_rules! comparisons {
     ($held:ty, $given:ty, $take:expr) => {
         impl Comparable<$held> {
-            /// Equals this.
+            /// Requires that the field equals `value`.
             pub fn eq(self, value: $given) -> Compare {
                 self.with(CompareResult::Equal, $take(value))
             }
-            /// Does not equal this.
+            /// Requires that the field does not equal `value`.
             pub fn ne(self, value: $given) -> Compare {
                 self.with(CompareResult::NotEqual, $take(value))
             }
-            /// Is greater than this.
+            /// Requires that the field is greater than `value`.
             pub fn gt(self, value: $given) -> Compare {
                 self.with(CompareResult::Greater, $take(value))
             }
-            /// Is less than this.
+            /// Requires that the field is less than `value`.
             pub fn lt(self, value: $given) -> Compare {
                 self.with(CompareResult::Less, $take(value))
             }
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_says_what_it_means() {
+    fn conditions_map_to_protobuf() {
         let Compare(c) = Compare::create_revision("a").gt(7);
         assert_eq!((c.result(), c.target()), (CompareResult::Greater, CompareTarget::Create));
         assert_eq!((&c.key[..], c.target_union), (&b"a"[..], Some(TargetUnion::CreateRevision(7))));

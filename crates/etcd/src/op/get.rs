@@ -1,14 +1,14 @@
-//! Reads.
+//! Defines the get operation.
 
 use crate::IntoBytes;
 use crate::bytes::{all_from, all_with_prefix};
 use cetera_proto::etcdserverpb::RangeRequest;
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 
-/// Reads a key or a range of keys. Linearizable unless told otherwise.
+/// An operation that reads a key or a range of keys. Reads are linearizable by default.
 ///
-/// [`Client::get`](crate::Client::get) makes one to await, [`Get::new`] one for a [`Txn`](crate::Txn) or for
-/// [`Client::execute`](crate::Client::execute). Both have the same options:
+/// [`Client::get`](crate::Client::get) returns one that can be awaited. [`Get::new`] creates one for a
+/// [`Txn`](crate::Txn) or [`Client::execute`](crate::Client::execute). Both have the same options.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -23,7 +23,7 @@ pub struct Get<C = ()> {
 }
 
 impl Get {
-    /// One key, as it is now.
+    /// Creates an operation that reads the current value of `key`.
     pub fn new(key: impl IntoBytes) -> Get {
         Get::of((), key)
     }
@@ -33,67 +33,67 @@ impl<C> Get<C> {
     pub(crate) fn of(client: C, key: impl IntoBytes) -> Get<C> {
         Get { request: RangeRequest { key: key.into_bytes(), ..Default::default() }, client }
     }
-    /// All keys from this one to before `end`.
+    /// Reads the keys in the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Self {
         self.request.range_end = end.into_bytes();
         self
     }
-    /// All keys that start with the key.
+    /// Reads all keys that start with the given key.
     pub fn prefix(mut self) -> Self {
         all_with_prefix(&mut self.request.key, &mut self.request.range_end);
         self
     }
-    /// The key and all after it.
+    /// Reads all keys greater than or equal to the given key.
     pub fn from_key(mut self) -> Self {
         all_from(&mut self.request.key, &mut self.request.range_end);
         self
     }
-    /// At most so many keys; 0 means all.
+    /// Returns at most `limit` keys. 0 means no limit.
     pub fn limit(mut self, limit: i64) -> Self {
         self.request.limit = limit;
         self
     }
-    /// As of this revision; 0 means now.
+    /// Reads the keys as of `revision`. 0 means the current revision.
     pub fn revision(mut self, revision: i64) -> Self {
         self.request.revision = revision;
         self
     }
-    /// From the member asked, which may lag behind; needs no majority.
+    /// Reads from the local state of one member. This works without a quorum, but the result may be stale.
     pub fn serializable(mut self) -> Self {
         self.request.serializable = true;
         self
     }
-    /// Without values.
+    /// Omits the values.
     pub fn keys_only(mut self) -> Self {
         self.request.keys_only = true;
         self
     }
-    /// Only how many there are.
+    /// Returns only the number of keys.
     pub fn count_only(mut self) -> Self {
         self.request.count_only = true;
         self
     }
-    /// Ordered by key, which is how they come anyway: for [`Get::descending`].
+    /// Sorts by key. This is the default order, so it is mainly useful with [`Get::descending`].
     pub fn sort_by_key(self) -> Self {
         self.sort_by(SortTarget::Key)
     }
-    /// Ordered by how often they were written.
+    /// Sorts by version.
     pub fn sort_by_version(self) -> Self {
         self.sort_by(SortTarget::Version)
     }
-    /// Ordered by when they were created.
+    /// Sorts by creation revision.
     pub fn sort_by_create_revision(self) -> Self {
         self.sort_by(SortTarget::Create)
     }
-    /// Ordered by when they were last written.
+    /// Sorts by modification revision.
     pub fn sort_by_mod_revision(self) -> Self {
         self.sort_by(SortTarget::Mod)
     }
-    /// Ordered by value.
+    /// Sorts by value.
     pub fn sort_by_value(self) -> Self {
         self.sort_by(SortTarget::Value)
     }
-    /// The largest first.
+    /// Sorts in descending order.
     pub fn descending(mut self) -> Self {
         self.request.sort_order = SortOrder::Descend as i32;
         self
@@ -105,47 +105,47 @@ impl<C> Get<C> {
         }
         self
     }
-    /// Only keys last written at this revision or later.
+    /// Returns only keys that were last modified at or after `revision`.
     pub fn min_mod_revision(mut self, revision: i64) -> Self {
         self.request.min_mod_revision = revision;
         self
     }
-    /// Only keys last written at this revision or before.
+    /// Returns only keys that were last modified at or before `revision`.
     pub fn max_mod_revision(mut self, revision: i64) -> Self {
         self.request.max_mod_revision = revision;
         self
     }
-    /// Only keys created at this revision or later.
+    /// Returns only keys that were created at or after `revision`.
     pub fn min_create_revision(mut self, revision: i64) -> Self {
         self.request.min_create_revision = revision;
         self
     }
-    /// Only keys created at this revision or before.
+    /// Returns only keys that were created at or before `revision`.
     pub fn max_create_revision(mut self, revision: i64) -> Self {
         self.request.max_create_revision = revision;
         self
     }
-    /// Of the keys that start with the key, the one created first.
+    /// Treats the key as a prefix and returns the oldest key under it.
     pub fn first_created(self) -> Self {
         self.prefix().sort_by_create_revision().limit(1)
     }
-    /// Of the keys that start with the key, the one created last.
+    /// Treats the key as a prefix and returns the newest key under it.
     pub fn last_created(self) -> Self {
         self.prefix().sort_by_create_revision().descending().limit(1)
     }
-    /// Of the keys that start with the key, the one written longest ago.
+    /// Treats the key as a prefix and returns the least recently modified key under it.
     pub fn first_modified(self) -> Self {
         self.prefix().sort_by_mod_revision().limit(1)
     }
-    /// Of the keys that start with the key, the one written last.
+    /// Treats the key as a prefix and returns the most recently modified key under it.
     pub fn last_modified(self) -> Self {
         self.prefix().sort_by_mod_revision().descending().limit(1)
     }
-    /// The first key that starts with the key.
+    /// Treats the key as a prefix and returns the lexicographically first key under it.
     pub fn first_key(self) -> Self {
         self.prefix().sort_by_key().limit(1)
     }
-    /// The last key that starts with the key.
+    /// Treats the key as a prefix and returns the lexicographically last key under it.
     pub fn last_key(self) -> Self {
         self.prefix().sort_by_key().descending().limit(1)
     }

@@ -1,19 +1,19 @@
-//! Writes.
+//! Defines the put operation.
 
 use crate::{IntoBytes, LeaseId};
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::PutRequest;
 
-/// Writes a key.
+/// An operation that writes a key.
 ///
-/// [`Client::put`](crate::Client::put) makes one to await, [`Put::new`] one for a [`Txn`](crate::Txn) or for
-/// [`Client::execute`](crate::Client::execute). Both have the same options:
+/// [`Client::put`](crate::Client::put) returns one that can be awaited. [`Put::new`] creates one for a
+/// [`Txn`](crate::Txn) or [`Client::execute`](crate::Client::execute). Both have the same options.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
 /// let put = client.put("greeting", "hello").prev_kv().await?;
 /// if let Some(before) = put.previous {
-///     println!("it was {}", before.value_str());
+///     println!("previous value: {}", before.value_str());
 /// }
 /// # }
 /// ```
@@ -24,7 +24,7 @@ pub struct Put<C = ()> {
 }
 
 impl Put {
-    /// This value under this key.
+    /// Creates an operation that sets `key` to `value`.
     pub fn new(key: impl IntoBytes, value: impl IntoBytes) -> Put {
         Put::of((), key, value)
     }
@@ -34,23 +34,24 @@ impl<C> Put<C> {
     pub(crate) fn of(client: C, key: impl IntoBytes, value: impl IntoBytes) -> Put<C> {
         Put { request: PutRequest { key: key.into_bytes(), value: value.into_bytes(), ..Default::default() }, client }
     }
-    /// Lives as long as this lease: give a `&Lease` or its id.
+    /// Attaches the key to a lease, so that it is deleted when the lease ends. Pass a `&Lease`, a `&Session` or a lease
+    /// ID.
     pub fn lease(mut self, lease: impl Into<LeaseId>) -> Self {
         self.request.lease = lease.into().get();
         self
     }
-    /// Answers with what was there before.
+    /// Includes the previous key-value pair in the response.
     pub fn prev_kv(mut self) -> Self {
         self.request.prev_kv = true;
         self
     }
-    /// Keeps the value that is there, whatever was given here; the key must exist.
+    /// Keeps the current value and ignores the given one. The key must exist.
     pub fn ignore_value(mut self) -> Self {
         self.request.ignore_value = true;
         self.request.value = Bytes::new();
         self
     }
-    /// Keeps the lease that is there; the key must exist.
+    /// Keeps the current lease. The key must exist.
     pub fn ignore_lease(mut self) -> Self {
         self.request.ignore_lease = true;
         self

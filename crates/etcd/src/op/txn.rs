@@ -1,13 +1,16 @@
-//! Transactions.
+//! Defines the transaction operation.
 
 use super::{Compare, Op};
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 
-/// If all conditions hold some operations, else others; all at one revision.
+/// An atomic if-then-else transaction.
 ///
-/// [`Client::txn`](crate::Client::txn) makes one to await, [`Txn::new`] one for another transaction or for
-/// [`Client::execute`](crate::Client::execute). This one changes a key unless somebody else has changed it meanwhile:
+/// If all conditions are true, the `then` operations run; otherwise the `or_else` operations run. All writes share one
+/// revision.
+///
+/// [`Client::txn`](crate::Client::txn) returns one that can be awaited. [`Txn::new`] creates one for nesting or for
+/// [`Client::execute`](crate::Client::execute). This example performs a compare-and-swap:
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -17,18 +20,18 @@ use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 /// let read_at = found.first().map_or(0, |config| config.mod_revision);
 /// let untouched = Compare::mod_revision("config").eq(read_at);
 /// let written = client.txn().when(untouched).then(Put::new("config", "on")).await?;
-/// println!("{}", if written.succeeded { "written" } else { "somebody was faster" });
+/// println!("{}", if written.succeeded { "written" } else { "conflict" });
 /// # }
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
-#[must_use = "await it, or give it to `execute`"]
+#[must_use = "transactions do nothing unless awaited or passed to `execute`"]
 pub struct Txn<C = ()> {
     pub(crate) request: TxnRequest,
     pub(crate) client: C,
 }
 
 impl Txn {
-    /// Without conditions, which holds, and without operations.
+    /// Creates an empty transaction. A transaction without conditions always succeeds.
     pub fn new() -> Txn {
         Txn::default()
     }
@@ -43,34 +46,34 @@ impl<C> Txn<C> {
         self.request.compare.push(compare.0);
         self
     }
-    /// Adds conditions.
+    /// Adds several conditions.
     pub fn when_all(mut self, compares: impl IntoIterator<Item = Compare>) -> Self {
         self.request.compare.extend(compares.into_iter().map(|c| c.0));
         self
     }
-    /// Adds an operation for when all conditions hold.
+    /// Adds an operation that runs if all conditions are true.
     pub fn then(mut self, op: impl Into<Op>) -> Self {
         self.request.success.push(op.into().into());
         self
     }
-    /// Adds operations for when all conditions hold.
+    /// Adds several operations that run if all conditions are true.
     pub fn then_all<O: Into<Op>>(mut self, ops: impl IntoIterator<Item = O>) -> Self {
         self.request.success.extend(ops.into_iter().map(|op| RequestOp::from(op.into())));
         self
     }
-    /// Adds an operation for when they do not.
+    /// Adds an operation that runs if any condition is false.
     pub fn or_else(mut self, op: impl Into<Op>) -> Self {
         self.request.failure.push(op.into().into());
         self
     }
-    /// Adds operations for when they do not.
+    /// Adds several operations that run if any condition is false.
     pub fn or_else_all<O: Into<Op>>(mut self, ops: impl IntoIterator<Item = O>) -> Self {
         self.request.failure.extend(ops.into_iter().map(|op| RequestOp::from(op.into())));
         self
     }
 }
 
-/// True if nothing in it writes, so that it may be repeated.
+/// Returns `true` if the transaction contains no writes, which makes it safe to retry.
 pub(crate) fn is_read_only(txn: &TxnRequest) -> bool {
     let reads = |op: &RequestOp| match &op.request {
         Some(Request::RequestRange(_)) => true,

@@ -1,7 +1,7 @@
-//! Keys one by one, sent by the server in one go.
+//! Streams the keys of a range one at a time.
 
 use super::pages::Reader;
-use crate::stream::{Source, Steps, awaited};
+use crate::stream::{Source, SourceStream, awaited};
 use crate::transport::stream::Receiver;
 use crate::{Client, Code, Error, Get, GetResponse, KeyValue, Status};
 use cetera_proto::etcdserverpb::RangeStreamResponse;
@@ -11,12 +11,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::{fmt, vec};
 
-/// Keys that are asked for one page at a time: at first, and where the server does not stream.
+/// The size of the first page, and of every page if the server does not support RangeStream.
 const PAGE_SIZE: i64 = 1000;
 
 impl Get<Client> {
-    /// Reads the keys one by one, however many there are, all as of one revision. etcd 3.7 sends them in one go; other
-    /// servers are asked for pages.
+    /// Returns a stream of the keys in the range, all from the same revision.
+    ///
+    /// This uses the RangeStream RPC of etcd 3.7 and falls back to pagination on servers without it.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -25,31 +26,32 @@ impl Get<Client> {
     /// while let Some(job) = jobs.try_next().await? {
     ///     println!("{}", job.key_str());
     /// }
-    /// println!("so it was at revision {}", jobs.revision());
+    /// println!("read at revision {}", jobs.revision());
     /// # }
     /// ```
     ///
     /// # Errors
-    /// As [`Get::pages`].
+    ///
+    /// See [`Get::pages`].
     pub fn stream(self) -> KeyValues {
         let Get { request, client } = self;
         let revision = request.revision;
-        // What layers do they do to operations.
+        // Layers only intercept operations, so a layered client must paginate.
         let sending = if client.scope.layer.is_some() { Sending::Pages } else { Sending::NotYet };
         let source = Chunks { reader: Reader::new(client, request, PAGE_SIZE), sending };
-        KeyValues { steps: Steps::Idle(source), chunk: Vec::new().into_iter(), revision }
+        KeyValues { source: SourceStream::Idle(source), chunk: Vec::new().into_iter(), revision }
     }
 }
 
-/// A `Stream` of keys: see [`Get::stream`].
+/// A [`Stream`] of key-value pairs, created by [`Get::stream`].
 pub struct KeyValues {
-    steps: Steps<Chunks>,
+    source: SourceStream<Chunks>,
     chunk: vec::IntoIter<KeyValue>,
     revision: i64,
 }
 
 impl KeyValues {
-    /// The revision at which they are read; 0 before the first key, unless it was given.
+    /// Returns the revision of the read. Unless one was requested, this is 0 until the first key arrives.
     pub fn revision(&self) -> i64 {
         self.revision
     }
@@ -64,7 +66,7 @@ impl Stream for KeyValues {
             if let Some(kv) = self.chunk.next() {
                 return Poll::Ready(Some(Ok(kv)));
             }
-            match ready!(self.steps.poll(cx)) {
+            match ready!(self.source.poll(cx)) {
                 Some(Ok(chunk)) => {
                     self.revision = chunk.header.revision;
                     self.chunk = chunk.kvs.into_iter();
@@ -82,8 +84,7 @@ impl fmt::Debug for KeyValues {
     }
 }
 
-/// A first page, which fixes the revision, and the rest as the server sends it. A broken stream is opened again behind the
-/// last key that came.
+/// Reads one page to fix the revision, then streams the rest. A failed stream resumes after the last key received.
 struct Chunks {
     reader: Reader,
     sending: Sending,
@@ -92,7 +93,7 @@ struct Chunks {
 enum Sending {
     NotYet,
     Stream(Receiver<RangeStreamResponse>),
-    /// The server does not, or not this.
+    /// RangeStream is unsupported or cannot be used for this read.
     Pages,
 }
 
@@ -101,17 +102,17 @@ impl Source for Chunks {
     async fn next(&mut self) -> Result<Option<GetResponse>, Error> {
         while !self.reader.is_done {
             match &mut self.sending {
-                Sending::Stream(answers) => match answers.message().await {
-                    Ok(Some(answer)) => return Ok(Some(self.take(answer))),
+                Sending::Stream(responses) => match responses.message().await {
+                    Ok(Some(response)) => return Ok(Some(self.take(response))),
                     Ok(None) => self.reader.is_done = true,
                     Err(status) if status.is_transient() => self.sending = Sending::NotYet,
                     Err(status) => return Err(status.into()),
                 },
-                Sending::NotYet if self.reader.has_begun() => match self.open().await {
+                Sending::NotYet if self.reader.has_started() => match self.open().await {
                     Ok(first) => return Ok(Some(self.take(first))),
                     Err(status) if status.code == Code::Unimplemented => self.sending = Sending::Pages,
                     Err(status) => match Error::from(status) {
-                        Error::FutureRevision if self.reader.asked_laggard() => {}
+                        Error::FutureRevision if self.reader.retry_linearizable() => {}
                         error => return Err(error),
                     },
                 },
@@ -126,17 +127,17 @@ impl Chunks {
     async fn open(&mut self) -> Result<RangeStreamResponse, Status> {
         let Reader { client, request, .. } = &self.reader;
         let mut request = request.clone();
-        let entered = client.scope.namespace.enter(&mut request.key, &mut request.range_end);
-        entered.expect("behind the first page there is a key");
-        let (first, answers) = client.ask_stream(MethodId::RangeStream, &request).await?;
-        self.sending = Sending::Stream(answers);
+        let entered = client.scope.namespace.prefix_range(&mut request.key, &mut request.range_end);
+        entered.expect("the key is not empty after the first page");
+        let (first, responses) = client.request_stream(MethodId::RangeStream, &request).await?;
+        self.sending = Sending::Stream(responses);
         Ok(first)
     }
 
-    fn take(&mut self, answer: RangeStreamResponse) -> GetResponse {
-        let mut chunk = GetResponse::from(answer.range_response.unwrap_or_default());
+    fn take(&mut self, response: RangeStreamResponse) -> GetResponse {
+        let mut chunk = GetResponse::from(response.range_response.unwrap_or_default());
         chunk.header.revision = self.reader.request.revision;
-        chunk.kvs.iter_mut().for_each(|kv| self.reader.client.scope.namespace.leave_kv(kv));
+        chunk.kvs.iter_mut().for_each(|kv| self.reader.client.scope.namespace.strip_kv(kv));
         self.reader.skip(&chunk.kvs);
         chunk
     }

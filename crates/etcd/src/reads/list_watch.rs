@@ -1,4 +1,4 @@
-//! All keys, and then whatever changes: what a local copy is kept from.
+//! Lists a prefix and then watches it, which is enough to maintain a local copy.
 
 use crate::stream::awaited;
 use crate::watch::Watcher;
@@ -13,25 +13,26 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tracing::debug;
 
-/// Keys that are asked for at a time.
+/// The number of keys per page of the listing.
 const PAGE_SIZE: i64 = 1000;
-/// Pause before a listing that failed is tried again.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The delay before retrying a failed listing.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// What happened to the keys of a [`ListWatch`].
+/// An update from a [`ListWatch`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Change {
-    /// These are all keys that there are. What is not among them is gone. It comes first, and again when the cluster has
-    /// forgotten what changed while it could not be reached.
+    /// The complete set of keys, which replaces any earlier state.
+    ///
+    /// This is the first item. It is sent again if events were compacted before the watch received them.
     All(GetResponse),
-    /// One was written.
+    /// A key was written.
     Put(KeyValue),
-    /// One was deleted, at the revision `mod_revision`.
+    /// A key was deleted. `mod_revision` is the revision of the delete.
     Delete(KeyValue),
 }
 
 impl Change {
-    /// Brings a copy up to date.
+    /// Applies the change to a local copy.
     pub fn apply(self, copy: &mut BTreeMap<Bytes, KeyValue>) {
         match self {
             Change::All(found) => *copy = found.into_iter().map(|kv| (kv.key.clone(), kv)).collect(),
@@ -51,10 +52,10 @@ impl From<Event> for Change {
 }
 
 impl Client {
-    /// Tells of all keys that start with `prefix`, and then of each change from that very revision on: nothing is missed
-    /// in between, and nothing comes twice.
+    /// Returns a stream of all keys that start with `prefix`, followed by each later change, without gaps or
+    /// duplicates.
     ///
-    /// A broken connection is no end. If the cluster has meanwhile forgotten what changed, all keys come anew.
+    /// The stream survives lost connections. If the events that it missed were compacted, it lists all keys again.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -77,7 +78,7 @@ impl Client {
     }
 }
 
-/// A `Stream` of changes: see [`Client::list_watch`].
+/// A [`Stream`] of changes, created by [`Client::list_watch`].
 pub struct ListWatch {
     client: Client,
     prefix: Bytes,
@@ -89,15 +90,15 @@ type Listing = Pin<Box<dyn Future<Output = Result<(GetResponse, Watcher), Error>
 enum State {
     Listing(Listing),
     Watching(Watcher),
-    Over,
+    Done,
 }
 
 impl ListWatch {
-    /// All changes up to this revision were taken; 0 before the first.
+    /// Returns the revision up to which all changes have been delivered, or 0 while no watch is running.
     pub fn revision(&self) -> i64 {
         match &self.state {
             State::Watching(watcher) => watcher.revision(),
-            State::Listing(_) | State::Over => 0,
+            State::Listing(_) | State::Done => 0,
         }
     }
 }
@@ -109,7 +110,7 @@ impl Stream for ListWatch {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             let error = match &mut self.state {
-                State::Over => return Poll::Ready(None),
+                State::Done => return Poll::Ready(None),
                 State::Listing(listing) => match ready!(listing.as_mut().poll(cx)) {
                     Ok((found, watcher)) => {
                         self.state = State::Watching(watcher);
@@ -120,18 +121,18 @@ impl Stream for ListWatch {
                 State::Watching(watcher) => match ready!(Pin::new(watcher).poll_next(cx)) {
                     Some(Ok(event)) => return Poll::Ready(Some(Ok(event.into()))),
                     Some(Err(Error::Compacted { .. })) => {
-                        debug!("what changed is forgotten already: all keys are read anew");
+                        debug!("watch revision was compacted; reloading all keys");
                         self.state = State::Listing(Box::pin(list_again(self.client.clone(), self.prefix.clone())));
                         continue;
                     }
                     Some(Err(error)) => error,
                     None => {
-                        self.state = State::Over;
+                        self.state = State::Done;
                         continue;
                     }
                 },
             };
-            self.state = State::Over;
+            self.state = State::Done;
             return Poll::Ready(Some(Err(error)));
         }
     }
@@ -143,15 +144,15 @@ impl fmt::Debug for ListWatch {
     }
 }
 
-/// All keys, and a watch that begins behind them.
+/// Lists the keys and starts a watch at the next revision.
 pub(crate) async fn list(client: &Client, prefix: &Bytes) -> Result<(GetResponse, Watcher), Error> {
     let mut found = match in_pages(client, prefix).await {
-        // History is forgotten faster than the pages come: one answer cannot be overtaken.
+        // Compaction overtook the pagination. A single request cannot be overtaken.
         Err(Error::Compacted { .. }) => client.get(prefix).prefix().await?,
         found => found?,
     };
     loop {
-        // A quiet watch must know how far it is too, or the revision that it would go on from is forgotten.
+        // Progress notifications keep an idle watch's resume revision ahead of compaction.
         let watch = client.watch(prefix).prefix().from_revision(found.revision() + 1).progress_notify();
         match watch.await {
             Ok(watcher) => return Ok((found, watcher)),
@@ -172,13 +173,13 @@ async fn in_pages(client: &Client, prefix: &Bytes) -> Result<GetResponse, Error>
     Ok(found)
 }
 
-/// The same for who had a listing once: goes on until the cluster can be reached again, as a watch does.
+/// Lists the keys again, retrying transient errors indefinitely as an established watch does.
 async fn list_again(client: Client, prefix: Bytes) -> Result<(GetResponse, Watcher), Error> {
     loop {
         match list(&client, &prefix).await {
-            Err(error) if error.is_transient() => debug!(%error, "the keys cannot be read anew yet"),
+            Err(error) if error.is_transient() => debug!(%error, "failed to reload the keys; retrying"),
             listed => return listed,
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }

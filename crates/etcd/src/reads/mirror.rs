@@ -1,15 +1,16 @@
-//! Copying keys to somewhere else: first as they are at one revision, then what changes.
+//! Supports replicating a prefix: a consistent base copy followed by a stream of updates.
 
 use super::pages::Pages;
 use crate::{Client, Error, IntoBytes, Watch};
 use ::bytes::Bytes;
 
-/// Keys that a page of the base has at most.
+/// The number of keys per page of the base copy.
 const PAGE_SIZE: i64 = 1000;
 
 impl Client {
-    /// Prepares to copy all keys that start with `prefix`, as they are now, and what changes from then on. Who wants to know
-    /// them here has it easier with [`Client::list_watch`] or [`Client::cache`].
+    /// Prepares to replicate the keys that start with `prefix`, beginning at the current revision.
+    ///
+    /// For an in-memory copy, [`Client::list_watch`] or [`Client::cache`] is simpler.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -42,13 +43,13 @@ impl Client {
         Ok(self.mirror_from(prefix, now.revision()))
     }
 
-    /// The same, as the keys were at this revision: for a copy that was interrupted.
+    /// Works like [`Client::mirror`], but begins at `revision`. Use this to resume an interrupted copy.
     pub fn mirror_from(&self, prefix: impl IntoBytes, revision: i64) -> Mirror {
         Mirror { client: self.clone(), prefix: prefix.into_bytes(), revision }
     }
 }
 
-/// Keys to copy: see [`Client::mirror`].
+/// The source of a replication, created by [`Client::mirror`].
 #[derive(Clone, Debug)]
 pub struct Mirror {
     client: Client,
@@ -57,23 +58,25 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// The revision that the base is as of.
+    /// Returns the revision of the base copy.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// The keys, in pages.
+    /// Returns the keys at the base revision, in pages.
     ///
     /// # Errors
-    /// [`Error::Compacted`] if the revision is forgotten: begin again.
+    ///
+    /// The stream fails with [`Error::Compacted`] if the revision was compacted. Start over with a new mirror.
     pub fn base(&self) -> Pages {
         self.client.get(&self.prefix).prefix().revision(self.revision).pages(PAGE_SIZE)
     }
 
-    /// What changed after the base. Await it to begin.
+    /// Returns a watch for the changes after the base revision. Await it to start watching.
     ///
     /// # Errors
-    /// As [`Mirror::base`].
+    ///
+    /// See [`Mirror::base`].
     pub fn updates(&self) -> Watch {
         self.client.watch(&self.prefix).prefix().from_revision(self.revision + 1)
     }

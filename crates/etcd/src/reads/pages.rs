@@ -1,7 +1,7 @@
-//! Pages of keys, all of one revision.
+//! Paginates a range at a fixed revision.
 
 use crate::bytes::OPEN;
-use crate::stream::{Source, Steps, awaited};
+use crate::stream::{Source, SourceStream, awaited};
 use crate::{Client, Error, Get, GetResponse, KeyValue};
 use ::bytes::{Bytes, BytesMut};
 use cetera_proto::etcdserverpb::RangeRequest;
@@ -12,8 +12,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 impl Get<Client> {
-    /// Reads the keys in pages of at most `size`, all as of one revision: that of the first page, unless
-    /// [`Get::revision`] says another. Each page names it as its own.
+    /// Returns a stream of pages with at most `size` keys each.
+    ///
+    /// All pages are read at the revision of the first page, or at [`Get::revision`] if it is set. Each page reports
+    /// that revision.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -26,17 +28,18 @@ impl Get<Client> {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Compacted`] if the revision is forgotten meanwhile: begin again. [`Error::Invalid`] if the keys are to be
-    /// sorted by something else than themselves.
+    ///
+    /// The stream fails with [`Error::Compacted`] if the revision is compacted during the read; start over in that
+    /// case. It fails with [`Error::Invalid`] if the read is sorted by anything other than the key.
     pub fn pages(self, size: i64) -> Pages {
         let Get { request, client } = self;
-        Pages { steps: Steps::Idle(Reader::new(client, request, size)) }
+        Pages { source: SourceStream::Idle(Reader::new(client, request, size)) }
     }
 }
 
-/// A `Stream` of pages: see [`Get::pages`].
+/// A [`Stream`] of pages, created by [`Get::pages`].
 pub struct Pages {
-    steps: Steps<Reader>,
+    source: SourceStream<Reader>,
 }
 
 awaited!(Pages, GetResponse, "page");
@@ -44,7 +47,7 @@ awaited!(Pages, GetResponse, "page");
 impl Stream for Pages {
     type Item = Result<GetResponse, Error>;
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.steps.poll(cx)
+        self.source.poll(cx)
     }
 }
 
@@ -54,13 +57,13 @@ impl fmt::Debug for Pages {
     }
 }
 
-/// Reads page by page.
+/// The state of a paginated read.
 pub(crate) struct Reader {
     pub(crate) client: Client,
-    /// What is left to read. Its limit is that of all pages together.
+    /// The remaining range. Its limit applies to all remaining pages together.
     pub(crate) request: RangeRequest,
     size: i64,
-    /// How many keys there are in all; None before the first page.
+    /// The total number of keys, or `None` before the first page.
     count: Option<i64>,
     pub(crate) is_done: bool,
 }
@@ -70,18 +73,18 @@ impl Reader {
         Reader { client, request, size: size.max(1), count: None, is_done: false }
     }
 
-    /// True behind the first page.
-    pub(crate) fn has_begun(&self) -> bool {
+    /// Returns `true` once the first page has been read.
+    pub(crate) fn has_started(&self) -> bool {
         self.count.is_some()
     }
 
-    /// After a member did not know the revision: true if it lags behind the one that gave the first page, and the rest is
-    /// now read so that it cannot.
-    pub(crate) fn asked_laggard(&mut self) -> bool {
-        self.has_begun() && std::mem::take(&mut self.request.serializable)
+    /// Switches to linearizable reads after a member that is behind rejected the revision. Returns `true` if the caller
+    /// should retry.
+    pub(crate) fn retry_linearizable(&mut self) -> bool {
+        self.has_started() && std::mem::take(&mut self.request.serializable)
     }
 
-    /// Notes what was read. The rest begins behind it.
+    /// Records a page and moves the range past it.
     fn advance(&mut self, page: &mut GetResponse) {
         if self.request.revision == 0 {
             self.request.revision = page.header.revision;
@@ -93,7 +96,7 @@ impl Reader {
         page.more &= !self.is_done;
     }
 
-    /// What is left begins behind these.
+    /// Moves the range past `taken`.
     pub(crate) fn skip(&mut self, taken: &[KeyValue]) {
         if self.request.limit > 0 {
             self.request.limit -= taken.len() as i64;
@@ -116,7 +119,7 @@ impl Source for Reader {
             return Ok(None);
         }
         if self.request.sort_target != SortTarget::Key as i32 {
-            return Err(Error::Invalid("pages come in the order of their keys, and in no other".to_string()));
+            return Err(Error::Invalid("paginated reads can only be sorted by key".to_string()));
         }
         loop {
             let limit = if self.request.limit > 0 { self.request.limit.min(self.size) } else { self.size };
@@ -126,14 +129,14 @@ impl Source for Reader {
                     self.advance(&mut page);
                     return Ok(Some(page));
                 }
-                Err(Error::FutureRevision) if self.asked_laggard() => {}
+                Err(Error::FutureRevision) if self.retry_linearizable() => {}
                 Err(error) => return Err(error),
             }
         }
     }
 }
 
-/// The key that comes first after `key`.
+/// Returns the smallest key greater than `key`.
 fn next_key(key: &Bytes) -> Bytes {
     let mut next = BytesMut::with_capacity(key.len() + 1);
     next.extend_from_slice(key);

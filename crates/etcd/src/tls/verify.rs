@@ -1,4 +1,4 @@
-//! Whose certificate is good.
+//! Verifies server certificates.
 
 use std::sync::Arc;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -8,22 +8,22 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Certificates of trusted authorities, and these authorities' own: who makes one certificate for everything, as
-/// `openssl req -x509` does, names it as the authority too. Go takes that, and so do we.
+/// Accepts certificates issued by a trusted CA and, like Go, the configured CA certificates themselves. The latter
+/// supports a single self-signed certificate from `openssl req -x509`.
 #[derive(Debug)]
 pub(super) struct Trusted {
-    authorities: Arc<WebPkiServerVerifier>,
-    given: Vec<CertificateDer<'static>>,
+    cas: Arc<WebPkiServerVerifier>,
+    configured: Vec<CertificateDer<'static>>,
 }
 
 impl Trusted {
     pub(super) fn new(
         roots: RootCertStore,
-        given: Vec<CertificateDer<'static>>,
+        configured: Vec<CertificateDer<'static>>,
         provider: Arc<CryptoProvider>,
     ) -> Result<Trusted, String> {
-        let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
-        Ok(Trusted { authorities: authorities.map_err(|e| e.to_string())?, given })
+        let cas = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+        Ok(Trusted { cas: cas.map_err(|e| e.to_string())?, configured })
     }
 }
 
@@ -36,11 +36,11 @@ impl ServerCertVerifier for Trusted {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self.authorities.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
-            // Said after the time was found valid, and before anything else is looked at.
-            Err(Error::InvalidCertificate(CertificateError::Other(why)))
-                if why.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
-                    && self.given.iter().any(|given| given == end_entity) =>
+        match self.cas.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
+            // webpki returns this error after checking the validity period but before any other check.
+            Err(Error::InvalidCertificate(CertificateError::Other(reason)))
+                if reason.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
+                    && self.configured.iter().any(|configured| configured == end_entity) =>
             {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
                 Ok(ServerCertVerified::assertion())
@@ -54,7 +54,7 @@ impl ServerCertVerifier for Trusted {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.authorities.verify_tls12_signature(message, cert, dss)
+        self.cas.verify_tls12_signature(message, cert, dss)
     }
     fn verify_tls13_signature(
         &self,
@@ -62,18 +62,18 @@ impl ServerCertVerifier for Trusted {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.authorities.verify_tls13_signature(message, cert, dss)
+        self.cas.verify_tls13_signature(message, cert, dss)
     }
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.authorities.supported_verify_schemes()
+        self.cas.supported_verify_schemes()
     }
 }
 
-/// Checks signatures, but not whose they are.
+/// Accepts any certificate, but still verifies the handshake signatures.
 #[derive(Debug)]
-pub(super) struct Anybody(pub(super) Arc<CryptoProvider>);
+pub(super) struct AcceptAny(pub(super) Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAny {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

@@ -1,8 +1,8 @@
-//! The connections to all endpoints, and whose turn it is.
+//! Maintains a connection to each endpoint and balances requests across them.
 //!
-//! Each endpoint has a task that connects, waits until the connection ends, and connects again, a little later after each
-//! failure. Calls take turns over the connections that stand, so one endpoint that is silent holds up nobody. The tasks
-//! run where the first call was made; if that runtime ends, the next call starts them anew on its own.
+//! Each endpoint has a task that connects and reconnects with backoff. Requests are distributed round-robin over the
+//! established connections, so an unresponsive endpoint does not delay them. The tasks run on the runtime of the first
+//! request. If that runtime shuts down, the next request restarts them on its own runtime.
 
 use super::connection::Connection;
 use super::dial::{Failure, dial};
@@ -16,42 +16,42 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-/// Pause after the first failure to connect; doubles with each, up to the next.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LAST_PAUSE: Duration = Duration::from_secs(1);
+/// The bounds of the exponential backoff for reconnecting.
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Which of the connections that stand a call takes.
+/// Selects one of the established connections.
 #[derive(Copy, Clone, Debug, Default)]
 pub(crate) enum Choice {
-    /// The one whose turn it is.
+    /// The next connection in round-robin order.
     #[default]
     Any,
-    /// Another than this one, if there is another.
+    /// Any connection except this one, unless it is the only one.
     Not(u64),
-    /// This one, as long as it stands.
+    /// This connection, if it is still established.
     This(u64),
 }
 
-/// Connections to endpoints.
+/// The connections to all endpoints.
 #[derive(Debug)]
 pub(crate) struct Balancer {
     config: Arc<Config>,
     slots: Mutex<Vec<Arc<Slot>>>,
-    /// Those that stand.
+    /// The established connections.
     ready: Mutex<Vec<Arc<Connection>>>,
     next: AtomicUsize,
-    /// Counts what happened to connections, for those that wait for one.
+    /// Notifies waiting requests when a connection changes state.
     changes: watch::Sender<u64>,
 }
 
-/// One endpoint.
+/// The state of one endpoint.
 #[derive(Debug)]
 struct Slot {
     endpoint: Endpoint,
     task: Mutex<Option<AbortHandle>>,
-    /// What became of the last attempt, if it failed.
+    /// The error of the last connection attempt, if it failed.
     failure: Mutex<Option<Failure>>,
-    /// Dropped with the slot, which ends its task.
+    /// Dropping this stops the endpoint's task.
     alive: watch::Sender<()>,
 }
 
@@ -62,7 +62,7 @@ impl Slot {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one of these locks; and if it did, what they hold would still be whole.
+    // Ignore poisoning: no code panics under these locks, and the data would stay consistent if it did.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -79,7 +79,7 @@ impl Balancer {
         balancer
     }
 
-    /// The endpoints, as they were given.
+    /// Returns the endpoints, as they were specified.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         lock(&self.slots).iter().map(|slot| slot.endpoint.text.clone()).collect()
     }
@@ -88,7 +88,7 @@ impl Balancer {
         lock(&self.slots).len()
     }
 
-    /// Replaces the endpoints. Connections to those that stay are kept.
+    /// Replaces the endpoints, keeping the connections to those that remain.
     pub(crate) fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
         let mut slots = lock(&self.slots);
         let mut old = std::mem::take(&mut *slots);
@@ -96,57 +96,57 @@ impl Balancer {
             if slots.iter().any(|slot| slot.endpoint.text == endpoint.text) {
                 continue;
             }
-            let kept = old.iter().position(|slot| slot.endpoint == endpoint).map(|at| old.swap_remove(at));
-            slots.push(kept.unwrap_or_else(|| Arc::new(Slot::new(endpoint))));
+            let existing = old.iter().position(|slot| slot.endpoint == endpoint).map(|at| old.swap_remove(at));
+            slots.push(existing.unwrap_or_else(|| Arc::new(Slot::new(endpoint))));
         }
-        let gone = |connection: &Arc<Connection>| old.iter().any(|slot| *slot.endpoint.text == *connection.endpoint);
-        lock(&self.ready).retain(|connection| !gone(connection));
+        let removed = |connection: &Arc<Connection>| old.iter().any(|slot| *slot.endpoint.text == *connection.endpoint);
+        lock(&self.ready).retain(|connection| !removed(connection));
         drop(slots);
         self.changes.send_modify(|count| *count += 1);
     }
 
-    /// The chosen connection, if any stands.
+    /// Returns an established connection, if there is one.
     pub(crate) fn pick(&self, choice: Choice) -> Option<Arc<Connection>> {
         let ready = lock(&self.ready);
         if let Choice::This(id) = choice
-            && let Some(this) = ready.iter().find(|c| c.id == id && !c.is_leaving())
+            && let Some(this) = ready.iter().find(|c| c.id == id && !c.is_draining())
         {
             return Some(Arc::clone(this));
         }
         let first = self.next.fetch_add(1, Ordering::Relaxed);
-        let turn = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
-        let good = |c: &&Arc<Connection>| !c.is_leaving() && !matches!(choice, Choice::Not(id) if id == c.id);
-        let found = (0..ready.len()).map(turn).find(good);
-        found.or_else(|| ready.iter().find(|c| !c.is_leaving())).cloned()
+        let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
+        let good = |c: &&Arc<Connection>| !c.is_draining() && !matches!(choice, Choice::Not(id) if id == c.id);
+        let found = (0..ready.len()).map(nth).find(good);
+        found.or_else(|| ready.iter().find(|c| !c.is_draining())).cloned()
     }
 
-    /// The chosen connection. Waits for one until the time to connect is up, or until it is plain that none will come.
+    /// Returns a connection, waiting until the dial timeout expires or every endpoint has failed permanently.
     pub(crate) async fn connection(self: &Arc<Balancer>, choice: Choice) -> Result<Arc<Connection>, Status> {
         if let Some(connection) = self.pick(choice) {
             if connection.was_idle() {
-                // Its end may have come while nothing ran that could see it: let the runtime look at its socket first, and
-                // then the connection at what the runtime found.
+                // The connection may have closed while the runtime was idle. Yield once so that the runtime polls the
+                // socket, and again so that the connection task sees the result.
                 tokio::task::yield_now().await;
                 tokio::task::yield_now().await;
             }
-            // Another pick would skip an endpoint, with two of them the same one each time.
-            if !connection.is_leaving() {
+            // Picking again would skip an endpoint, and with two endpoints always the same one.
+            if !connection.is_draining() {
                 return Ok(connection);
             }
         }
         let mut changes = self.changes.subscribe();
-        let patience = self.config.patience.map(|patience| Instant::now() + patience);
+        let deadline = self.config.connection_wait.map(|wait| Instant::now() + wait);
         loop {
             self.start();
             changes.mark_unchanged();
             if let Some(connection) = self.pick(choice) {
                 return Ok(connection);
             }
-            if let Some(cause) = self.hopeless() {
+            if let Some(cause) = self.permanent_failures() {
                 return Err(Status::unreachable(cause));
             }
             let changed = changes.changed();
-            let waited = match patience {
+            let waited = match deadline {
                 Some(until) => tokio::time::timeout_at(until, changed).await.is_ok(),
                 None => changed.await.is_ok(),
             };
@@ -156,26 +156,26 @@ impl Balancer {
         }
     }
 
-    /// What became of the last attempt at each endpoint.
+    /// Describes the last connection error of each endpoint.
     pub(crate) fn failures(&self) -> String {
         let failures: Vec<String> = lock(&self.slots)
             .iter()
             .map(|slot| {
-                let cause = lock(&slot.failure).as_ref().map_or("no answer".to_string(), |f| f.cause.clone());
+                let cause = lock(&slot.failure).as_ref().map_or("no response".to_string(), |f| f.cause.clone());
                 format!("{}: {cause}", slot.endpoint.text)
             })
             .collect();
-        if failures.is_empty() { "there are no endpoints".to_string() } else { failures.join("; ") }
+        if failures.is_empty() { "no endpoints are configured".to_string() } else { failures.join("; ") }
     }
 
-    /// The causes, if every endpoint failed for one that stays.
-    fn hopeless(&self) -> Option<String> {
-        let lasting = |slot: &Arc<Slot>| lock(&slot.failure).as_ref().is_some_and(|f| f.lasting);
-        let all = lock(&self.slots).iter().all(lasting);
+    /// Returns the errors if every endpoint has failed permanently.
+    fn permanent_failures(&self) -> Option<String> {
+        let permanent = |slot: &Arc<Slot>| lock(&slot.failure).as_ref().is_some_and(|f| f.permanent);
+        let all = lock(&self.slots).iter().all(permanent);
         all.then(|| self.failures())
     }
 
-    /// Starts the tasks of endpoints that have none running.
+    /// Starts a task for each endpoint that does not have one running.
     fn start(self: &Arc<Balancer>) {
         for slot in lock(&self.slots).iter() {
             let mut running = lock(&slot.task);
@@ -193,7 +193,7 @@ impl Balancer {
         }
     }
 
-    /// A standing connection is offered as long as the value returned lives.
+    /// Makes a connection available to requests until the returned guard is dropped.
     fn offer(self: &Arc<Balancer>, connection: &Arc<Connection>) -> Offer {
         lock(&self.ready).push(Arc::clone(connection));
         self.changes.send_modify(|count| *count += 1);
@@ -206,10 +206,10 @@ struct Offer {
     connection: Arc<Connection>,
 }
 
-/// Also when the task ends with its runtime.
+/// Also runs when the runtime shuts down and drops the task.
 impl Drop for Offer {
     fn drop(&mut self) {
-        self.connection.leave();
+        self.connection.drain();
         if let Some(balancer) = self.balancer.upgrade() {
             lock(&balancer.ready).retain(|c| c.id != self.connection.id);
             balancer.changes.send_modify(|count| *count += 1);
@@ -217,32 +217,32 @@ impl Drop for Offer {
     }
 }
 
-/// Connects, and connects again, as long as the endpoint is one of the balancer's.
+/// Connects and reconnects until the endpoint is removed.
 async fn keep_connected(balancer: Weak<Balancer>, slot: Weak<Slot>) {
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = MIN_BACKOFF;
     loop {
         let both = slot.upgrade().zip(balancer.upgrade());
         let Some((endpoint, config)) = both.map(|(s, b)| (s.endpoint.clone(), Arc::clone(&b.config))) else { return };
-        let dialled = dial(&endpoint, &config).await;
+        let handshake = dial(&endpoint, &config).await;
         let Some((slot, balancer)) = slot.upgrade().zip(balancer.upgrade()) else { return };
-        match dialled {
-            Ok(dialled) => {
+        match handshake {
+            Ok(handshake) => {
                 debug!(endpoint = endpoint.text, "connected");
                 *lock(&slot.failure) = None;
-                let (connection, life) = Connection::new(&endpoint, dialled, config);
+                let (connection, driver) = Connection::new(&endpoint, handshake, config);
                 let offer = balancer.offer(&connection);
-                // The connection ends when nobody holds it any more, neither here nor in a call.
+                // Release the strong references, so that this task does not keep the balancer alive.
                 drop((slot, balancer));
-                let began = Instant::now();
-                // A task of its own: calls that are under way are finished also when the endpoint is given up.
-                let mut life = tokio::spawn(life);
+                let started = Instant::now();
+                // Use a separate task, so that requests in flight complete even if the endpoint is removed.
+                let mut driver = tokio::spawn(driver);
                 tokio::select! {
-                    _ = &mut life => {}
-                    () = connection.left() => {}
+                    _ = &mut driver => {}
+                    () = connection.draining() => {}
                 }
                 drop((offer, connection));
-                if began.elapsed() > LAST_PAUSE {
-                    pause = FIRST_PAUSE;
+                if started.elapsed() > MAX_BACKOFF {
+                    backoff = MIN_BACKOFF;
                     continue;
                 }
             }
@@ -253,7 +253,7 @@ async fn keep_connected(balancer: Weak<Balancer>, slot: Weak<Slot>) {
                 drop((slot, balancer));
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(LAST_PAUSE);
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }

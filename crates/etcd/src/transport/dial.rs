@@ -1,87 +1,93 @@
-//! One attempt to reach a member: name, socket, TLS, and the first words of HTTP/2.
+//! Establishes a connection: name resolution, the socket, TLS and the HTTP/2 handshake.
 
-use super::endpoint::{Endpoint, Place};
-use super::greeting::Greeting;
+use super::endpoint::{Address, Endpoint};
+use super::preface::PrefaceCheck;
 use crate::Config;
 use ::bytes::Bytes;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_rustls::{TlsConnector, rustls};
 
-/// A host's next address is tried when the one before it has been silent for so long (RFC 8305).
+/// The delay before trying a host's next address in parallel (RFC 8305).
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
-/// What a server may send on one stream before it is read. Bounds what a slow reader holds in memory.
+/// The flow control window per stream, which bounds the memory used by a slow reader.
 const STREAM_WINDOW: u32 = 1 << 20;
-/// What it may send on all streams: never the bound, or unread streams would stop the others.
+/// The flow control window per connection. It is the maximum, so that unread streams cannot block the others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
-/// Small frames that may wait unread. A watch has many, and its stream is always read.
+/// The budget for unread small frames. Watches produce many, but their stream is always read.
 const SMALL_FRAMES_BUDGET: usize = 64 << 20;
 
 pub(crate) type SendRequest = h2::client::SendRequest<Bytes>;
 
-/// Why a member could not be reached.
+/// The error of a failed connection attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) cause: String,
-    /// Trying again will not help as long as nobody changes something: a certificate, say.
-    pub(crate) lasting: bool,
+    /// Whether retrying is pointless until the configuration changes, as with an untrusted certificate.
+    pub(crate) permanent: bool,
 }
 
 impl Failure {
-    fn passing(cause: impl ToString) -> Failure {
-        Failure { cause: cause.to_string(), lasting: false }
+    fn transient(cause: impl ToString) -> Failure {
+        Failure { cause: cause.to_string(), permanent: false }
     }
-    fn lasting(cause: impl ToString) -> Failure {
-        Failure { cause: cause.to_string(), lasting: true }
+    fn permanent(cause: impl ToString) -> Failure {
+        Failure { cause: cause.to_string(), permanent: true }
     }
 }
 
-/// What drives a connection; it ends when the connection does.
+/// The future that drives a connection until it closes.
 pub(crate) type Driver = std::pin::Pin<Box<dyn Future<Output = Result<(), h2::Error>> + Send>>;
 
-/// A connection whose server has spoken.
-pub(crate) struct Dialled {
+/// A connection that has completed the HTTP/2 handshake.
+pub(crate) struct Handshake {
     pub(crate) send: SendRequest,
     pub(crate) pings: Option<h2::PingPong>,
     pub(crate) driver: Driver,
     pub(crate) tls: bool,
 }
 
-/// Connects, within the time that the configuration gives.
-pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Dialled, Failure> {
+/// Connects to an endpoint within the dial timeout.
+pub(crate) async fn dial(endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure> {
     let connecting = async {
-        match &endpoint.place {
-            Place::Unix(path) => {
-                let socket = UnixStream::connect(path).await.map_err(Failure::passing)?;
+        match &endpoint.address {
+            #[cfg(not(unix))]
+            Address::Unix(path) => Err(Failure::permanent(format!(
+                "cannot connect to {}: Unix domain sockets are not supported on this platform; use a TCP endpoint",
+                path.display()
+            ))),
+            #[cfg(unix)]
+            Address::Unix(path) => {
+                let socket = tokio::net::UnixStream::connect(path).await.map_err(Failure::transient)?;
                 secure(socket, endpoint, config).await
             }
-            Place::Tcp { host, port } => {
-                let socket = connect(host, *port).await.map_err(Failure::passing)?;
-                socket.set_nodelay(true).map_err(Failure::passing)?;
+            Address::Tcp { host, port } => {
+                let socket = connect(host, *port).await.map_err(Failure::transient)?;
+                socket.set_nodelay(true).map_err(Failure::transient)?;
                 secure(socket, endpoint, config).await
             }
         }
     };
-    let late = |_| Failure::passing(format!("no answer within {:?}", config.dial_timeout));
-    tokio::time::timeout(config.dial_timeout, connecting).await.map_err(late)?
+    let timed_out = |_| Failure::transient(format!("no response within {:?}", config.dial_timeout));
+    tokio::time::timeout(config.dial_timeout, connecting).await.map_err(timed_out)?
 }
 
-/// Connects to the first of the host's addresses that answers.
+/// Connects to the first of the host's addresses that accepts.
 async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let addresses: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await?.collect();
     let mut attempts = JoinSet::new();
-    for (turn, address) in (0..).zip(addresses) {
+    for (index, address) in (0..).zip(addresses) {
         attempts.spawn(async move {
-            sleep(NEXT_ADDRESS_AFTER * turn).await;
+            sleep(NEXT_ADDRESS_AFTER * index).await;
             TcpStream::connect(address).await
         });
     }
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name resolved to no addresses");
     while let Some(attempt) = attempts.join_next().await {
         match attempt.map_err(io::Error::other)? {
             Ok(socket) => return Ok(socket),
@@ -91,36 +97,36 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     Err(last)
 }
 
-async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Dialled, Failure>
+async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure>
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     if !endpoint.tls.unwrap_or(config.tls.is_some()) {
-        return greet(socket, false).await;
+        return handshake(socket, false).await;
     }
     let tls = config.tls.clone().unwrap_or_default();
-    let (name, client) = tls.prepare(endpoint.host()).map_err(|e| Failure::lasting(format!("TLS: {e}")))?;
-    let secured = TlsConnector::from(client).connect(name, socket).await.map_err(|e| no_tls(&e))?;
-    greet(secured, true).await
+    let (name, client) = tls.prepare(endpoint.host()).map_err(|e| Failure::permanent(format!("TLS: {e}")))?;
+    let secured = TlsConnector::from(client).connect(name, socket).await.map_err(|e| tls_failure(&e))?;
+    handshake(secured, true).await
 }
 
-/// Why TLS did not come about.
-fn no_tls(error: &io::Error) -> Failure {
+/// Classifies a failed TLS handshake.
+fn tls_failure(error: &io::Error) -> Failure {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
-            Failure::lasting("it does not speak TLS: such an endpoint begins with http://")
+            Failure::permanent("the server does not use TLS; use an http:// endpoint")
         }
-        // What rustls found wrong stays wrong; a socket that closed may not.
-        found => Failure { lasting: found.is_some(), cause: format!("TLS: {error}") },
+        // Errors from rustls are permanent, but I/O errors may be transient.
+        found => Failure { permanent: found.is_some(), cause: format!("TLS: {error}") },
     }
 }
 
-/// Begins HTTP/2, and waits until the server has done so too.
-async fn greet<T>(socket: T, tls: bool) -> Result<Dialled, Failure>
+/// Starts HTTP/2 and waits for the server's preface.
+async fn handshake<T>(socket: T, tls: bool) -> Result<Handshake, Failure>
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let (socket, mut heard) = Greeting::new(socket);
+    let (socket, mut preface_received) = PrefaceCheck::new(socket);
     let mut builder = h2::client::Builder::new();
     builder
         .enable_push(false)
@@ -128,16 +134,16 @@ where
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAMES_BUDGET)
         .max_concurrent_reset_streams(1024);
-    let (send, mut connection) = builder.handshake(socket).await.map_err(Failure::passing)?;
+    let (send, mut connection) = builder.handshake(socket).await.map_err(Failure::transient)?;
     let pings = connection.ping_pong();
     let mut driver: Driver = Box::pin(connection);
     tokio::select! {
         biased;
-        _ = &mut heard => Ok(Dialled { send, pings, driver, tls }),
+        _ = &mut preface_received => Ok(Handshake { send, pings, driver, tls }),
         ended = &mut driver => Err(match ended {
-            Err(e) if e.get_io().is_some_and(|e| e.kind() == io::ErrorKind::InvalidData) => Failure::lasting(e),
-            Err(e) => Failure::passing(e),
-            Ok(()) => Failure::passing("it closed the connection without a word"),
+            Err(e) if e.get_io().is_some_and(|e| e.kind() == io::ErrorKind::InvalidData) => Failure::permanent(e),
+            Err(e) => Failure::transient(e),
+            Ok(()) => Failure::transient("the server closed the connection during the handshake"),
         }),
     }
 }

@@ -1,35 +1,35 @@
-//! The address of a member, as people write it.
+//! Parses endpoint addresses.
 
 use crate::Status;
 use std::path::PathBuf;
 
-/// The port of an address that names none.
+/// The port to use if an address has none.
 const DEFAULT_PORT: u16 = 2379;
 
-/// One member's address.
+/// A parsed endpoint.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Endpoint {
-    /// As it was given.
+    /// The endpoint, as it was specified.
     pub(crate) text: String,
-    pub(crate) place: Place,
-    /// None: as the client's configuration says.
+    pub(crate) address: Address,
+    /// Whether the scheme requires TLS. `None` defers to the client's configuration.
     pub(crate) tls: Option<bool>,
-    /// What requests call the server.
+    /// The `:authority` header of requests.
     pub(crate) authority: String,
 }
 
-/// Where a server listens.
+/// The socket address of an endpoint.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Place {
+pub(crate) enum Address {
     Tcp { host: String, port: u16 },
     Unix(PathBuf),
 }
 
 impl Endpoint {
-    /// `host:port`, `http://…`, `https://…`, `unix:path`, `unix://path` or `unixs://path`.
-    pub(crate) fn parse(given: &str) -> Result<Endpoint, Status> {
-        let text = given.trim().to_string();
-        let invalid = |why: &str| Status::refused(format!("endpoint {given:?}: {why}"));
+    /// Parses `host:port`, `http://…`, `https://…`, `unix:path`, `unix://path` or `unixs://path`.
+    pub(crate) fn parse(input: &str) -> Result<Endpoint, Status> {
+        let text = input.trim().to_string();
+        let invalid = |reason: &str| Status::invalid(format!("endpoint {input:?}: {reason}"));
         let (tls, rest) = match text.split_once("://") {
             Some(("http", rest)) => (Some(false), rest),
             Some(("https", rest)) => (Some(true), rest),
@@ -44,35 +44,35 @@ impl Endpoint {
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
         if authority.is_empty() {
-            return Err(invalid("it is empty"));
+            return Err(invalid("the address is empty"));
         }
         if authority.contains(['/', '?', '#', '@']) || authority.contains(char::is_whitespace) {
-            return Err(invalid("only a host and a port can stand here"));
+            return Err(invalid("expected only a host and a port"));
         }
-        let (host, port) = host_and_port(authority).ok_or_else(|| invalid("its port is no port"))?;
-        let place = Place::Tcp { host: host.to_string(), port };
+        let (host, port) = host_and_port(authority).ok_or_else(|| invalid("invalid host or port"))?;
+        let address = Address::Tcp { host: host.to_string(), port };
         let authority = authority.to_string();
         if authority.parse::<http::uri::Authority>().is_err() {
-            return Err(invalid("its host is no host"));
+            return Err(invalid("invalid host"));
         }
-        Ok(Endpoint { text, place, tls, authority })
+        Ok(Endpoint { text, address, tls, authority })
     }
 
     fn unix(text: &str, path: &str, tls: bool) -> Endpoint {
-        let place = Place::Unix(PathBuf::from(path));
-        Endpoint { text: text.to_string(), place, tls: Some(tls), authority: "localhost".to_string() }
+        let address = Address::Unix(PathBuf::from(path));
+        Endpoint { text: text.to_string(), address, tls: Some(tls), authority: "localhost".to_string() }
     }
 
-    /// The name that a certificate must have.
+    /// Returns the name to verify the server's certificate against.
     pub(crate) fn host(&self) -> &str {
-        match &self.place {
-            Place::Tcp { host, .. } => host,
-            Place::Unix(_) => "localhost",
+        match &self.address {
+            Address::Tcp { host, .. } => host,
+            Address::Unix(_) => "localhost",
         }
     }
 }
 
-/// Splits `host:port`; an IPv6 address may stand in brackets.
+/// Splits `host:port`. An IPv6 address must be in brackets.
 fn host_and_port(authority: &str) -> Option<(&str, u16)> {
     if let Some(rest) = authority.strip_prefix('[') {
         let (host, rest) = rest.split_once(']')?;
@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_as_people_write_them() {
+    fn common_address_forms_are_parsed() {
         let tcp = |text: &str| match Endpoint::parse(text).expect(text) {
-            Endpoint { place: Place::Tcp { host, port }, tls, .. } => (host, port, tls),
+            Endpoint { address: Address::Tcp { host, port }, tls, .. } => (host, port, tls),
             other => panic!("{other:?}"),
         };
         assert_eq!(tcp("127.0.0.1:1"), ("127.0.0.1".into(), 1, None));
@@ -106,23 +106,23 @@ mod tests {
         assert_eq!(tcp("[::1]:7"), ("::1".into(), 7, None));
         for (text, tls) in [("unix:/run/e", false), ("unix:///run/e", false), ("unixs:///run/e", true)] {
             let endpoint = Endpoint::parse(text).expect(text);
-            assert_eq!((endpoint.place, endpoint.tls), (Place::Unix("/run/e".into()), Some(tls)));
+            assert_eq!((endpoint.address, endpoint.tls), (Address::Unix("/run/e".into()), Some(tls)));
         }
     }
 
     #[test]
-    fn what_is_no_address_is_told_why() {
-        for (text, why) in [
+    fn invalid_addresses_are_explained() {
+        for (text, reason) in [
             ("", "empty"),
             ("ftp://a", "ftp"),
             ("http://a:1/v3", "only a host"),
-            ("a:x", "no port"),
-            (":2379", "no port"),
-            ("a:0", "no port"),
+            ("a:x", "invalid host or port"),
+            (":2379", "invalid host or port"),
+            ("a:0", "invalid host or port"),
             ("a b:1", "only a host"),
         ] {
             let message = Endpoint::parse(text).expect_err(text).message;
-            assert!(message.contains(why), "{text}: {message}");
+            assert!(message.contains(reason), "{text}: {message}");
         }
     }
 }

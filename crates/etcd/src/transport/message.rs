@@ -1,84 +1,84 @@
-//! gRPC messages in and out of the bytes of an HTTP/2 stream.
+//! Encodes and decodes gRPC messages and statuses.
 
 use crate::{Code, Status};
 use ::bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::HeaderMap;
 use prost::Message;
 
-/// In front of each message: whether it is compressed, and its length.
-const HEAD: usize = 5;
+/// The size of the message prefix: a compression flag and the length.
+const PREFIX_BYTES: usize = 5;
 
-/// A message with its head.
+/// Encodes a message with its prefix.
 pub(crate) fn encode(message: &impl Message) -> Bytes {
     let mut bytes = BytesMut::new();
     encode_into(&mut bytes, message);
     bytes.freeze()
 }
 
-/// The same behind what is there already.
+/// Appends a message with its prefix to `bytes`.
 pub(crate) fn encode_into(bytes: &mut BytesMut, message: &impl Message) {
     let len = message.encoded_len();
-    bytes.reserve(HEAD + len);
+    bytes.reserve(PREFIX_BYTES + len);
     bytes.put_u8(0);
     bytes.put_u32(u32::try_from(len).expect("a request is smaller than the limit on its size"));
-    message.encode(bytes).expect("room for the whole message was made");
+    message.encode(bytes).expect("capacity was reserved for the message");
 }
 
-/// Gathers what came until a message is whole.
+/// Reassembles messages from HTTP/2 data frames.
 #[derive(Debug)]
 pub(crate) struct Decoder {
-    /// What came last, of which messages are cut without a copy.
+    /// The latest data, from which complete messages are split without copying.
     bytes: Bytes,
-    /// The beginning of a message that came in several pieces.
-    pieces: BytesMut,
+    /// The start of a message that spans several frames.
+    partial: BytesMut,
     max_bytes: usize,
 }
 
 impl Decoder {
     pub(crate) fn new(max_bytes: usize) -> Decoder {
-        Decoder { bytes: Bytes::new(), pieces: BytesMut::new(), max_bytes }
+        Decoder { bytes: Bytes::new(), partial: BytesMut::new(), max_bytes }
     }
 
-    /// Takes the next bytes; all whole messages before them must have been taken out.
+    /// Adds received bytes. All complete messages must have been consumed first.
     pub(crate) fn push(&mut self, bytes: Bytes) {
-        if self.pieces.is_empty() && self.bytes.is_empty() {
+        if self.partial.is_empty() && self.bytes.is_empty() {
             self.bytes = bytes;
             return;
         }
-        self.pieces.extend_from_slice(&std::mem::take(&mut self.bytes));
-        self.pieces.extend_from_slice(&bytes);
+        self.partial.extend_from_slice(&std::mem::take(&mut self.bytes));
+        self.partial.extend_from_slice(&bytes);
     }
 
-    /// True if nothing waits for more.
+    /// Returns `true` if no bytes are buffered.
     pub(crate) fn is_empty(&self) -> bool {
-        self.bytes.is_empty() && self.pieces.is_empty()
+        self.bytes.is_empty() && self.partial.is_empty()
     }
 
-    /// The next message, if it is whole.
+    /// Returns the next message, if it is complete.
     pub(crate) fn next<S: Message + Default>(&mut self) -> Result<Option<S>, Status> {
-        let available: &[u8] = if self.pieces.is_empty() { &self.bytes } else { &self.pieces };
-        let Some((head, _)) = available.split_at_checked(HEAD) else { return Ok(None) };
+        let available: &[u8] = if self.partial.is_empty() { &self.bytes } else { &self.partial };
+        let Some((head, _)) = available.split_at_checked(PREFIX_BYTES) else { return Ok(None) };
         if head[0] != 0 {
-            return Err(Status::new(Code::DataLoss, "the server compressed an answer without being asked"));
+            return Err(Status::new(Code::DataLoss, "the server sent a compressed response, which is not supported"));
         }
         let len = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         if len > self.max_bytes {
             let text = format!("grpc: received message larger than max ({len} vs. {})", self.max_bytes);
             return Err(Status::new(Code::ResourceExhausted, text));
         }
-        if available.len() < HEAD + len {
+        if available.len() < PREFIX_BYTES + len {
             return Ok(None);
         }
-        if !self.pieces.is_empty() {
-            self.bytes = std::mem::take(&mut self.pieces).freeze();
+        if !self.partial.is_empty() {
+            self.bytes = std::mem::take(&mut self.partial).freeze();
         }
-        self.bytes.advance(HEAD);
+        self.bytes.advance(PREFIX_BYTES);
         let message = S::decode(self.bytes.split_to(len));
-        message.map(Some).map_err(|e| Status::new(Code::DataLoss, format!("an answer that is not etcd's: {e}")))
+        message.map(Some).map_err(|e| Status::new(Code::DataLoss, format!("failed to decode the response: {e}")))
     }
 }
 
-/// The status that trailers (or headers without a body) tell. None: they tell none.
+/// Parses the gRPC status from trailers, or from the headers of a response without a body.
 pub(crate) fn status_of(headers: &HeaderMap) -> Option<Status> {
     let number = headers.get("grpc-status")?.to_str().ok().and_then(|n| n.parse().ok());
     let code = number.map_or(Code::Unknown, Code::from_number);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_in_any_pieces() {
+    fn messages_are_reassembled_from_any_chunk_size() {
         let sent = [put("one"), put(""), put(&"x".repeat(300))];
         let stream: Vec<u8> = sent.iter().flat_map(|m| encode(m).to_vec()).collect();
         for piece in 1..stream.len() {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_or_no_message_is_refused() {
+    fn oversized_and_malformed_messages_are_rejected() {
         let mut decoder = Decoder::new(4);
         decoder.push(encode(&put("too large")));
         assert_eq!(decoder.next::<PutRequest>().expect_err("large").code, Code::ResourceExhausted);

@@ -1,4 +1,4 @@
-//! Calls on one connection: the two sides of a stream, and a request with its one answer.
+//! Implements unary and streaming RPCs on one connection.
 
 use super::connection::{Connection, broken};
 use super::message::{Decoder, encode_into, status_of};
@@ -12,10 +12,9 @@ use prost::Message;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-/// What a client says of itself.
 const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("cetera-etcd/", env!("CARGO_PKG_VERSION")));
 
-/// Opens a stream. Nothing is sent of it before its first message.
+/// Opens an HTTP/2 stream for an RPC.
 fn open(
     connection: &Connection,
     method: MethodId,
@@ -31,13 +30,13 @@ fn open(
     headers.insert("content-type", HeaderValue::from_static("application/grpc"));
     headers.insert("user-agent", USER_AGENT);
     connection.sender().send_request(request, false).map_err(|e| {
-        // The server is going away, or gone: the next call finds another connection.
-        connection.leave();
+        // The connection is closing, so make the next RPC pick another one.
+        connection.drain();
         Status { never_processed: true, ..broken(&e) }
     })
 }
 
-/// Sends `request` and waits for its one answer.
+/// Sends a unary request and waits for the response.
 pub(crate) async fn unary<S: Message + Default>(
     connection: &Connection,
     method: MethodId,
@@ -47,19 +46,20 @@ pub(crate) async fn unary<S: Message + Default>(
 ) -> Result<S, Status> {
     let _mark = connection.mark();
     let (response, mut sending) = open(connection, method, metadata)?;
-    // The size of a request has a limit, and so have the bytes that wait here.
+    // Buffering without backpressure is fine, because the request size is limited.
     sending.send_data(request, true).map_err(|e| broken(&e))?;
     let mut receiving = Receiving::new(response, max_bytes);
-    let answer = receiving.message().await?;
-    let answer = answer.ok_or_else(|| Status::new(Code::DataLoss, "the server ended the call without an answer"))?;
-    // The status comes last.
+    let response = receiving.message().await?;
+    let response =
+        response.ok_or_else(|| Status::new(Code::DataLoss, "the server ended the RPC without a response"))?;
+    // Read the trailers, which carry the status.
     match receiving.message::<S>().await? {
-        None => Ok(answer),
-        Some(_) => Err(Status::new(Code::DataLoss, "the server gave two answers to one request")),
+        None => Ok(response),
+        Some(_) => Err(Status::new(Code::DataLoss, "the server sent two responses to a unary request")),
     }
 }
 
-/// Opens a call on which at least the server streams.
+/// Opens a streaming RPC.
 pub(crate) fn stream<Q, S>(
     connection: &Arc<Connection>,
     method: MethodId,
@@ -73,62 +73,62 @@ pub(crate) fn stream<Q, S>(
     Ok((sender, Receiver { receiving, connection: Arc::clone(connection), _mark: mark, kind: PhantomData }))
 }
 
-/// The side of a stream that sends requests.
+/// The sending half of a streaming RPC.
 pub(crate) struct Sender<Q> {
     sending: SendStream<Bytes>,
-    /// What the server has not taken yet. Requests made together leave together.
+    /// Encoded requests that have not been sent yet. Buffering batches them into fewer frames.
     waiting: BytesMut,
     kind: PhantomData<fn(Q)>,
 }
 
 impl<Q: Message> Sender<Q> {
-    /// Adds a request to those that [`Sender::flush`] sends.
+    /// Buffers a request for [`Sender::flush`].
     pub(crate) fn push(&mut self, request: &Q) {
         encode_into(&mut self.waiting, request);
     }
 
-    /// True if there is something to flush.
+    /// Returns `true` if there are buffered requests.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Sends what waits, as the server takes it. Dropping the future loses nothing.
+    /// Sends the buffered requests as flow control allows. This method is cancel safe.
     pub(crate) async fn flush(&mut self) -> Result<(), Status> {
         while !self.waiting.is_empty() {
             self.sending.reserve_capacity(self.waiting.len());
             if self.sending.capacity() == 0 {
-                let room = std::future::poll_fn(|cx| self.sending.poll_capacity(cx)).await;
-                room.ok_or_else(|| Status::broken("the stream ended"))?.map_err(|e| broken(&e))?;
+                let capacity = std::future::poll_fn(|cx| self.sending.poll_capacity(cx)).await;
+                capacity.ok_or_else(|| Status::broken("the stream ended"))?.map_err(|e| broken(&e))?;
                 continue;
             }
-            let piece = self.waiting.split_to(self.sending.capacity().min(self.waiting.len()));
-            self.sending.send_data(piece.freeze(), false).map_err(|e| broken(&e))?;
+            let chunk = self.waiting.split_to(self.sending.capacity().min(self.waiting.len()));
+            self.sending.send_data(chunk.freeze(), false).map_err(|e| broken(&e))?;
         }
         Ok(())
     }
 
-    /// Says that no more requests will come.
+    /// Closes the sending half.
     pub(crate) fn finish(&mut self) -> Result<(), Status> {
         self.sending.send_data(Bytes::new(), true).map_err(|e| broken(&e))
     }
 }
 
-/// The side of a stream that receives answers.
+/// The receiving half of a streaming RPC.
 pub(crate) struct Receiver<S> {
     receiving: Receiving,
-    /// Kept: it would end when nobody holds it.
+    /// Keeps the connection open.
     connection: Arc<Connection>,
     _mark: Arc<()>,
     kind: PhantomData<fn() -> S>,
 }
 
 impl<S: Message + Default> Receiver<S> {
-    /// The next answer; None at the end. Dropping the future loses nothing.
+    /// Returns the next response, or `None` at the end of the stream. This method is cancel safe.
     pub(crate) async fn message(&mut self) -> Result<Option<S>, Status> {
         self.receiving.message().await
     }
 
-    /// The connection that the stream is on.
+    /// Returns the connection of the stream.
     pub(crate) fn connection(&self) -> &Connection {
         &self.connection
     }
@@ -140,7 +140,7 @@ struct Receiving {
 }
 
 enum State {
-    /// The server has not said anything yet.
+    /// Waiting for the response headers.
     Waiting(ResponseFuture),
     Body(RecvStream),
     Done,
@@ -164,7 +164,7 @@ impl Receiving {
                 State::Body(body) => match body.data().await {
                     Some(data) => {
                         let data = data.map_err(|e| broken(&e))?;
-                        // What was taken makes room for more, whether it is a whole message or not.
+                        // Release capacity even for a partial message, which may be larger than the window.
                         body.flow_control().release_capacity(data.len()).map_err(|e| broken(&e))?;
                         self.decoder.push(data);
                     }
@@ -175,7 +175,7 @@ impl Receiving {
                         return match status {
                             Some(status) if status.code != Code::Ok => Err(status),
                             Some(_) if self.decoder.is_empty() => Ok(None),
-                            _ => Err(Status::broken("the server's answer was cut off")),
+                            _ => Err(Status::broken("the response was truncated")),
                         };
                     }
                 },
@@ -185,7 +185,7 @@ impl Receiving {
     }
 }
 
-/// Looks at the head of an answer: is it gRPC's, and is it all there will be?
+/// Checks that the response headers are gRPC, and handles a response without a body.
 fn accept(response: Response<RecvStream>) -> Result<State, Status> {
     let (head, body) = response.into_parts();
     if let Some(status) = status_of(&head.headers) {
@@ -195,7 +195,7 @@ fn accept(response: Response<RecvStream>) -> Result<State, Status> {
     if head.status == StatusCode::OK && kind.starts_with(b"application/grpc") {
         return Ok(State::Body(body));
     }
-    // As gRPC maps what proxies answer.
+    // Use gRPC's mapping of HTTP statuses from proxies.
     let code = match head.status {
         StatusCode::UNAUTHORIZED => Code::Unauthenticated,
         StatusCode::FORBIDDEN => Code::PermissionDenied,
@@ -206,5 +206,5 @@ fn accept(response: Response<RecvStream>) -> Result<State, Status> {
         | StatusCode::GATEWAY_TIMEOUT => Code::Unavailable,
         _ => Code::Unknown,
     };
-    Err(Status::new(code, format!("an answer that is not etcd's: HTTP status {}", head.status)))
+    Err(Status::new(code, format!("received a non-gRPC response with HTTP status {}", head.status)))
 }

@@ -1,4 +1,4 @@
-//! What one watch has received and its reader has not taken yet.
+//! Buffers the responses of one watch until its reader consumes them.
 
 use crate::Status;
 use crate::transport::balancer::lock;
@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
-/// Bytes of answers that wait for a reader. One more and the server is asked to pause this watch.
-const MAX_WAITING_BYTES: usize = 4 << 20;
+/// The watch is paused when its buffered responses exceed this size.
+const MAX_BUFFERED_BYTES: usize = 4 << 20;
 
-/// One watch, as its reader and the task that feeds it share it.
+/// The state of one watch, shared by its reader and the watch task.
 #[derive(Debug)]
 pub(crate) struct Queue {
     inner: Mutex<Inner>,
@@ -19,35 +19,35 @@ pub(crate) struct Queue {
 
 #[derive(Debug)]
 struct Inner {
-    /// What to ask for. Its start revision follows what was received, so that another stream goes on behind it.
+    /// The create request. Its start revision advances with each response, so a new stream resumes without a gap.
     request: WatchCreateRequest,
-    /// From the server that registered it first.
+    /// The header of the first "created" response.
     created: Option<ResponseHeader>,
-    /// The first revision that it tells of.
+    /// The first revision that the watch covers.
     first_revision: i64,
-    /// The server was told to stop, because too much waits here.
+    /// Whether the watch was canceled on the server because the buffer is full.
     paused: bool,
-    answers: VecDeque<WatchResponse>,
+    responses: VecDeque<WatchResponse>,
     bytes: usize,
-    /// The beginning of an answer that comes in fragments.
+    /// The fragments received so far of an incomplete response.
     fragments: Option<WatchResponse>,
-    /// How it ended. Told once, behind the answers.
+    /// The final result, which is delivered once, after the buffered responses.
     end: Option<Result<(), Status>>,
     ended: bool,
     reader: Option<Waker>,
-    /// Those that wait until it is registered.
+    /// Tasks that are waiting for the watch to be created.
     waiting: Vec<Waker>,
-    /// The reader wants to know how far the watch is.
+    /// Whether the reader has requested a progress notification.
     progress_wanted: bool,
 }
 
-/// What a reader finds.
+/// The result of reading from the queue.
 pub(crate) enum Taken {
-    Answer(WatchResponse),
+    Response(WatchResponse),
     /// The watch failed.
     Failed(Status),
-    /// It is over.
-    Over,
+    /// The watch has ended.
+    Done,
 }
 
 impl Queue {
@@ -59,7 +59,7 @@ impl Queue {
                 created: None,
                 first_revision: 0,
                 paused: false,
-                answers: VecDeque::new(),
+                responses: VecDeque::new(),
                 bytes: 0,
                 fragments: None,
                 end: None,
@@ -71,16 +71,16 @@ impl Queue {
         }
     }
 
-    /// What to ask a new stream for; None if there is nothing to ask for now.
+    /// Returns the create request for a new stream, or `None` if the watch is paused or has ended.
     pub(crate) fn request(&self) -> Option<WatchCreateRequest> {
         let mut inner = lock(&self.inner);
-        // The rest of a broken answer comes again, whole.
+        // The server resends a partially received response in full.
         inner.fragments = None;
         (!inner.paused && !inner.ended).then(|| inner.request.clone())
     }
 
-    /// The server has registered the watch, at the revision of `header`. A watch from "now on" is pinned to it: another
-    /// stream would begin later, and miss what came between.
+    /// Records that the server created the watch. A watch without a start revision is pinned to the revision in
+    /// `header`, so that it misses no events if it reconnects.
     pub(crate) fn created(&self, header: ResponseHeader) {
         let mut inner = lock(&self.inner);
         if inner.request.start_revision == 0 {
@@ -93,48 +93,48 @@ impl Queue {
         inner.wake();
     }
 
-    /// True if a server has registered it once.
+    /// Returns `true` if the watch has been created at least once.
     pub(crate) fn is_created(&self) -> bool {
         lock(&self.inner).created.is_some()
     }
 
-    /// From the server that registered it first.
+    /// Returns the header of the first "created" response.
     pub(crate) fn header(&self) -> Option<ResponseHeader> {
         lock(&self.inner).created
     }
 
-    /// Takes an answer in. True if the server should pause.
-    pub(crate) fn push(&self, answer: WatchResponse) -> bool {
+    /// Buffers a response. Returns `true` if the watch should be paused.
+    pub(crate) fn push(&self, response: WatchResponse) -> bool {
         let mut inner = lock(&self.inner);
         if inner.ended {
             return false;
         }
-        let Some(answer) = inner.whole(answer) else { return false };
-        let next = match answer.events.last().and_then(|e| e.kv.as_ref()) {
+        let Some(response) = inner.reassemble(response) else { return false };
+        let next = match response.events.last().and_then(|e| e.kv.as_ref()) {
             Some(kv) => kv.mod_revision + 1,
-            // Progress: everything up to here was sent.
-            None => answer.header.as_ref().map_or(0, |h| h.revision + 1),
+            // A progress notification: all events up to its revision have been sent.
+            None => response.header.as_ref().map_or(0, |h| h.revision + 1),
         };
         inner.request.start_revision = inner.request.start_revision.max(next);
-        inner.bytes += answer.encoded_len();
-        let is_last = answer.canceled || answer.compact_revision != 0;
-        inner.answers.push_back(answer);
+        inner.bytes += response.encoded_len();
+        let is_last = response.canceled || response.compact_revision != 0;
+        inner.responses.push_back(response);
         if is_last {
             inner.finish(Ok(()));
         }
-        inner.paused = !is_last && inner.bytes > MAX_WAITING_BYTES;
+        inner.paused = !is_last && inner.bytes > MAX_BUFFERED_BYTES;
         inner.wake();
         inner.paused
     }
 
-    /// The watch is over.
+    /// Ends the watch.
     pub(crate) fn end(&self, end: Result<(), Status>) {
         let mut inner = lock(&self.inner);
         inner.finish(end);
         inner.wake();
     }
 
-    /// Ready when the watch is registered or has ended.
+    /// Polls until the watch is created or has ended.
     pub(crate) fn poll_created(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut inner = lock(&self.inner);
         if inner.created.is_some() || inner.ended {
@@ -146,64 +146,64 @@ impl Queue {
         Poll::Pending
     }
 
-    /// The next word on how far all watches of the stream are is an answer too.
+    /// Makes the next stream-wide progress notification visible to the reader.
     pub(crate) fn want_progress(&self) {
         lock(&self.inner).progress_wanted = true;
     }
 
-    /// Takes in how far all watches of the stream are. Only who asked is told.
-    pub(crate) fn progress(&self, answer: &WatchResponse) {
+    /// Records a stream-wide progress notification, and delivers it only if the reader requested one.
+    pub(crate) fn progress(&self, response: &WatchResponse) {
         let mut inner = lock(&self.inner);
-        let next = answer.header.as_ref().map_or(0, |h| h.revision + 1);
+        let next = response.header.as_ref().map_or(0, |h| h.revision + 1);
         inner.request.start_revision = inner.request.start_revision.max(next);
         if std::mem::take(&mut inner.progress_wanted) && !inner.ended {
-            inner.bytes += answer.encoded_len();
-            inner.answers.push_back(answer.clone());
+            inner.bytes += response.encoded_len();
+            inner.responses.push_back(response.clone());
             inner.wake();
         }
     }
 
-    /// The next answer. `resume` is called when a paused watch should go on.
+    /// Polls for the next response. Calls `resume` when a paused watch should continue.
     pub(crate) fn poll_take(&self, cx: &mut Context<'_>, resume: impl FnOnce()) -> Poll<Taken> {
         let mut inner = lock(&self.inner);
-        if let Some(answer) = inner.answers.pop_front() {
-            inner.bytes -= answer.encoded_len();
-            if inner.answers.is_empty() {
-                // An idle watch holds no memory.
-                inner.answers = VecDeque::new();
+        if let Some(response) = inner.responses.pop_front() {
+            inner.bytes -= response.encoded_len();
+            if inner.responses.is_empty() {
+                // Free the buffer, so that an idle watch holds no memory.
+                inner.responses = VecDeque::new();
             }
-            if inner.paused && inner.bytes <= MAX_WAITING_BYTES / 2 {
+            if inner.paused && inner.bytes <= MAX_BUFFERED_BYTES / 2 {
                 inner.paused = false;
                 resume();
             }
-            return Poll::Ready(Taken::Answer(answer));
+            return Poll::Ready(Taken::Response(response));
         }
         match inner.end.take() {
             Some(Err(status)) => Poll::Ready(Taken::Failed(status)),
-            _ if inner.ended => Poll::Ready(Taken::Over),
+            _ if inner.ended => Poll::Ready(Taken::Done),
             _ => inner.wait(cx),
         }
     }
 
-    /// The first revision that it tells of, once it is created.
+    /// Returns the first revision that the watch covers, once it is created.
     pub(crate) fn first_revision(&self) -> i64 {
         lock(&self.inner).first_revision
     }
 }
 
 impl Inner {
-    /// Puts fragments together. None: more are to come.
-    fn whole(&mut self, mut answer: WatchResponse) -> Option<WatchResponse> {
+    /// Reassembles a fragmented response. Returns `None` until the last fragment arrives.
+    fn reassemble(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
         if let Some(mut first) = self.fragments.take() {
-            first.events.append(&mut answer.events);
-            first.fragment = answer.fragment;
-            answer = first;
+            first.events.append(&mut response.events);
+            first.fragment = response.fragment;
+            response = first;
         }
-        if answer.fragment {
-            self.fragments = Some(answer);
+        if response.fragment {
+            self.fragments = Some(response);
             return None;
         }
-        Some(answer)
+        Some(response)
     }
 
     fn finish(&mut self, end: Result<(), Status>) {
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
     use cetera_proto::mvccpb::{Event, KeyValue};
 
-    fn answer(revision: i64, size: usize) -> WatchResponse {
+    fn response(revision: i64, size: usize) -> WatchResponse {
         let kv = KeyValue { mod_revision: revision, value: vec![0; size].into(), ..Default::default() };
         let header = Some(ResponseHeader { revision: revision + 100, ..Default::default() });
         WatchResponse { header, events: vec![Event { kv: Some(kv), ..Default::default() }], ..Default::default() }
@@ -246,11 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn another_stream_goes_on_behind_the_last_event() {
+    fn a_new_stream_resumes_after_the_last_event() {
         let queue = Queue::new(WatchCreateRequest::default());
         queue.created(ResponseHeader { revision: 7, ..Default::default() });
         assert_eq!(next_revision(&queue), Some(8));
-        assert!(!queue.push(answer(9, 0)));
+        assert!(!queue.push(response(9, 0)));
         assert_eq!(next_revision(&queue), Some(10));
         let header = Some(ResponseHeader { revision: 20, ..Default::default() });
         queue.push(WatchResponse { header, ..Default::default() });
@@ -258,14 +258,14 @@ mod tests {
     }
 
     #[test]
-    fn fragments_are_one_answer_and_a_broken_one_comes_again() {
+    fn fragments_are_reassembled_and_partial_responses_are_discarded() {
         let queue = Queue::new(WatchCreateRequest::default());
-        queue.push(WatchResponse { fragment: true, ..answer(2, 0) });
+        queue.push(WatchResponse { fragment: true, ..response(2, 0) });
         assert_eq!(next_revision(&queue), Some(0));
-        queue.push(WatchResponse { fragment: true, ..answer(2, 0) });
-        queue.push(answer(2, 0));
+        queue.push(WatchResponse { fragment: true, ..response(2, 0) });
+        queue.push(response(2, 0));
         assert!(
-            matches!(take(&queue, &mut false), Poll::Ready(Taken::Answer(a)) if a.events.len() == 2 && !a.fragment)
+            matches!(take(&queue, &mut false), Poll::Ready(Taken::Response(a)) if a.events.len() == 2 && !a.fragment)
         );
         assert_eq!(next_revision(&queue), Some(3));
     }
@@ -276,7 +276,7 @@ mod tests {
         let mut revision = 0;
         loop {
             revision += 1;
-            if queue.push(answer(revision, 1 << 20)) {
+            if queue.push(response(revision, 1 << 20)) {
                 break;
             }
         }
@@ -284,19 +284,19 @@ mod tests {
         let mut resumed = false;
         let mut taken = 0;
         while !resumed {
-            assert!(matches!(take(&queue, &mut resumed), Poll::Ready(Taken::Answer(_))));
+            assert!(matches!(take(&queue, &mut resumed), Poll::Ready(Taken::Response(_))));
             taken += 1;
         }
         assert_eq!((taken, queue.request().map(|r| r.start_revision)), (3, Some(5)));
     }
 
     #[test]
-    fn the_end_comes_behind_the_answers_and_once() {
+    fn the_final_error_is_delivered_once_after_the_responses() {
         let queue = Queue::new(WatchCreateRequest::default());
-        queue.push(answer(1, 0));
+        queue.push(response(1, 0));
         queue.end(Err(Status::deadline()));
-        assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Answer(_))));
+        assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Response(_))));
         assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Failed(_))));
-        assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Over)));
+        assert!(matches!(take(&queue, &mut false), Poll::Ready(Taken::Done)));
     }
 }

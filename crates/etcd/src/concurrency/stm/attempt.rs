@@ -1,4 +1,4 @@
-//! One run of a transaction's closure.
+//! Tracks the reads and writes of one STM attempt.
 
 use super::Isolation;
 use crate::transport::balancer::lock;
@@ -7,26 +7,27 @@ use ::bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-/// One run of the closure of a [`Stm`](super::Stm). What it writes takes effect when the closure has returned; its own
-/// reads see it before.
+/// The handle through which an [`Stm`](super::Stm) closure reads and writes keys.
+///
+/// Writes are buffered until the closure returns, but are visible to its own reads.
 #[derive(Clone, Debug)]
 pub struct Attempt {
     client: Client,
     isolation: Isolation,
     reads: Arc<tokio::sync::Mutex<Reads>>,
-    /// None: it is deleted.
+    /// The buffered writes. `None` is a delete.
     writes: Arc<Mutex<BTreeMap<Bytes, Option<KeyValue>>>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    /// The revision that all reads are of, once there is one.
+    /// The snapshot revision, once it is known.
     revision: Option<i64>,
-    /// What the closure has read.
+    /// The read set.
     kvs: BTreeMap<Bytes, Option<KeyValue>>,
-    /// What it may read without asking: it was told with the conflict that ended the last attempt.
+    /// Values returned by the previous attempt's failed commit, which can be read without a request.
     known: HashMap<Bytes, Option<KeyValue>>,
-    /// Why a read failed.
+    /// The error of a failed read.
     failure: Option<Error>,
 }
 
@@ -36,15 +37,18 @@ impl Attempt {
         Attempt { client: client.clone(), isolation, reads, writes: Arc::default() }
     }
 
-    /// A key, or None if it is not there. What was written in this attempt has no revisions yet.
+    /// Reads a key. Returns `None` if it does not exist.
+    ///
+    /// A key that was written in this attempt has no revisions yet.
     ///
     /// # Errors
-    /// Whatever the closure does with it, the transaction ends with it.
+    ///
+    /// A failed read aborts the attempt, even if the closure handles the error.
     pub async fn get(&self, key: impl IntoBytes) -> Result<Option<KeyValue>, Error> {
         Ok(self.get_all([key]).await?.pop().flatten())
     }
 
-    /// Many keys in one round trip, in the order in which they were asked for.
+    /// Reads several keys in one round trip, and returns them in the order of `keys`.
     pub async fn get_all<K: IntoBytes>(
         &self,
         keys: impl IntoIterator<Item = K>,
@@ -58,8 +62,7 @@ impl Attempt {
         Ok(keys.iter().map(found).collect())
     }
 
-    /// The revision at which others wrote a key last; 0 if it is not there. What was written in this attempt does not
-    /// matter.
+    /// Returns the revision at which a key was last modified, or 0 if it does not exist. Ignores this attempt's writes.
     pub async fn mod_revision(&self, key: impl IntoBytes) -> Result<i64, Error> {
         let key = key.into_bytes();
         let mut reads = self.reads.lock().await;
@@ -72,7 +75,7 @@ impl Attempt {
         self.write(key.into_bytes(), |key| Some(KeyValue { key, value: value.into_bytes(), ..Default::default() }));
     }
 
-    /// Writes a key that lives as long as this lease.
+    /// Writes a key and attaches it to `lease`.
     pub fn put_with_lease(&self, key: impl IntoBytes, value: impl IntoBytes, lease: impl Into<LeaseId>) {
         let (value, lease) = (value.into_bytes(), Some(lease.into()));
         self.write(key.into_bytes(), |key| Some(KeyValue { key, value, lease, ..Default::default() }));
@@ -87,12 +90,12 @@ impl Attempt {
         lock(&self.writes).insert(key.clone(), kv(key));
     }
 
-    /// Why a read failed, if one did: nothing may be written then.
+    /// Takes the error of a failed read. If there is one, the attempt must not commit.
     pub(super) async fn failure(&self) -> Option<Error> {
         self.reads.lock().await.failure.take()
     }
 
-    /// Writes everything, unless others have changed what matters: then, what the next attempt begins with.
+    /// Commits the writes. On a conflict, returns the initial reads for the next attempt.
     pub(super) async fn commit(&self) -> Result<Result<Header, Reads>, Error> {
         let reads = self.reads.lock().await;
         let writes = std::mem::take(&mut *lock(&self.writes));
@@ -112,12 +115,12 @@ impl Attempt {
             .when_all(conditions)
             .then_all(writes.into_iter().map(|(key, kv)| operation(key, kv)))
             .or_else_all(reads.kvs.keys().map(Get::new));
-        let answer = self.client.execute(txn).await?;
-        if answer.succeeded {
-            return Ok(Ok(answer.header));
+        let response = self.client.execute(txn).await?;
+        if response.succeeded {
+            return Ok(Ok(response.header));
         }
-        let revision = self.isolation.reads_snapshot().then_some(answer.revision());
-        let found = answer.responses.iter().map(|response| response.kvs().first().cloned());
+        let revision = self.isolation.reads_snapshot().then_some(response.revision());
+        let found = response.responses.iter().map(|response| response.kvs().first().cloned());
         let known = reads.kvs.keys().cloned().zip(found).collect();
         Ok(Err(Reads { revision, known, ..Reads::default() }))
     }
@@ -131,7 +134,7 @@ fn operation(key: Bytes, kv: Option<KeyValue>) -> Op {
 }
 
 impl Reads {
-    /// Makes sure that these keys are among those that were read.
+    /// Adds `keys` to the read set, fetching those that are not known yet.
     async fn read(&mut self, client: &Client, isolation: Isolation, keys: &[&Bytes]) -> Result<(), Error> {
         let mut missing = Vec::new();
         for &key in keys {
@@ -146,22 +149,22 @@ impl Reads {
         }
         let revision = self.revision.unwrap_or_default();
         let gets = missing.iter().map(|&key| Get::new(key).revision(revision));
-        // Any member can answer, if it is told the revision or it does not matter.
+        // Any member can serve the read if the revision is fixed or does not matter.
         let is_local = revision != 0 || !isolation.reads_snapshot();
         let local = is_local.then(|| Txn::new().then_all(gets.clone().map(Get::serializable)));
-        let mut answer = match local {
+        let mut response = match local {
             Some(txn) => client.execute(txn).await,
             None => Err(Error::FutureRevision),
         };
-        if answer == Err(Error::FutureRevision) {
-            // It has not got that far: the leader has.
-            answer = client.execute(Txn::new().then_all(gets)).await;
+        if response == Err(Error::FutureRevision) {
+            // Fall back to a linearizable read, which also covers a member that is behind.
+            response = client.execute(Txn::new().then_all(gets)).await;
         }
-        let answer = answer.inspect_err(|error| self.failure = Some(error.clone()))?;
+        let response = response.inspect_err(|error| self.failure = Some(error.clone()))?;
         if isolation.reads_snapshot() {
-            self.revision.get_or_insert(answer.revision());
+            self.revision.get_or_insert(response.revision());
         }
-        let found = answer.responses.iter().map(OpResponse::kvs).map(|kvs| kvs.first().cloned());
+        let found = response.responses.iter().map(OpResponse::kvs).map(|kvs| kvs.first().cloned());
         self.kvs.extend(missing.into_iter().cloned().zip(found));
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What is held in memory, and what must not be.
+//! Stores the cached values of the leasing layer and tracks which keys must not be cached.
 
 use crate::{GetResponse, Header, KeyValue, Lease, LeaseId};
 use ::bytes::Bytes;
@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Keys held at most. The others are read from the cluster.
-const MAX_HELD: usize = 65_536;
-/// How long a key that others write is left to them (`revokeBackoff` in Go).
-const PUT_OFF_FOR: Duration = Duration::from_secs(2);
-/// Keys that are put off are looked through when there are so many.
-const MIN_PUT_OFF: usize = 1024;
+/// The maximum number of cached keys. Further keys are read from the cluster.
+const MAX_CACHED: usize = 65_536;
+/// How long a contended key stays uncached (Go's `revokeBackoff`).
+const REVOKE_BACKOFF: Duration = Duration::from_secs(2);
+/// The minimum size at which the backoff map is pruned.
+const MIN_PRUNE_SIZE: usize = 1024;
 
-/// One key, if it has no end, or a range.
+/// A key range, or a single key if `end` is empty.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Span {
     pub(super) key: Bytes,
@@ -34,35 +34,35 @@ impl Span {
 
 #[derive(Default)]
 pub(super) struct Cache {
-    /// What the leasing keys live as long as. None: nothing can be held.
+    /// The lease of the leasing keys. `None` disables caching.
     lease: Option<Arc<Lease>>,
-    held: HashMap<Bytes, Held>,
-    /// Keys that are being acquired. False: what comes is outdated already.
+    cached: HashMap<Bytes, Entry>,
+    /// The keys being acquired. `false` means that the pending result is already stale.
     acquiring: HashMap<Bytes, bool>,
-    /// What this client is writing, by the number of the write.
+    /// This client's writes in flight, by sequence number.
     writing: HashMap<u64, Vec<Span>>,
     writes: u64,
-    put_off: HashMap<Bytes, Instant>,
-    /// How many may be put off before they are looked through.
-    max_put_off: usize,
-    /// The newest answer.
+    back_off: HashMap<Bytes, Instant>,
+    /// The size at which the backoff map is pruned next.
+    prune_at: usize,
+    /// The newest response header.
     header: Header,
 }
 
-struct Held {
-    /// None: there is no such key.
+struct Entry {
+    /// `None` if the key does not exist.
     kv: Option<KeyValue>,
-    /// When its leasing key was created.
+    /// The creation revision of the leasing key.
     since: i64,
 }
 
-/// Where the answer to a read is.
+/// The result of a cache lookup.
 pub(super) enum Found {
-    Here(GetResponse),
-    /// In the cluster, and it may be held afterwards.
+    Hit(GetResponse),
+    /// Read from the cluster and try to cache the result.
     Acquire(Arc<Lease>),
-    /// In the cluster.
-    Elsewhere,
+    /// Read from the cluster without caching.
+    Bypass,
 }
 
 impl Cache {
@@ -70,98 +70,98 @@ impl Cache {
         self.lease = Some(lease);
     }
 
-    /// What our leasing keys live as long as.
+    /// Returns the lease of this client's leasing keys.
     pub(super) fn lease(&self) -> Option<LeaseId> {
         self.lease.as_ref().map(|lease| lease.id())
     }
 
-    /// Forgets everything.
+    /// Clears and disables the cache.
     pub(super) fn end(&mut self) -> Option<Arc<Lease>> {
-        self.held = HashMap::new();
+        self.cached = HashMap::new();
         self.lease.take()
     }
 
-    /// What is held was not written since it was read, so it is as of the newest revision known.
-    pub(super) fn saw(&mut self, header: Header) {
+    /// Records a response header. Cached values are unmodified, so they are valid at the newest known revision.
+    pub(super) fn observe(&mut self, header: Header) {
         if header.revision > self.header.revision {
             self.header = header;
         }
     }
 
-    /// Finds a key. `Acquire` must be followed by [`Cache::acquired`].
+    /// Looks up a key. After `Acquire`, the caller must call [`Cache::acquired`].
     pub(super) fn find(&mut self, get: &RangeRequest) -> Found {
         let is_plain = get.range_end.is_empty()
             && [get.revision, get.min_mod_revision, get.max_mod_revision] == [0; 3]
             && [get.min_create_revision, get.max_create_revision] == [0; 2];
         let Some(lease) = self.lease.as_ref().filter(|lease| is_plain && lease.is_alive()) else {
-            return Found::Elsewhere;
+            return Found::Bypass;
         };
-        if let Some(held) = self.held.get(&get.key) {
-            return Found::Here(answer(get, held.kv.clone(), self.header));
+        if let Some(cached) = self.cached.get(&get.key) {
+            return Found::Hit(build_response(get, cached.kv.clone(), self.header));
         }
         let is_free = !get.serializable
             && !get.key.is_empty()
-            && self.held.len() < MAX_HELD
+            && self.cached.len() < MAX_CACHED
             && !self.acquiring.contains_key(&get.key)
-            && self.put_off.get(&get.key).is_none_or(|at| at.elapsed() > PUT_OFF_FOR)
+            && self.back_off.get(&get.key).is_none_or(|at| at.elapsed() > REVOKE_BACKOFF)
             && !self.writing.values().flatten().any(|span| span.covers(&get.key));
         if !is_free {
-            return Found::Elsewhere;
+            return Found::Bypass;
         }
         self.acquiring.insert(get.key.clone(), true);
         Found::Acquire(Arc::clone(lease))
     }
 
-    /// Holds what came with the leasing key, unless it is outdated.
-    pub(super) fn hold(&mut self, key: &Bytes, lease: &Arc<Lease>, kv: Option<KeyValue>, header: Header) {
-        self.saw(header);
+    /// Caches the value that was read with the leasing key, unless it is stale.
+    pub(super) fn store(&mut self, key: &Bytes, lease: &Arc<Lease>, kv: Option<KeyValue>, header: Header) {
+        self.observe(header);
         let is_current = self.lease.as_ref().is_some_and(|current| Arc::ptr_eq(current, lease));
         if is_current && self.acquiring.get(key) == Some(&true) {
-            self.held.insert(key.clone(), Held { kv, since: header.revision });
+            self.cached.insert(key.clone(), Entry { kv, since: header.revision });
         }
     }
 
-    /// The attempt to acquire a key is over.
+    /// Ends an attempt to acquire a key.
     pub(super) fn acquired(&mut self, key: &Bytes) {
         self.acquiring.remove(key);
     }
 
-    /// Somebody else wants to write the key.
+    /// Evicts a key that another client wants to write.
     pub(super) fn forget(&mut self, key: &Bytes) {
-        self.held.remove(key);
+        self.cached.remove(key);
         if let Some(is_current) = self.acquiring.get_mut(key) {
             *is_current = false;
         }
-        self.put_off(key);
+        self.back_off(key);
     }
 
-    /// Leaves a key to others for a while.
-    pub(super) fn put_off(&mut self, key: &Bytes) {
-        if self.put_off.len() >= self.max_put_off {
-            self.put_off.retain(|_, at| at.elapsed() <= PUT_OFF_FOR);
-            self.max_put_off = (2 * self.put_off.len()).max(MIN_PUT_OFF);
+    /// Stops caching a key for the backoff period.
+    pub(super) fn back_off(&mut self, key: &Bytes) {
+        if self.back_off.len() >= self.prune_at {
+            self.back_off.retain(|_, at| at.elapsed() <= REVOKE_BACKOFF);
+            self.prune_at = (2 * self.back_off.len()).max(MIN_PRUNE_SIZE);
         }
-        self.put_off.insert(key.clone(), Instant::now());
+        self.back_off.insert(key.clone(), Instant::now());
     }
 
-    /// The key may be acquired again.
+    /// Ends the backoff for a key.
     pub(super) fn allow(&mut self, key: &Bytes) {
-        self.put_off.remove(key);
+        self.back_off.remove(key);
     }
 
-    /// Forgets what will be written, and holds nothing of it until [`Cache::written`]. Returns the number of the write, and
-    /// since when each single key was held, 0 if it was not.
+    /// Evicts the keys in `spans` and blocks caching them until [`Cache::written`]. Returns the write's sequence number
+    /// and, for each span, the creation revision of its leasing key, or 0 if it was not a single cached key.
     pub(super) fn write(&mut self, spans: &[Span]) -> (u64, Vec<i64>) {
-        let since = spans.iter().map(|span| match self.held.get(&span.key) {
-            Some(held) if span.end.is_empty() => held.since,
+        let since = spans.iter().map(|span| match self.cached.get(&span.key) {
+            Some(cached) if span.end.is_empty() => cached.since,
             _ => 0,
         });
         let since = since.collect();
         for span in spans {
             if span.end.is_empty() {
-                self.held.remove(&span.key);
+                self.cached.remove(&span.key);
             } else {
-                self.held.retain(|key, _| !span.covers(key));
+                self.cached.retain(|key, _| !span.covers(key));
             }
         }
         for (key, is_current) in &mut self.acquiring {
@@ -177,8 +177,8 @@ impl Cache {
     }
 }
 
-/// What a read of one key answers with.
-pub(super) fn answer(get: &RangeRequest, kv: Option<KeyValue>, header: Header) -> GetResponse {
+/// Builds the response to a single-key read.
+pub(super) fn build_response(get: &RangeRequest, kv: Option<KeyValue>, header: Header) -> GetResponse {
     let count = i64::from(kv.is_some());
     let mut kvs: Vec<KeyValue> = kv.into_iter().filter(|_| !get.count_only).collect();
     if get.keys_only {

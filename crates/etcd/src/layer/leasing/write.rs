@@ -1,4 +1,4 @@
-//! Writes, which must find or make sure that nobody holds what they change.
+//! Implements writes for the leasing layer, which first revoke other clients' leasing keys.
 
 use super::cache::Span;
 use super::{REVOKE, Shared};
@@ -8,7 +8,7 @@ use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 
-/// What an operation may write.
+/// Returns the keys and ranges that an operation may write.
 pub(super) fn spans(op: &Op) -> Vec<Span> {
     let mut spans = Vec::new();
     match op {
@@ -41,7 +41,7 @@ fn collect(txn: &TxnRequest, spans: &mut Vec<Span>) {
     }
 }
 
-/// A write that is under way: nothing of it is held meanwhile.
+/// A write in flight. Its keys are not cached until it is dropped.
 struct Writing<'a> {
     shared: &'a Shared,
     number: u64,
@@ -61,42 +61,42 @@ impl Shared {
         loop {
             let mut txn = Txn::new().then(op.clone());
             for (span, &known) in leasing.iter().zip(&known) {
-                // No leasing key that is newer than the ones known to be ours: nobody else has any.
+                // Require that every leasing key is one already known to belong to this client.
                 txn = txn.when(Compare::create_revision(&span.key).lt(known + 1).range(&span.end));
                 txn = txn.or_else(Get::new(&span.key).range(&span.end));
                 if known > 0 {
                     txn = txn.then(Delete::new(&span.key).range(&span.end));
                 }
             }
-            let answer = below.execute(txn).await?;
-            if answer.succeeded {
-                return Ok(first_response(answer));
+            let response = below.execute(txn).await?;
+            if response.succeeded {
+                return Ok(first_response(response));
             }
-            for (found, known) in answer.responses.iter().zip(&mut known) {
-                *known = self.make_way(below, found.kvs()).await?;
+            for (found, known) in response.responses.iter().zip(&mut known) {
+                *known = self.revoke_others(below, found.kvs()).await?;
             }
         }
     }
 
     fn leasing_keys_of(&self, Span { mut key, mut end }: Span) -> Result<Span, Error> {
-        self.prefix.enter(&mut key, &mut end)?;
+        self.prefix.prefix_range(&mut key, &mut end)?;
         Ok(Span { key, end })
     }
 
-    /// Has others let go of their leasing keys. Returns when the newest of all was created: what is found up to there later
-    /// on is ours.
-    async fn make_way(&self, below: &Client, leasing_keys: &[KeyValue]) -> Result<i64, Error> {
+    /// Revokes other clients' leasing keys. Returns the highest creation revision among `leasing_keys`; any remaining
+    /// key up to that revision belongs to this client.
+    async fn revoke_others(&self, below: &Client, leasing_keys: &[KeyValue]) -> Result<i64, Error> {
         let ours = lock(&self.cache).lease();
         for kv in leasing_keys.iter().filter(|kv| kv.lease != ours || ours.is_none()) {
             let unchanged = Compare::create_revision(&kv.key).eq(kv.create_revision);
             let revoke = Put::new(&kv.key, REVOKE).ignore_lease();
-            let asked = below.txn().when(unchanged).then(revoke).await?;
-            if !asked.succeeded {
+            let revoked = below.txn().when(unchanged).then(revoke).await?;
+            if !revoked.succeeded {
                 continue;
             }
-            let gone = below.watch(&kv.key).from_revision(asked.revision() + 1).only_deletes().await;
-            match async { gone?.try_next().await }.await {
-                // Forgotten already: it was long ago.
+            let deletes = below.watch(&kv.key).from_revision(revoked.revision() + 1).only_deletes().await;
+            match async { deletes?.try_next().await }.await {
+                // After a compaction, the caller's retry checks the key again.
                 Ok(_) | Err(Error::Compacted { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -105,14 +105,14 @@ impl Shared {
     }
 }
 
-/// The answer to the operation itself, in place of that to the transaction around it.
-fn first_response(answer: TxnResponse) -> OpResponse {
-    let mut response = answer.responses.into_iter().next().expect("a transaction answers each of its operations");
+/// Extracts the response to the operation from the response to the wrapping transaction.
+fn first_response(outer: TxnResponse) -> OpResponse {
+    let mut response = outer.responses.into_iter().next().expect("a transaction has one response per operation");
     match &mut response {
-        OpResponse::Get(get) => get.header = answer.header,
-        OpResponse::Put(put) => put.header = answer.header,
-        OpResponse::Delete(delete) => delete.header = answer.header,
-        OpResponse::Txn(txn) => txn.header = answer.header,
+        OpResponse::Get(get) => get.header = outer.header,
+        OpResponse::Put(put) => put.header = outer.header,
+        OpResponse::Delete(delete) => delete.header = outer.header,
+        OpResponse::Txn(txn) => txn.header = outer.header,
     }
     response
 }

@@ -1,4 +1,4 @@
-//! What the calls on keys answer with.
+//! Defines the responses to key-value operations.
 
 use crate::LeaseId;
 use ::bytes::Bytes;
@@ -10,16 +10,16 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::mvccpb;
 use std::borrow::Cow;
 
-/// Who answered, and how far it was.
+/// Identifies the member that sent a response and its state at the time.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Header {
-    /// The cluster.
+    /// The ID of the cluster.
     pub cluster_id: u64,
-    /// The member that answered.
+    /// The ID of the member that sent the response.
     pub member_id: u64,
-    /// The revision of the store: of the write itself, for a write.
+    /// The store revision. For a write, this is the revision that the write created.
     pub revision: i64,
-    /// The term of the member's leader.
+    /// The member's Raft term.
     pub raft_term: u64,
 }
 
@@ -30,19 +30,20 @@ impl From<Option<ResponseHeader>> for Header {
     }
 }
 
-macro_rules! headed {
-    ($($answer:ident),*) => {$(
-        impl $answer {
-            /// The revision of the store when it answered; for a write, that of the write.
+macro_rules! impl_revision {
+    ($($response:ident),*) => {$(
+        impl $response {
+            /// Returns the store revision at the time of the response. For a write, this is the revision that the write
+            /// created.
             pub fn revision(&self) -> i64 {
                 self.header.revision
             }
         }
     )*};
 }
-headed!(GetResponse, PutResponse, DeleteResponse, TxnResponse);
+impl_revision!(GetResponse, PutResponse, DeleteResponse, TxnResponse);
 
-/// A key with its value and history.
+/// A key with its value and metadata.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct KeyValue {
     /// The key.
@@ -51,28 +52,28 @@ pub struct KeyValue {
     pub value: Bytes,
     /// The revision at which the key was created.
     pub create_revision: i64,
-    /// The revision of its last write.
+    /// The revision at which the key was last modified.
     pub mod_revision: i64,
-    /// How often it was written since it was created; 0 for a deleted one.
+    /// The number of writes since the key was created, or 0 if the key was deleted.
     pub version: i64,
-    /// The lease that it lives as long as.
+    /// The lease attached to the key, if any.
     pub lease: Option<LeaseId>,
-    /// What was there before, where it was asked for. Boxed: hardly any has it.
+    /// The previous key-value pair, if requested. Boxed because it is rarely present.
     pub(crate) previous: Option<Box<KeyValue>>,
 }
 
 impl KeyValue {
-    /// The key as text; bytes that are none are replaced.
+    /// Returns the key as a string, replacing invalid UTF-8.
     pub fn key_str(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.key)
     }
 
-    /// The value as text; bytes that are none are replaced.
+    /// Returns the value as a string, replacing invalid UTF-8.
     pub fn value_str(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.value)
     }
 
-    /// In an event of a watch with `prev_kv`: what was there before it.
+    /// Returns the key-value pair before this event, if the watch uses [`Watch::prev_kv`](crate::Watch::prev_kv).
     pub fn previous(&self) -> Option<&KeyValue> {
         self.previous.as_deref()
     }
@@ -86,41 +87,41 @@ impl From<mvccpb::KeyValue> for KeyValue {
     }
 }
 
-/// What a [`Get`](crate::Get) found. Iterates over its keys.
+/// The response to a [`Get`](crate::Get). Iterating over it yields the key-value pairs.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
 /// # client.put("greeting", "hello").await?;
 /// match client.get("greeting").await?.first() {
 ///     Some(kv) => println!("{}, written at revision {}", kv.value_str(), kv.mod_revision),
-///     None => println!("nobody has written it"),
+///     None => println!("key not found"),
 /// }
 /// # }
 /// ```
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct GetResponse {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// The keys, in order.
+    /// The key-value pairs, in the requested order.
     pub kvs: Vec<KeyValue>,
-    /// How many keys there are in the range, whatever the limit.
+    /// The total number of keys in the range, regardless of the limit.
     pub count: i64,
-    /// There are more keys than the limit let through.
+    /// Whether the limit left out some keys.
     pub more: bool,
 }
 
 impl GetResponse {
-    /// The first key found: the one asked for, if it was one.
+    /// Returns the first key-value pair, or `None` if there is none.
     pub fn first(&self) -> Option<&KeyValue> {
         self.kvs.first()
     }
 
-    /// The keys found, in order.
+    /// Returns an iterator over the key-value pairs.
     pub fn iter(&self) -> std::slice::Iter<'_, KeyValue> {
         self.kvs.iter()
     }
 
-    /// True if no key was found.
+    /// Returns `true` if no key matched.
     pub fn is_empty(&self) -> bool {
         self.count == 0 && self.kvs.is_empty()
     }
@@ -149,12 +150,12 @@ impl From<RangeResponse> for GetResponse {
     }
 }
 
-/// What a [`Put`](crate::Put) did.
+/// The response to a [`Put`](crate::Put).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct PutResponse {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// What was there before, if it was asked for.
+    /// The previous key-value pair, if requested with [`Put::prev_kv`](crate::Put::prev_kv).
     pub previous: Option<KeyValue>,
 }
 
@@ -164,14 +165,14 @@ impl From<PutMessage> for PutResponse {
     }
 }
 
-/// What a [`Delete`](crate::Delete) did.
+/// The response to a [`Delete`](crate::Delete).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct DeleteResponse {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// How many keys it deleted.
+    /// The number of keys deleted.
     pub deleted: i64,
-    /// These, if they were asked for.
+    /// The deleted key-value pairs, if requested with [`Delete::prev_kv`](crate::Delete::prev_kv).
     pub previous: Vec<KeyValue>,
 }
 
@@ -182,19 +183,19 @@ impl From<DeleteRangeResponse> for DeleteResponse {
     }
 }
 
-/// What a [`Txn`](crate::Txn) did.
+/// The response to a [`Txn`](crate::Txn).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct TxnResponse {
-    /// Who answered.
+    /// The response header.
     pub header: Header,
-    /// True if all conditions held.
+    /// Whether all conditions were true.
     pub succeeded: bool,
-    /// The answers to the operations that were carried out, in order.
+    /// The responses to the operations that ran, in order.
     pub responses: Vec<OpResponse>,
 }
 
 impl TxnResponse {
-    /// The keys that its reads found, in order, those of nested transactions included.
+    /// Returns the key-value pairs from all reads in order, including reads in nested transactions.
     pub fn kvs(&self) -> impl Iterator<Item = &KeyValue> {
         let mut found = Vec::new();
         self.collect(&mut found);
@@ -220,7 +221,7 @@ impl From<TxnMessage> for TxnResponse {
     }
 }
 
-/// The answer to any [`Op`](crate::Op).
+/// The response to an [`Op`](crate::Op) of any type.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -228,24 +229,24 @@ impl From<TxnMessage> for TxnResponse {
 ///
 /// let done = client.txn().then(Get::new("/jobs/").prefix().count_only()).then(Delete::new("/tmp/").prefix()).await?;
 /// let jobs = done.responses[0].as_get().map_or(0, |found| found.count);
-/// let gone = done.responses[1].as_delete().map_or(0, |gone| gone.deleted);
-/// println!("{jobs} jobs, {gone} deleted");
+/// let deleted = done.responses[1].as_delete().map_or(0, |delete| delete.deleted);
+/// println!("{jobs} jobs, {deleted} deleted");
 /// # }
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum OpResponse {
-    /// To a read.
+    /// The response to a get.
     Get(GetResponse),
-    /// To a write.
+    /// The response to a put.
     Put(PutResponse),
-    /// To a deletion.
+    /// The response to a delete.
     Delete(DeleteResponse),
-    /// To a transaction.
+    /// The response to a transaction.
     Txn(TxnResponse),
 }
 
 impl OpResponse {
-    /// Who answered. Inside a transaction only the revision is told.
+    /// Returns the response header. Inside a transaction, only the revision is set.
     pub fn header(&self) -> Header {
         match self {
             OpResponse::Get(r) => r.header,
@@ -255,12 +256,13 @@ impl OpResponse {
         }
     }
 
-    /// The revision of the store when it answered; for a write, that of the write.
+    /// Returns the store revision at the time of the response. For a write, this is the revision that the write
+    /// created.
     pub fn revision(&self) -> i64 {
         self.header().revision
     }
 
-    /// The answer to a read, if it is one.
+    /// Returns the response if the operation was a get.
     pub fn as_get(&self) -> Option<&GetResponse> {
         match self {
             OpResponse::Get(get) => Some(get),
@@ -268,7 +270,7 @@ impl OpResponse {
         }
     }
 
-    /// The answer to a write, if it is one.
+    /// Returns the response if the operation was a put.
     pub fn as_put(&self) -> Option<&PutResponse> {
         match self {
             OpResponse::Put(put) => Some(put),
@@ -276,7 +278,7 @@ impl OpResponse {
         }
     }
 
-    /// The answer to a deletion, if it is one.
+    /// Returns the response if the operation was a delete.
     pub fn as_delete(&self) -> Option<&DeleteResponse> {
         match self {
             OpResponse::Delete(delete) => Some(delete),
@@ -284,7 +286,7 @@ impl OpResponse {
         }
     }
 
-    /// The answer to a transaction, if it is one.
+    /// Returns the response if the operation was a transaction.
     pub fn as_txn(&self) -> Option<&TxnResponse> {
         match self {
             OpResponse::Txn(txn) => Some(txn),
@@ -292,7 +294,7 @@ impl OpResponse {
         }
     }
 
-    /// The keys that a read found; none for any other operation.
+    /// Returns the key-value pairs of a get, or an empty slice for any other operation.
     pub fn kvs(&self) -> &[KeyValue] {
         match self {
             OpResponse::Get(get) => &get.kvs,

@@ -1,7 +1,7 @@
-//! Whether the other side speaks HTTP/2: the first thing it says must be a SETTINGS frame.
+//! Checks that the server starts with the HTTP/2 preface, a SETTINGS frame.
 //!
-//! A port that accepts connections is no server yet: the host may be paused, or a port forwarder may answer for one that
-//! is gone. A connection is used only when the server has spoken.
+//! An accepted TCP connection does not prove that a server is running: the host may be paused, or a port forwarder may
+//! accept on behalf of a dead server. The client uses a connection only after the preface arrives.
 
 use std::io;
 use std::pin::Pin;
@@ -9,53 +9,54 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// Where the type of a frame stands in its head.
+/// The offset of the type field in a frame header.
 const FRAME_TYPE: usize = 3;
 const SETTINGS: u8 = 4;
 
-/// A stream of bytes whose first words are looked at on the way.
-pub(crate) struct Greeting<T> {
+/// An I/O wrapper that inspects the first bytes from the server.
+pub(crate) struct PrefaceCheck<T> {
     io: T,
-    /// The first bytes, until they were judged.
+    /// The bytes received so far, up to the frame type.
     first: Vec<u8>,
-    heard: Option<oneshot::Sender<()>>,
+    received: Option<oneshot::Sender<()>>,
 }
 
-impl<T> Greeting<T> {
-    /// The receiver is told when the other side has spoken HTTP/2.
-    pub(crate) fn new(io: T) -> (Greeting<T>, oneshot::Receiver<()>) {
-        let (heard, receiver) = oneshot::channel();
-        (Greeting { io, first: Vec::new(), heard: Some(heard) }, receiver)
+impl<T> PrefaceCheck<T> {
+    /// Wraps `io`. The receiver completes when the preface arrives.
+    pub(crate) fn new(io: T) -> (PrefaceCheck<T>, oneshot::Receiver<()>) {
+        let (received, receiver) = oneshot::channel();
+        (PrefaceCheck { io, first: Vec::new(), received: Some(received) }, receiver)
     }
 
-    fn judge(&mut self, read: &[u8]) -> io::Result<()> {
+    fn check(&mut self, read: &[u8]) -> io::Result<()> {
         self.first.extend(read.iter().take(FRAME_TYPE + 1 - self.first.len()));
         if self.first.starts_with(b"HTT") || self.first.get(FRAME_TYPE).is_some_and(|&kind| kind != SETTINGS) {
-            let text = "it does not speak HTTP/2: this is no client port of etcd, or it wants TLS";
+            let text =
+                "the server did not respond with HTTP/2; check that this is a client port and whether it requires TLS";
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
         if self.first.len() > FRAME_TYPE
-            && let Some(heard) = self.heard.take()
+            && let Some(received) = self.received.take()
         {
-            // Nobody listens any more if the time to connect was up.
-            let _ = heard.send(());
+            // The receiver is gone if the dial timed out.
+            let _ = received.send(());
         }
         Ok(())
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Greeting<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for PrefaceCheck<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
-        if self.heard.is_some() {
-            self.judge(&buf.filled()[before..])?;
+        if self.received.is_some() {
+            self.check(&buf.filled()[before..])?;
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for Greeting<T> {
+impl<T: AsyncWrite + Unpin> AsyncWrite for PrefaceCheck<T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.io).poll_write(cx, buf)
     }

@@ -1,0 +1,166 @@
+//! Implements the wait queue behind locks and elections.
+//!
+//! A wait queue is the set of keys under a prefix, ordered by creation revision. Each waiter watches only its
+//! predecessor, so a release wakes one waiter.
+
+use super::Session;
+use super::key_lock::{KeyGuard, PendingPut};
+use super::wait::{back_off, commit_idempotent, delete_created, deletion};
+use crate::{Compare, Error, Get, Header, IntoBytes, KeyValue, Put, Txn};
+use ::bytes::Bytes;
+use std::fmt;
+
+/// Returns the key prefix of the recipe `name`.
+pub(super) fn directory(name: impl IntoBytes) -> Bytes {
+    [&name.into_bytes()[..], b"/"].concat().into()
+}
+
+/// Returns a session's key in a wait queue, named as in Go.
+pub(super) fn own_key(prefix: &Bytes, session: &Session) -> Bytes {
+    [&prefix[..], session.lease().id().to_string().as_bytes()].concat().into()
+}
+
+/// A request to join a wait queue.
+pub(super) struct Claim {
+    /// The key and value to write.
+    pub(super) key: Bytes,
+    pub(super) value: Bytes,
+    /// The prefix of the keys to wait for.
+    pub(super) prefix: Bytes,
+}
+
+/// A session's entry in a wait queue. Dropping it deletes the key in the background.
+pub(super) struct Waiter {
+    pub(super) session: Session,
+    /// `None` after the waiter has left the queue.
+    key_lock: Option<KeyGuard>,
+    /// The key as it was when the waiter joined.
+    pub(super) kv: KeyValue,
+    /// The header of the response that showed this waiter at the front.
+    pub(super) header: Header,
+}
+
+impl Waiter {
+    /// Joins the queue and waits to reach the front.
+    pub(super) async fn wait_for(session: &Session, claim: Claim) -> Result<Waiter, Error> {
+        let waiting = async {
+            let key_lock = session.key_locks().lock(&claim.key).await;
+            let (mut waiter, is_first) =
+                Waiter::take(session, key_lock, &claim, Txn::new()).await?.ok_or(Error::LeaseLost)?;
+            if !is_first {
+                waiter.wait(&claim.prefix).await?;
+            }
+            Ok(waiter)
+        };
+        session.while_alive(waiting).await
+    }
+
+    /// Joins the queue if it is empty, and otherwise fails with [`Error::Locked`].
+    pub(super) async fn try_for(session: &Session, claim: Claim) -> Result<Waiter, Error> {
+        let trying = async {
+            let key_lock = session.key_locks().try_lock(&claim.key).ok_or(Error::Locked)?;
+            let if_empty = Txn::new().when(Compare::missing(&claim.prefix).prefix());
+            match Waiter::take(session, key_lock, &claim, if_empty).await? {
+                Some((waiter, true)) => Ok(waiter),
+                // The key was created by an earlier request whose response was lost.
+                Some((waiter, false)) => waiter.leave().await.and(Err(Error::Locked)),
+                None => Err(Error::Locked),
+            }
+        };
+        session.while_alive(trying).await
+    }
+
+    /// Creates the claim's key if it is missing and `conditions` hold. Returns the waiter and whether it is at the
+    /// front, or `None` if the key does not exist afterward.
+    pub(super) async fn take(
+        session: &Session,
+        key_lock: KeyGuard,
+        claim: &Claim,
+        conditions: Txn,
+    ) -> Result<Option<(Waiter, bool)>, Error> {
+        let Claim { key, value, prefix } = claim;
+        let reads = [Get::new(key), Get::new(prefix).first_created().keys_only()];
+        let txn = conditions
+            .when(Compare::missing(key))
+            .then(Put::new(key, value).lease(session))
+            .then_all(reads.clone())
+            .or_else_all(reads);
+        let mut pending = PendingPut::new(session, &key_lock);
+        let response = commit_idempotent(session.client(), &txn, &mut pending.in_doubt).await?;
+        drop(pending);
+        let found: Vec<&KeyValue> = response.kvs().collect();
+        let Some(kv) = found.iter().find(|kv| kv.key == key) else { return Ok(None) };
+        let is_first = found.last().is_none_or(|first| first.create_revision >= kv.create_revision);
+        Ok(Some((Waiter::resume(session, key_lock, (*kv).clone(), response.header), is_first)))
+    }
+
+    /// Wraps a key that the session already owns.
+    pub(super) fn resume(session: &Session, key_lock: KeyGuard, kv: KeyValue, header: Header) -> Waiter {
+        Waiter { session: session.clone(), key_lock: Some(key_lock), kv, header }
+    }
+
+    /// Waits until this key is the oldest in the queue.
+    async fn wait(&mut self, prefix: &Bytes) -> Result<(), Error> {
+        loop {
+            match self.wait_for_predecessor(prefix).await {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(error) => back_off(error).await?,
+            }
+        }
+    }
+
+    /// Returns `true` if this key is the oldest. Otherwise waits for its predecessor to be deleted and returns `false`.
+    async fn wait_for_predecessor(&mut self, prefix: &Bytes) -> Result<bool, Error> {
+        let own = Get::new(&self.kv.key).keys_only();
+        let before = Get::new(prefix).last_created().max_create_revision(self.kv.create_revision - 1).keys_only();
+        let found = self.session.client().execute(Txn::new().then(own).then(before)).await?;
+        let mut kvs = found.kvs();
+        if kvs.next().is_none_or(|own| own.create_revision != self.kv.create_revision) {
+            return Err(Error::LeaseLost);
+        }
+        match kvs.next() {
+            Some(before) => deletion(self.session.client(), &before.key, found.revision()).await.map(|()| false),
+            None => {
+                self.header = found.header;
+                Ok(true)
+            }
+        }
+    }
+
+    /// Returns a condition that is true while this entry exists.
+    pub(super) fn exists(&self) -> Compare {
+        Compare::create_revision(&self.kv.key).eq(self.kv.create_revision)
+    }
+
+    /// Deletes the key and waits for confirmation. If the request fails, it is retried in the background.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::LeaseLost`] if the key was already gone.
+    pub(super) async fn leave(mut self) -> Result<(), Error> {
+        let deleting = delete_created(self.session.client(), &self.kv.key, self.kv.create_revision);
+        let was_there = self.session.while_alive(deleting).await?;
+        self.key_lock = None;
+        if was_there { Ok(()) } else { Err(Error::LeaseLost) }
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let Some(key_lock) = self.key_lock.take() else { return };
+        let (client, key, created) = (self.session.client().clone(), self.kv.key.clone(), self.kv.create_revision);
+        self.session.in_background(|in_flight| async move {
+            while let Err(error) = delete_created(&client, &key, created).await
+                && back_off(error).await.is_ok()
+            {}
+            drop((key_lock, in_flight));
+        });
+    }
+}
+
+impl fmt::Debug for Waiter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Place").field("key", &self.kv.key).field("created", &self.kv.create_revision).finish()
+    }
+}
