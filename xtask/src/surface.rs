@@ -22,9 +22,11 @@ const TESTS: &str = "crates/etcd/tests";
 const HEAD: &str = "\
 # clientv3 and cetera-etcd
 
-What Go's `clientv3` v3.7.4 and its packages offer, what does the same in the crate `cetera-etcd`, and the test that shows it
-(`file::test` in `crates/etcd/tests`). Made by `cargo xtask surface --write` from `conformance/surface/map.txt`; the same
-command without `--write` fails if something of Go's is missing, or a test.
+This page maps the API of Go's `clientv3` v3.7.4 and its subpackages to the `cetera-etcd` crate. The Test column names
+the test for each row as `file::test` in `crates/etcd/tests`.
+
+The page is generated from `conformance/surface/map.txt` by `cargo xtask surface --write`. Without `--write`, the
+command fails if a Go name is unmapped, a test is missing or this page is out of date.
 ";
 
 /// Checks the map and the page, or writes the page.
@@ -68,7 +70,7 @@ fn page(map: &str, offered: &BTreeSet<String>, has_test: &mut impl FnMut(&str) -
     let mut wrong = Vec::new();
     for (number, line) in (1..).zip(map.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         if let Some(title) = line.strip_prefix("# ") {
-            page += &format!("\n## {title}\n\n| Go | Rust | test |\n| --- | --- | --- |\n");
+            page += &format!("\n## {title}\n\n| Go | Rust | Test |\n| --- | --- | --- |\n");
             continue;
         }
         let row = Row::read(line).ok_or_else(|| format!("{MAP}:{number}: invalid row: {line}"))?;
@@ -136,7 +138,7 @@ mod tests {
         let map = "# Keys\nclientv3 KV.Get = `Client::get` @ reads::a_key\nclientv3 SetLogger - logs are `tracing`'s\n";
         let page = page(map, &offered(), &mut |test| test == "reads::a_key").expect("a valid map");
         assert!(page.ends_with(
-            "## Keys\n\n| Go | Rust | test |\n| --- | --- | --- |\n| `KV.Get` | `Client::get` | `reads::a_key` |\n\
+            "## Keys\n\n| Go | Rust | Test |\n| --- | --- | --- |\n| `KV.Get` | `Client::get` | `reads::a_key` |\n\
              | `SetLogger` | logs are `tracing`'s | none |\n"
         ));
     }
