@@ -3,7 +3,7 @@
 use crate::registering::Registering;
 use crate::{Config, Error, FailedAttempt};
 use cetera_etcd::ClientBuilder;
-use cetera_etcd::raw::{Repeat, Status};
+use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_proto::services::MethodId;
 use prost::Message;
 use std::fmt;
@@ -71,13 +71,13 @@ impl Client {
 
     /// A call that changes nothing.
     pub(crate) async fn read<Q: Message, S: Message + Default>(&self, method: MethodId, q: Q) -> Result<S, Error> {
-        Ok(self.etcd.call_raw(method, Repeat::Yes, &q).await?)
+        Ok(self.etcd.call_raw(method, RetryPolicy::Yes, &q).await?)
     }
 
     /// A call that may change something. The watches that were begun before it tell of it.
     pub(crate) async fn write<Q: Message, S: Message + Default>(&self, method: MethodId, q: Q) -> Result<S, Error> {
         self.registering.wait(self.timeout).await?;
-        Ok(self.etcd.call_raw(method, Repeat::No, &q).await?)
+        Ok(self.etcd.call_raw(method, RetryPolicy::No, &q).await?)
     }
 }
 

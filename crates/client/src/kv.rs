@@ -42,7 +42,7 @@ impl Client {
             };
             match read.await {
                 Ok(whole) => return Ok(whole),
-                Err(status) if chunks.refused(&status).await? => {}
+                Err(status) if chunks.refresh_token(&status).await? => {}
                 Err(status) => return Err(status.into()),
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::ConnectOptions;
 use crate::error::{Error, Result, TransportError};
-use cetera_etcd::raw::{RawStream, Repeat};
+use cetera_etcd::raw::{RawStream, RetryPolicy};
 use http::Uri;
 use prost::Message;
 use std::fmt;
@@ -99,15 +99,20 @@ impl Connection {
 
     /// Sends a request that may be repeated, for it changes nothing.
     pub(crate) async fn read<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S> {
-        self.call(method, Repeat::Yes, request).await
+        self.call(method, RetryPolicy::Yes, request).await
     }
 
     /// Sends a request that takes effect once at most.
     pub(crate) async fn write<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S> {
-        self.call(method, Repeat::No, request).await
+        self.call(method, RetryPolicy::No, request).await
     }
 
-    async fn call<Q: Message, S: Message + Default>(&self, method: MethodId, repeat: Repeat, request: Q) -> Result<S> {
+    async fn call<Q: Message, S: Message + Default>(
+        &self,
+        method: MethodId,
+        repeat: RetryPolicy,
+        request: Q,
+    ) -> Result<S> {
         within(self.max_request, &request).map_err(tonic::Status::resource_exhausted)?;
         let answer: S = self.etcd()?.call_raw(method, repeat, &request).await?;
         within(self.max_answer, &answer).map_err(tonic::Status::out_of_range)?;
@@ -133,7 +138,7 @@ impl Connection {
                     Ok(first) => return Ok(Answers { first, stream }),
                     Err(status) => status,
                 };
-                if !stream.refused(&refusal).await? {
+                if !stream.refresh_token(&refusal).await? {
                     return Err(refusal.into());
                 }
             }

@@ -10,7 +10,7 @@ use crate::log;
 use crate::printer::{Answer, Format, Text};
 use crate::prompt;
 use cetera_client::{Client, Code, Config, Error, FailedAttempt};
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::{ClientBuilder, Tls};
 use cetera_proto::services::MethodId;
 use prost::Message;
@@ -156,7 +156,7 @@ impl Session {
     pub(crate) fn call<Q: Message, S: Message + Default>(
         &self,
         method: MethodId,
-        repeat: Repeat,
+        repeat: RetryPolicy,
         request: &Q,
     ) -> Result<S, Error> {
         Ok(self.block_on(self.client.etcd().call_raw(method, repeat, request))?)

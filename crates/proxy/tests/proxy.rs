@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::proto::v3lockpb::{LockRequest, LockResponse};
 use cetera_etcd::{Client, Error, Event};
@@ -191,7 +191,7 @@ async fn a_namespace_shows_nothing_else() {
     assert!(found.await.expect("done").succeeded);
     // A lock's key is one that its owner can compare.
     let request = LockRequest { name: "lock".into(), lease: 0 };
-    let lock: LockResponse = inside.call_raw(MethodId::Lock, Repeat::No, &request).await.expect("locked");
+    let lock: LockResponse = inside.call_raw(MethodId::Lock, RetryPolicy::No, &request).await.expect("locked");
     assert!(lock.key.starts_with(b"lock/"), "{lock:?}");
     assert_eq!(inside.get(lock.key).await.expect("read").count, 1);
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_etcd::raw::proto::etcdserverpb::{AlarmRequest, AlarmResponse, alarm_request::AlarmAction};
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::{Alarm, AuthStatus, Client, Delete, KeyValue, LeaseId, Op, Permission, Put, Txn};
@@ -203,7 +203,7 @@ pub async fn guard(endpoint: &str, seed: u64) {
     auth.enable().await.expect("enabled");
     let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id: 77, alarm: 1 };
     let root = client(endpoint, Some(("root", "secret")));
-    let _: AlarmResponse = root.call_raw(MethodId::Alarm, Repeat::No, &request).await.expect("an alarm");
+    let _: AlarmResponse = root.call_raw(MethodId::Alarm, RetryPolicy::No, &request).await.expect("an alarm");
 }
 
 pub async fn save(endpoint: &str, user: Option<(&str, &str)>, file: &Path) {

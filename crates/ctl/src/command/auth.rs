@@ -6,7 +6,7 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
 use cetera_client::Error;
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::etcdserverpb::{
     AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse, AuthRoleAddRequest,
     AuthRoleAddResponse, AuthStatusRequest, AuthStatusResponse, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse,
@@ -32,15 +32,15 @@ const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
 fn enable(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "enable")?;
     let enable = || -> Result<AuthEnableResponse, Error> {
-        session.call(MethodId::AuthEnable, Repeat::No, &AuthEnableRequest {})
+        session.call(MethodId::AuthEnable, RetryPolicy::No, &AuthEnableRequest {})
     };
     match enable() {
         Err(error) if error.message() == NO_ROOT_ROLE => {
             let root = || "root".to_string();
             let role = AuthRoleAddRequest { name: root() };
-            session.call::<_, AuthRoleAddResponse>(MethodId::RoleAdd, Repeat::No, &role)?;
+            session.call::<_, AuthRoleAddResponse>(MethodId::RoleAdd, RetryPolicy::No, &role)?;
             let grant = AuthUserGrantRoleRequest { user: root(), role: root() };
-            session.call::<_, AuthUserGrantRoleResponse>(MethodId::UserGrantRole, Repeat::No, &grant)?;
+            session.call::<_, AuthUserGrantRoleResponse>(MethodId::UserGrantRole, RetryPolicy::No, &grant)?;
             enable()?
         }
         answer => answer?,
@@ -50,13 +50,13 @@ fn enable(invocation: &Invocation) -> Result<(), Exit> {
 
 fn disable(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "disable")?;
-    session.call::<_, AuthDisableResponse>(MethodId::AuthDisable, Repeat::No, &AuthDisableRequest {})?;
+    session.call::<_, AuthDisableResponse>(MethodId::AuthDisable, RetryPolicy::No, &AuthDisableRequest {})?;
     print(b"Authentication Disabled\n")
 }
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "status")?;
-    let answer: AuthStatusResponse = session.call(MethodId::AuthStatus, Repeat::Yes, &AuthStatusRequest {})?;
+    let answer: AuthStatusResponse = session.call(MethodId::AuthStatus, RetryPolicy::Yes, &AuthStatusRequest {})?;
     session.show(&Answer::AuthStatus(&answer))
 }
 

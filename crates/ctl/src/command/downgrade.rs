@@ -5,7 +5,7 @@ use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use cetera_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse};
 use cetera_proto::services::MethodId;
@@ -53,7 +53,7 @@ fn cancel(invocation: &Invocation) -> Result<(), Exit> {
 fn ask(invocation: &Invocation, name: &'static str, action: DowngradeAction, version: String) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let request = DowngradeRequest { action: action as i32, version };
-    let answer: DowngradeResponse = session.call(MethodId::Downgrade, Repeat::No, &request)?;
+    let answer: DowngradeResponse = session.call(MethodId::Downgrade, RetryPolicy::No, &request)?;
     session.show(&Answer::Downgrade(name, &answer))
 }
 

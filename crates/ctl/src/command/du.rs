@@ -6,7 +6,7 @@ use crate::connect::Session;
 use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Answer;
 use cetera_client::Code;
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::ceterapb::{Folder, FoldersRequest, FoldersResponse};
 use cetera_proto::services::MethodId;
 use std::cmp::Reverse;
@@ -46,7 +46,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         ..Default::default()
     };
     let ask = |request: &FoldersRequest| {
-        let asked = session.call::<_, FoldersResponse>(MethodId::Folders, Repeat::Yes, request);
+        let asked = session.call::<_, FoldersResponse>(MethodId::Folders, RetryPolicy::Yes, request);
         asked.map_err(|error| match error.code() {
             Code::Unimplemented => {
                 Exit::error("this server cannot tell: etcd has no such call, nor had Cetera at first")

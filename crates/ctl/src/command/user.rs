@@ -6,7 +6,7 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
 use crate::prompt;
-use cetera_etcd::raw::Repeat;
+use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::authpb::UserAddOptions;
 use cetera_proto::etcdserverpb::{
     AuthRoleGetRequest, AuthRoleGetResponse, AuthUserAddRequest, AuthUserAddResponse, AuthUserChangePasswordRequest,
@@ -83,7 +83,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let options = Some(UserAddOptions { no_password });
     let request = AuthUserAddRequest { name: name.clone(), password, options, ..Default::default() };
-    let answer: AuthUserAddResponse = session.call(MethodId::UserAdd, Repeat::No, &request)?;
+    let answer: AuthUserAddResponse = session.call(MethodId::UserAdd, RetryPolicy::No, &request)?;
     session.show(&Answer::Changed(format!("User {name} created"), &answer.header))
 }
 
@@ -91,7 +91,7 @@ fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "delete")?;
     let session = Session::open(invocation)?;
     let request = AuthUserDeleteRequest { name: name.clone() };
-    let answer: AuthUserDeleteResponse = session.call(MethodId::UserDelete, Repeat::No, &request)?;
+    let answer: AuthUserDeleteResponse = session.call(MethodId::UserDelete, RetryPolicy::No, &request)?;
     session.show(&Answer::Changed(format!("User {name} deleted"), &answer.header))
 }
 
@@ -99,7 +99,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "get")?;
     let session = Session::open(invocation)?;
     let request = AuthUserGetRequest { name: name.clone() };
-    let answer: AuthUserGetResponse = session.call(MethodId::UserGet, Repeat::Yes, &request)?;
+    let answer: AuthUserGetResponse = session.call(MethodId::UserGet, RetryPolicy::Yes, &request)?;
     if !invocation.flags.bool("detail") {
         return session.show(&Answer::User(&name, &answer));
     }
@@ -107,7 +107,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     for role in &answer.roles {
         print(b"\n")?;
         let request = AuthRoleGetRequest { role: role.clone() };
-        let answer: AuthRoleGetResponse = session.call(MethodId::RoleGet, Repeat::Yes, &request)?;
+        let answer: AuthRoleGetResponse = session.call(MethodId::RoleGet, RetryPolicy::Yes, &request)?;
         session.show(&Answer::Role(role, &answer))?;
     }
     Ok(())
@@ -118,7 +118,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("user list command requires no arguments"));
     }
     let session = Session::open(invocation)?;
-    let answer: AuthUserListResponse = session.call(MethodId::UserList, Repeat::Yes, &AuthUserListRequest {})?;
+    let answer: AuthUserListResponse = session.call(MethodId::UserList, RetryPolicy::Yes, &AuthUserListRequest {})?;
     session.show(&Answer::Users(&answer))
 }
 
@@ -131,13 +131,15 @@ fn change_password(invocation: &Invocation) -> Result<(), Exit> {
             // etcdctl reports "permission denied" to a script without the root role, whatever its input. Listing users
             // requires the same role and changes nothing.
             let session = Session::open(invocation)?;
-            let _: AuthUserListResponse = session.call(MethodId::UserList, Repeat::Yes, &AuthUserListRequest {})?;
+            let _: AuthUserListResponse =
+                session.call(MethodId::UserList, RetryPolicy::Yes, &AuthUserListRequest {})?;
             return Err(unusable);
         }
     };
     let session = Session::open(invocation)?;
     let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    let answer: AuthUserChangePasswordResponse = session.call(MethodId::UserChangePassword, Repeat::No, &request)?;
+    let answer: AuthUserChangePasswordResponse =
+        session.call(MethodId::UserChangePassword, RetryPolicy::No, &request)?;
     session.show(&Answer::Changed("Password updated".to_string(), &answer.header))
 }
 
@@ -149,7 +151,7 @@ fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is granted to user {user}");
     let request = AuthUserGrantRoleRequest { user, role };
-    let answer: AuthUserGrantRoleResponse = session.call(MethodId::UserGrantRole, Repeat::No, &request)?;
+    let answer: AuthUserGrantRoleResponse = session.call(MethodId::UserGrantRole, RetryPolicy::No, &request)?;
     session.show(&Answer::Changed(text, &answer.header))
 }
 
@@ -161,7 +163,7 @@ fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is revoked from user {name}");
     let request = AuthUserRevokeRoleRequest { name, role };
-    let answer: AuthUserRevokeRoleResponse = session.call(MethodId::UserRevokeRole, Repeat::No, &request)?;
+    let answer: AuthUserRevokeRoleResponse = session.call(MethodId::UserRevokeRole, RetryPolicy::No, &request)?;
     session.show(&Answer::Changed(text, &answer.header))
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cetera_etcd::raw::proto::services::{Kind, Method, MethodId, method};
-use cetera_etcd::raw::{RawStream, Repeat, Status};
+use cetera_etcd::raw::{RawStream, RetryPolicy, Status};
 use cetera_etcd::{Client, Code};
 use http::Request;
 use hyper::body::Incoming;
@@ -86,7 +86,7 @@ async fn many(
 }
 
 /// What changes nothing may be asked again at another member. A write is sent again only if no member acted on it.
-fn repeat(method: MethodId) -> Repeat {
+fn repeat(method: MethodId) -> RetryPolicy {
     match method {
         MethodId::Range
         | MethodId::LeaseTimeToLive
@@ -100,7 +100,7 @@ fn repeat(method: MethodId) -> Repeat {
         | MethodId::UserList
         | MethodId::RoleGet
         | MethodId::RoleList
-        | MethodId::Leader => Repeat::Yes,
-        _ => Repeat::No,
+        | MethodId::Leader => RetryPolicy::Yes,
+        _ => RetryPolicy::No,
     }
 }

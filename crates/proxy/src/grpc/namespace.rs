@@ -20,7 +20,7 @@ use prost::Message;
 use super::message::Payload;
 
 pub(super) fn leave_kv(namespace: &Namespace, kv: &mut KeyValue) {
-    if let Some(key) = namespace.leave(&kv.key) {
+    if let Some(key) = namespace.strip_key(&kv.key) {
         kv.key = key;
     }
 }
@@ -46,10 +46,10 @@ fn changed<M: Message + Default>(payload: Payload, change: impl FnOnce(&mut M)) 
 
 /// A request as a member is to have it.
 pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
-    if namespace.is_everything() {
+    if namespace.is_root() {
         return Ok(payload);
     }
-    let full = |key: &mut Bytes| *key = namespace.in_full(key);
+    let full = |key: &mut Bytes| *key = namespace.prefix_key(key);
     let of_leader = |leader: &mut Option<LeaderKey>| {
         if let Some(LeaderKey { name, key, .. }) = leader {
             full(name);
@@ -57,16 +57,16 @@ pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -
         }
     };
     match method {
-        MethodId::Range | MethodId::RangeStream => {
-            tried(payload, |request: &mut RangeRequest| namespace.enter(&mut request.key, &mut request.range_end))
-        }
+        MethodId::Range | MethodId::RangeStream => tried(payload, |request: &mut RangeRequest| {
+            namespace.prefix_range(&mut request.key, &mut request.range_end)
+        }),
         MethodId::Put => {
-            tried(payload, |request: &mut PutRequest| namespace.enter(&mut request.key, &mut Bytes::new()))
+            tried(payload, |request: &mut PutRequest| namespace.prefix_range(&mut request.key, &mut Bytes::new()))
         }
-        MethodId::DeleteRange => {
-            tried(payload, |request: &mut DeleteRangeRequest| namespace.enter(&mut request.key, &mut request.range_end))
-        }
-        MethodId::Txn => tried(payload, |request: &mut TxnRequest| namespace.enter_txn(request)),
+        MethodId::DeleteRange => tried(payload, |request: &mut DeleteRangeRequest| {
+            namespace.prefix_range(&mut request.key, &mut request.range_end)
+        }),
+        MethodId::Txn => tried(payload, |request: &mut TxnRequest| namespace.prefix_txn(request)),
         MethodId::Lock => changed(payload, |request: &mut LockRequest| full(&mut request.name)),
         MethodId::Unlock => changed(payload, |request: &mut UnlockRequest| full(&mut request.key)),
         MethodId::Campaign => changed(payload, |request: &mut CampaignRequest| full(&mut request.name)),
@@ -82,11 +82,11 @@ pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -
 
 /// An answer as the client is to have it.
 pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
-    if namespace.is_everything() {
+    if namespace.is_root() {
         return Ok(payload);
     }
     let short = |key: &mut Bytes| {
-        if let Some(left) = namespace.leave(key) {
+        if let Some(left) = namespace.strip_key(key) {
             *key = left;
         }
     };
@@ -100,7 +100,7 @@ pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -
         MethodId::Txn => changed(payload, |answer| of_txn(namespace, answer)),
         MethodId::LeaseTimeToLive => changed(payload, |answer: &mut LeaseTimeToLiveResponse| {
             // A lease may have keys of others.
-            answer.keys = answer.keys.iter().filter_map(|key| namespace.leave(key)).collect();
+            answer.keys = answer.keys.iter().filter_map(|key| namespace.strip_key(key)).collect();
         }),
         MethodId::Lock => changed(payload, |answer: &mut LockResponse| short(&mut answer.key)),
         MethodId::Campaign => changed(payload, |answer: &mut CampaignResponse| {

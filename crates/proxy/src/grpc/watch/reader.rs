@@ -129,7 +129,7 @@ impl Stream<'_> {
             // As members take it.
             create.key = vec![0].into();
         }
-        let entered = self.namespace.enter(&mut create.key, &mut create.range_end);
+        let entered = self.namespace.prefix_range(&mut create.key, &mut create.range_end);
         let is_taken = create.watch_id != 0 && self.watches.contains_key(&create.watch_id);
         let refused = match entered {
             Err(error) => Some(error.to_string()),

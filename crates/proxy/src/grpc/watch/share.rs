@@ -164,7 +164,7 @@ impl Share {
 
     /// Asks the member how far the watch is.
     pub(super) fn ask_progress(&self) {
-        self.progress.ask();
+        self.progress.request();
     }
 
     /// Whether nobody reads it any more, or can.
