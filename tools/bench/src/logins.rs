@@ -92,19 +92,19 @@ pub fn table(records: &[Record]) -> String {
         let target = match side {
             Side::Ours => {
                 let is_met = took <= SECONDS_MAX && during <= TIMES_MAX * before;
-                format!("<= {SECONDS_MAX} s, <= {TIMES_MAX} x | {}", met(is_met))
+                format!("<= {SECONDS_MAX} s, <= {TIMES_MAX}x | {}", met(is_met))
             }
             Side::Peer => " | ".to_owned(),
         };
-        let (name, before, during) = (side.name(), digits(before / 1e3), digits(during / 1e3));
+        let (name, before, during) = (side.label(), digits(before / 1e3), digits(during / 1e3));
         let _ = writeln!(rows, "| {name} | {} | {before} -> {during} | {target} |", digits(took));
     }
     if rows.is_empty() {
         return rows;
     }
     format!(
-        "\n{CLIENTS} clients of {USERS} users log in at once, under {PUTS} puts in flight:\n\n\
-         | server | until the last is logged in, s | p99 of puts, ms, before -> during | target | |\n\
+        "\n{CLIENTS} simultaneous logins as {USERS} users, with {PUTS} puts in flight:\n\n\
+         | Server | Time for all logins, s | Put p99 ms before -> during | Target | Result |\n\
          | --- | --- | --- | --- | --- |\n{rows}"
     )
 }

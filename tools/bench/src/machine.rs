@@ -11,7 +11,7 @@ pub fn describe() -> String {
     let kib = value(&meminfo, "MemTotal").and_then(|text| text.split(' ').next()?.parse::<f64>().ok());
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     format!(
-        "Machine: {model}, {cores} processors, {:.0} GiB, Linux {}; clients and server share it, over loopback.",
+        "Machine: {model}, {cores} CPUs, {:.0} GiB RAM, Linux {}. Clients and servers share it and connect over loopback.",
         kib.unwrap_or(0.0) / 1024.0 / 1024.0,
         kernel.trim()
     )

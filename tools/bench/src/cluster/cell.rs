@@ -51,10 +51,10 @@ pub const CELLS: &[Cell<Kind>] = &[
     Cell::new("put", "put, 256 in flight at the leader", Kind::Put(To::Leader), 4, 256),
     Cell::new("put-followers", "put, 256 in flight at the followers", Kind::Put(To::Followers), 4, 256),
     Cell::new("get-1-follower", "linearizable get, 1 in flight at a follower", Kind::Get(To::Followers), 1, 1),
-    Cell::new("get", "linearizable get, 256 over all members", Kind::Get(To::All), 6, 256),
+    Cell::new("get", "linearizable get, 256 in flight at all members", Kind::Get(To::All), 6, 256),
     Cell::new("logins", "1,000 clients log in", Kind::LogIns, 1, 16),
-    Cell::new("failover", "the leader goes", Kind::Failover, 2, 0),
-    Cell::new("snapshot", "a new learner and 1 GiB", Kind::Snapshot, 1, 16),
+    Cell::new("failover", "leader failover", Kind::Failover, 2, 0),
+    Cell::new("snapshot", "learner catch-up with 1 GiB", Kind::Snapshot, 1, 16),
 ];
 
 /// How much the long cells do.

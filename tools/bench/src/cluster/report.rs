@@ -23,10 +23,12 @@ pub fn table(measured: &Measured, options: &Options, extent: &Extent) -> String 
     let (Measured { records, peer, .. }, Options { runs, long_runs, window, .. }) = (measured, options);
     let Extent { failovers, snapshot_bytes } = extent;
     let mut text = format!(
-        "Peer: {peer}. Date: {}. Command: `cargo xtask bench --cluster --peer PATH --runs {runs} --long-runs {long_runs} \
-         --seconds {seconds} --failovers {failovers}`.\n\n{}\n\nThree members on this machine. Medians of {runs} runs of {seconds} s each \
-         ({long_runs} of the last two tables, with {failovers} kills and as many orderly ends in each), ours and the \
-         peer's in turn, each on a fresh cluster. CPU is summed over the three members.\n",
+        "Baseline: {peer}. Date: {}. Command: `cargo xtask bench --cluster --peer PATH --runs {runs} --long-runs {long_runs} \
+         --seconds {seconds} --failovers {failovers}`.\n\n{}\n\n\
+         All three members run on this machine, and CPU time is their sum. Figures are medians of {runs} runs of \
+         {seconds} s each. Runs per failover or learner workload: {long_runs}. Each failover run stops the leader \
+         {failovers} times with kill -9 and {failovers} times with SIGTERM. Cetera and the baseline alternate, and \
+         each run starts with a new cluster.\n",
         machine::today(),
         machine::describe(),
         seconds = window.as_secs_f64(),
@@ -63,24 +65,18 @@ fn operations(text: &mut String, records: &[Record]) {
     if rows.is_empty() {
         return;
     }
-    text.push_str(
-        "\n| operation | ours: ops/s (p50 / p99 ms) | peer: ops/s (p50 / p99 ms) | ours: CPU us/op | peer: CPU us/op ",
-    );
-    text.push_str("| CPU ratio | p50 ratio | target | |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- |\n");
+    text.push_str("\n| Workload | Cetera ops/s (p50 / p99 ms) | Baseline ops/s (p50 / p99 ms) | Cetera CPU µs/op ");
+    text.push_str("| Baseline CPU µs/op | CPU ratio | p50 ratio | Target | Result |\n");
+    text.push_str("| --- | --- | --- | --- | --- | --- | --- | --- | --- |\n");
     text.push_str(&rows);
 }
 
 /// Rows of the table of failovers: label, median, worst, target.
 const FAILOVERS: [(&str, &str, &str, Option<Target>); 4] = [
-    (
-        "no write acknowledged after kill -9 of the leader",
-        "kill_ms",
-        "kill_worst_ms",
-        Some(Target::AtMost(0.125, "1/8")),
-    ),
-    ("no write acknowledged after SIGTERM to the leader", "term_ms", "term_worst_ms", Some(Target::AtMost(1.0, "1"))),
-    ("SIGTERM to the end of the leader's process", "term_end_ms", "term_end_worst_ms", None),
-    ("killed leader: start to first linearizable read", "back_ms", "back_worst_ms", None),
+    ("write outage after kill -9", "kill_ms", "kill_worst_ms", Some(Target::AtMost(0.125, "1/8"))),
+    ("write outage after SIGTERM", "term_ms", "term_worst_ms", Some(Target::AtMost(1.0, "1"))),
+    ("time from SIGTERM to process exit", "term_end_ms", "term_end_worst_ms", None),
+    ("restart of the killed leader", "back_ms", "back_worst_ms", None),
 ];
 
 fn failover(text: &mut String, records: &[Record]) {
@@ -100,13 +96,15 @@ fn failover(text: &mut String, records: &[Record]) {
     if rows.is_empty() {
         return;
     }
-    text.push_str("\nThe leader goes, with 100,000 keys in the store; ms, median (worst):\n\n");
-    text.push_str("| what | ours | peer | ratio | target | |\n| --- | --- | --- | --- | --- | --- |\n");
+    text.push_str("\nLeader failover with 100,000 keys in the store, in ms, as median (worst):\n\n");
+    text.push_str(
+        "| Measurement | Cetera | Baseline | Ratio | Target | Result |\n| --- | --- | --- | --- | --- | --- |\n",
+    );
     text.push_str(&rows);
     let _ = writeln!(
         text,
-        "\n\"No write acknowledged\": the longest time between two acknowledgements that began at most {} ms after the \
-         leader's end did, while the two other members are sent a put every 2 ms each.",
+        "\nA write outage is the longest gap between two acknowledged writes that starts within {} ms after the leader \
+         is signaled. Each of the other two members receives a put every 2 ms.",
         BEGUN_WITHIN.as_millis()
     );
 }
@@ -117,9 +115,12 @@ fn snapshot(text: &mut String, records: &[Record], bytes: u64) {
         return;
     }
     let gib = digits(bytes as f64 / (1u64 << 30) as f64);
-    let _ = writeln!(text, "\nA new learner and {gib} GiB of values, under 16 puts in flight at the leader:\n");
-    text.push_str("| server | caught up, s | puts/s before -> during | p99 ms before -> during | ratio | target | ");
-    text.push_str("| leader's RssAnon grows by, MB | target | |\n");
+    let _ = writeln!(
+        text,
+        "\nAdding a learner to a cluster with {gib} GiB of values, with 16 puts in flight at the leader:\n"
+    );
+    text.push_str("| Server | Catch-up time, s | Puts/s before -> during | p99 ms before -> during | p99 ratio ");
+    text.push_str("| Target | Result | Leader RssAnon growth, MB | Target | Result |\n");
     text.push_str("| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n");
     for side in [Side::Ours, Side::Peer] {
         let number = |figure| get(side, figure).unwrap_or(f64::NAN);
@@ -132,7 +133,7 @@ fn snapshot(text: &mut String, records: &[Record], bytes: u64) {
         let _ = writeln!(
             text,
             "| {} | {} | {} | {} | {} | {slower} | {} | {larger} |",
-            side.name(),
+            side.label(),
             digits(number("caught_up_s")),
             pair("control_ops_s", "during_ops_s", 1.0),
             pair("control_p99_us", "during_p99_us", 1e3),
@@ -140,5 +141,7 @@ fn snapshot(text: &mut String, records: &[Record], bytes: u64) {
             digits(growth),
         );
     }
-    text.push_str("\n\"Grows\": the most while the learner joins, less the most in the ten seconds before.\n");
+    text.push_str(
+        "\nRssAnon growth is the peak while the learner joins, minus the peak in the preceding ten seconds.\n",
+    );
 }

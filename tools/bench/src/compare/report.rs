@@ -23,9 +23,9 @@ fn cpu_target(cell: &Cell<Kind>) -> Option<Target> {
 pub fn table(measured: &Measured, options: &Options) -> String {
     let (Measured { records, peer, .. }, Options { runs, long_runs, window, .. }) = (measured, options);
     let mut text = format!(
-        "Peer: {peer}. Date: {}. Command: `cargo xtask bench --peer PATH --runs {runs} --long-runs {long_runs} --seconds {seconds}`.\n\n{}\n\n\
-         Medians of {runs} runs of {seconds} s each ({long_runs} of the rows with 1 M keys or revisions), ours and the peer's in turn, each \
-         on a fresh data directory.\n",
+        "Baseline: {peer}. Date: {}. Command: `cargo xtask bench --peer PATH --runs {runs} --long-runs {long_runs} --seconds {seconds}`.\n\n{}\n\n\
+         Figures are medians of {runs} runs of {seconds} s each. Runs per workload with 1 M keys or revisions: \
+         {long_runs}. Cetera and the baseline alternate, and each run starts with an empty data directory.\n",
         machine::today(),
         machine::describe(),
         seconds = window.as_secs_f64(),
@@ -52,20 +52,20 @@ fn operations(text: &mut String, records: &[Record]) {
     if rows.is_empty() {
         return;
     }
+    text.push_str("\n| Workload | Cetera ops/s (p50 / p99 ms) | Baseline ops/s (p50 / p99 ms) | Cetera CPU µs/op ");
     text.push_str(
-        "\n| operation | ours: ops/s (p50 / p99 ms) | peer: ops/s (p50 / p99 ms) | ours: CPU us/op | peer: CPU us/op ",
+        "| Baseline CPU µs/op | CPU ratio | Target | Result |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n",
     );
-    text.push_str("| CPU ratio | target | |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n");
     text.push_str(&rows);
 }
 
 /// Rows that are one number each: label, cell, figure, target.
 const OTHERS: [(&str, &str, &str, Option<Target>); 5] = [
     ("watch: events/s, 100 watchers on one stream", "watch", "ops_s", Some(Target::AtLeast(50.0, "50"))),
-    ("1 M keys: puts/s while filling", "memory", "fill_ops_s", None),
+    ("1 M keys: puts/s while loading", "memory", "fill_ops_s", None),
     ("1 M keys: RssAnon, MB", "memory", "anonymous_mb", Some(Target::AtMost(0.5, "1/2"))),
     ("1 M keys: RssAnon after a restart, MB", "memory", "anonymous_after_restart_mb", None),
-    ("1 M keys: kill -9, start to first read, ms", "memory", "restart_ms", Some(Target::AtMost(0.25, "1/4"))),
+    ("1 M keys: restart after kill -9, ms", "memory", "restart_ms", Some(Target::AtMost(0.25, "1/4"))),
 ];
 
 fn others(text: &mut String, records: &[Record]) {
@@ -79,13 +79,16 @@ fn others(text: &mut String, records: &[Record]) {
     if rows.is_empty() {
         return;
     }
-    text.push_str("\n| what | ours | peer | ratio | target | |\n| --- | --- | --- | --- | --- | --- |\n");
+    text.push_str(
+        "\n| Measurement | Cetera | Baseline | Ratio | Target | Result |\n| --- | --- | --- | --- | --- | --- |\n",
+    );
     text.push_str(&rows);
     if let Some(puts) = median(records, "memory", Side::Ours, "puts_before_kill") {
         let _ = writeln!(
             text,
-            "\nBefore the kill ours took {} more random puts, up to nine tenths of the way from one checkpoint to the \
-             next, so that its start replays nearly the longest log there can be. The peer was killed after the fill.",
+            "\nBefore the kill, Cetera received {} additional random puts. That is 90% of the way from one checkpoint \
+             to the next, so the restart replays close to the longest possible log. The baseline was killed after the \
+             initial load.",
             grouped(puts)
         );
     }
@@ -96,11 +99,11 @@ fn compaction(text: &mut String, records: &[Record]) {
     if get(Side::Ours, "control_ops_s").is_none() {
         return;
     }
-    text.push_str("\nPuts, 16 in flight, while 1 M revisions of 500,000 keys are compacted (physical):\n\n");
+    text.push_str("\nPhysical compaction of 1 M revisions of 500,000 keys, with 16 puts in flight:\n\n");
     text.push_str(
-        "| server | compaction, s | puts/s before -> during | worst second | p99 ms before -> during | worst second ",
+        "| Server | Duration, s | Puts/s before -> during | Worst second | p99 ms before -> during | Worst second ",
     );
-    text.push_str("| target | |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n");
+    text.push_str("| Target | Result |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n");
     for side in [Side::Ours, Side::Peer] {
         let number = |figure| get(side, figure).unwrap_or(f64::NAN);
         let pair = |a, b, scale: f64| format!("{} -> {}", digits(number(a) / scale), digits(number(b) / scale));
@@ -113,7 +116,7 @@ fn compaction(text: &mut String, records: &[Record]) {
         let _ = writeln!(
             text,
             "| {} | {} | {} | {} | {} | {} | {target} |",
-            side.name(),
+            side.label(),
             digits(number("compaction_s")),
             pair("control_ops_s", "during_ops_s", 1.0),
             pair("control_least_ops_s", "during_least_ops_s", 1.0),
@@ -122,6 +125,6 @@ fn compaction(text: &mut String, records: &[Record]) {
         );
     }
     text.push_str(
-        "\n\"Worst second\": the whole second with the fewest puts, or with the highest p99, before and during.\n",
+        "\n\"Worst second\" is the one-second interval with the lowest throughput or the highest p99 latency.\n",
     );
 }

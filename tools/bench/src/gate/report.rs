@@ -30,20 +30,41 @@ impl Row {
     }
 }
 
-/// The page.
+/// The fixed part of the page.
+const INTRODUCTION: &str = "\
+# Store gate
+
+The store gate checks that a large store stays fast and reclaims disk space. It is not part of `./scripts/test`.
+
+```sh
+cargo xtask gate --gib 20    # 20 GiB is the default; the run needs about three times that in free disk space
+```
+
+The gate drives a complete server over loopback. It fills the store with 1 KiB values, reads with a cold page cache,
+compacts under load, kills and restarts the server, and reads every key back. Separate steps repeatedly overwrite a
+smaller store and one large value. Each value encodes its key and write count, so every read is verified.
+
+Steps have limits on time, memory or disk usage. If a step exceeds its limit, the table marks it and the command fails.
+
+## Latest results
+
+The command regenerates this page. The figures apply only to the machine below.
+
+";
+
+/// Returns the whole page.
 pub fn page(gib: u64, rows: &[Row]) -> String {
     let mut text = format!(
-        "# The store's gate\n\nWritten by `cargo xtask gate --gib {gib}` on {}: a whole server with {gib} GiB of live data \
-         in 1 KiB values, clients\nover loopback, every value that is read is checked.\n\n{}\n\n\
-         | what | found | limit | |\n| --- | --- | --- | --- |\n",
+        "{INTRODUCTION}Date: {}. Live data: {gib} GiB. Command: `cargo xtask gate --gib {gib}`.\n\n{}\n\n\
+         | Step | Measurement | Limit | Result |\n| --- | --- | --- | --- |\n",
         machine::today(),
         machine::describe()
     );
     for Row { what, found, limit, kept } in rows {
         let kept = match kept {
             None => "",
-            Some(true) => "kept",
-            Some(false) => "**not kept**",
+            Some(true) => "passed",
+            Some(false) => "**failed**",
         };
         let _ = writeln!(text, "| {what} | {found} | {limit} | {kept} |");
     }

@@ -52,12 +52,12 @@ pub async fn disk(launch: &Launch) -> Result<Vec<Row>, String> {
     drop(server);
     let megabytes = |bytes: u64| bytes / 1_000_000;
     let found = format!(
-        "{} MB at most after each compaction ({} MB before it), {} MB live",
+        "{} MB peak after compaction ({} MB before), {} MB live",
         megabytes(most),
         megabytes(highest),
         megabytes(live)
     );
-    let what = format!("disk over {ROUNDS} rounds of overwriting everything and compacting");
+    let what = format!("disk usage over {ROUNDS} rounds of overwriting all keys and compacting");
     let limit = format!("2x live + 256 MB = {} MB, within {} s", megabytes(limit), PATIENCE.as_secs());
     Ok(vec![Row::new(what, found, limit, kept)])
 }
@@ -76,7 +76,7 @@ pub async fn large_value(launch: &Launch) -> Result<Vec<Row>, String> {
     compact_all(&launch.address(), false).await?;
     let kept = serving::wait_until(PATIENCE, || server.anonymous_bytes() < LARGE_RSS).await;
     let found = format!("RssAnon {} MB", server.anonymous_bytes() / 1_000_000);
-    let what = format!("{LARGE_WRITES} writes of one 1 MB key, compacted");
+    let what = format!("{LARGE_WRITES} writes of a 1 MB value to one key, then compaction");
     let limit = format!("< 100 MB within {} s", PATIENCE.as_secs());
     Ok(vec![Row::new(what, found, limit, kept)])
 }

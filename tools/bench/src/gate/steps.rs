@@ -95,9 +95,9 @@ impl Large {
         let found = format!("{first:.0} puts/s in the first GiB, {last:.0} in the last, {least:.0} in the slowest");
         let disk = disk_bytes(&self.launch.data_dir) as f64 / self.live_bytes() as f64;
         Ok(vec![
-            Row::new("append rate", found, "the slowest GiB at least half as fast as the first", least * 2.0 >= first),
-            Row::note("disk after the fill", format!("{disk:.2} bytes per live byte")),
-            Row::note("RssAnon after the fill", format!("{} MB", self.server.anonymous_bytes() / 1_000_000)),
+            Row::new("write throughput", found, "slowest GiB at least half as fast as the first", least * 2.0 >= first),
+            Row::note("disk usage after loading", format!("{disk:.2} bytes per live byte")),
+            Row::note("RssAnon after loading", format!("{} MB", self.server.anonymous_bytes() / 1_000_000)),
         ])
     }
 
@@ -125,7 +125,7 @@ impl Large {
         let puts = puts.finish(false).await?;
         let p99 = reads.latency.quantile_us(0.99);
         let found = format!(
-            "p50 {:.2} ms, p99 {:.2} ms, {:.0} reads/s beside {:.0} puts/s",
+            "p50 {:.2} ms, p99 {:.2} ms, {:.0} reads/s alongside {:.0} puts/s",
             reads.latency.quantile_us(0.5) / 1e3,
             p99 / 1e3,
             reads.rate(),
@@ -179,13 +179,17 @@ impl Large {
             control.rate(),
             during.rate()
         );
-        let took = if rests { format!("{:.0} s", begun.elapsed().as_secs_f64()) } else { "not at rest".to_owned() };
+        let took = if rests {
+            format!("{:.0} s", begun.elapsed().as_secs_f64())
+        } else {
+            "more than the time limit".to_owned()
+        };
         Ok(vec![
-            Row::new("puts while compacting and rewriting", found, "p99 at most 2x", loud <= 2.0 * quiet),
+            Row::new("puts during compaction and segment rewriting", found, "p99 at most 2x", loud <= 2.0 * quiet),
             Row::note(
-                "compacted and rewritten",
+                "compaction and rewrite time",
                 format!(
-                    "compaction through after {:.0} s, {gone} of {} segments gone, at rest after {took}",
+                    "compacted in {:.0} s, {gone} of {} segments removed, idle after {took}",
                     passed.as_secs_f64(),
                     before.len()
                 ),
@@ -202,7 +206,7 @@ impl Large {
         let took;
         (self, took) = self.kill_under_load().await?;
         let row = Row::new(
-            "kill -9, start to first read",
+            "time to first read after kill -9",
             format!("{:.2} s", took.as_secs_f64()),
             "within 30 s",
             took <= REOPEN,
@@ -213,7 +217,13 @@ impl Large {
             slowest = slowest.max(took);
         }
         let more = format!("{:.2} s at most", slowest.as_secs_f64());
-        Ok((self, vec![row, Row::new(format!("{} more kills", KILLS - 1), more, "within 30 s", slowest <= REOPEN)]))
+        Ok((
+            self,
+            vec![
+                row,
+                Row::new(format!("{} more restarts after kill -9", KILLS - 1), more, "within 30 s", slowest <= REOPEN),
+            ],
+        ))
     }
 
     async fn kill_under_load(mut self) -> Result<(Large, Duration), String> {
@@ -236,8 +246,8 @@ impl Large {
         Load::start(&self.launch.address(), 1, SCAN_IN_FLIGHT, scan).finish(true).await?;
         let took = begun.elapsed().as_secs_f64();
         let rate = self.live_bytes() as f64 / 1e6 / took;
-        let found = format!("all {} keys right, in {took:.0} s ({rate:.0} MB/s)", self.keys);
-        Ok(vec![Row::new("every key read back after the kills", found, "every acknowledged write", true)])
+        let found = format!("all {} keys correct, in {took:.0} s ({rate:.0} MB/s)", self.keys);
+        Ok(vec![Row::new("full scan after the kills", found, "no acknowledged write lost", true)])
     }
 }
 

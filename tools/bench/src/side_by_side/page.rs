@@ -78,7 +78,7 @@ fn replaced(old: &str, peer: &str, table: &str) -> String {
     let block = format!("{begin}\n{table}{end}");
     match (old.find(&begin), old.find(&end)) {
         (Some(from), Some(to)) if from < to => format!("{}{block}{}", &old[..from], &old[to + end.len()..]),
-        _ => format!("{}\n\n## Against {peer}\n\n{block}\n", old.trim_end()),
+        _ => format!("{}\n\n## Comparison with {peer}\n\n{block}\n", old.trim_end()),
     }
 }
 
@@ -96,11 +96,11 @@ mod tests {
     #[test]
     fn a_peer_has_one_place_on_the_page() {
         let first = replaced("# Page\n", "etcd 1", "a\n");
-        assert_eq!(first, "# Page\n\n## Against etcd 1\n\n<!-- begin etcd 1 -->\na\n<!-- end etcd 1 -->\n");
+        assert_eq!(first, "# Page\n\n## Comparison with etcd 1\n\n<!-- begin etcd 1 -->\na\n<!-- end etcd 1 -->\n");
         let both = replaced(&first, "etcd 2", "b\n");
         let again = replaced(&both, "etcd 1", "c\n");
         assert!(!again.contains("\na\n") && again.contains("\nb\n") && again.contains("\nc\n"));
-        assert_eq!(again.matches("## Against").count(), 2);
+        assert_eq!(again.matches("## Comparison with").count(), 2);
     }
 
     #[test]

@@ -41,11 +41,19 @@ pub enum Side {
 }
 
 impl Side {
-    /// As it is written.
+    /// Returns the name used in the JSON records.
     pub fn name(self) -> &'static str {
         match self {
             Side::Ours => "ours",
             Side::Peer => "peer",
+        }
+    }
+
+    /// Returns the name used in the report.
+    pub fn label(self) -> &'static str {
+        match self {
+            Side::Ours => "Cetera",
+            Side::Peer => "Baseline",
         }
     }
 }

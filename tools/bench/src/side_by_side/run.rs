@@ -121,7 +121,7 @@ impl Measured {
     pub fn failures(&self) -> String {
         match self.failed.as_slice() {
             [] => String::new(),
-            failed => format!("\nRuns that failed: {}.\n", failed.join("; ")),
+            failed => format!("\nFailed runs: {}.\n", failed.join("; ")),
         }
     }
 
@@ -164,12 +164,12 @@ pub fn measure<K: Kind>(
         let runs = if cell.is_long() { options.long_runs } else { options.runs };
         for run in 1..=runs {
             for ((side, program), version) in sides.iter().zip(&versions) {
-                let named = format!("{} of {}, run {run}", cell.name, side.name());
+                let named = format!("{} on {}, run {run}", cell.name, side.label());
                 // Details stand behind a semicolon.
                 let line = |what: &str| what.split([';', '\n']).next().unwrap_or_default().to_owned();
                 let figures = once(cell, program).or_else(|what| {
                     eprintln!("{named}: {what}; once more");
-                    measured.failed.push(format!("{named} ({}), made once more", line(&what)));
+                    measured.failed.push(format!("{named} ({}), retried", line(&what)));
                     once(cell, program)
                 });
                 let figures = match figures {
@@ -177,7 +177,7 @@ pub fn measure<K: Kind>(
                     // What the peer cannot do is a result, too.
                     Err(what) if *side == Side::Peer => {
                         eprintln!("{named}: {what}; left out");
-                        measured.failed.push(format!("{named} ({}), left out", line(&what)));
+                        measured.failed.push(format!("{named} ({}), omitted", line(&what)));
                         continue;
                     }
                     Err(what) => return Err(format!("{named}: {what}")),
