@@ -1,19 +1,18 @@
 //! From the global flags to a client, and what a command needs around it.
 
 mod discover;
+pub(crate) mod rpc;
 mod tls;
 
 use crate::cli::{Flag, Invocation, print};
-use crate::exit::{BAD_ARGS, BAD_CONNECTION, BAD_FEATURE, Exit};
+use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::go;
 use crate::log;
 use crate::printer::{Answer, Format, Text};
 use crate::prompt;
-use cetera_client::{Client, Code, Config, Error, FailedAttempt};
-use cetera_etcd::raw::RetryPolicy;
-use cetera_etcd::{ClientBuilder, Tls};
+use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
+use cetera_proto::etcdserverpb::MemberListRequest;
 use cetera_proto::services::MethodId;
-use prost::Message;
 use std::future::Future;
 use std::io::Write;
 use std::sync::Arc;
@@ -79,15 +78,62 @@ pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
 /// Variables that are no flag's but known all the same: the API version of old, and the words of `watch`.
 const OTHER_VARIABLES: [&str; 3] = ["ETCDCTL_API", "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
-/// A client with the output format that was asked for, and the runtime both run on.
+/// The client, output format and runtime of one command.
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) format: Format,
-    /// `--command-timeout`, if it was given: commands that may take long heed no other.
-    pub(crate) timeout: Option<Duration>,
-    config: Config,
-    tls: Option<Tls>,
+    /// The endpoints from `--endpoints` or DNS discovery. Never empty.
+    pub(crate) endpoints: Vec<String>,
+    /// `--command-timeout`, if it was set explicitly. Long-running commands ignore the default.
+    pub(crate) explicit_timeout: Option<Duration>,
+    pub(crate) config: Config,
     runtime: Runtime,
+}
+
+/// The client settings from the global flags.
+#[derive(Clone)]
+pub(crate) struct Config {
+    pub(crate) dial_timeout: Duration,
+    pub(crate) command_timeout: Duration,
+    keep_alive_time: Duration,
+    keep_alive_timeout: Duration,
+    max_send_bytes: Option<usize>,
+    max_receive_bytes: Option<usize>,
+    user: Option<(String, String)>,
+    token: Option<String>,
+    tls: Option<Tls>,
+}
+
+impl Config {
+    /// Returns a builder whose client waits for a connection until the request times out, as clientv3 does.
+    pub(crate) fn builder(&self, endpoints: impl Endpoints) -> ClientBuilder {
+        let mut builder = Client::builder(endpoints)
+            .dial_timeout(self.dial_timeout)
+            .wait_for_connection()
+            .timeout(self.command_timeout)
+            .keep_alive(self.keep_alive_time, self.keep_alive_timeout)
+            .on_failed_attempt(Arc::new(rpc::on_failed_attempt));
+        if let Some(bytes) = self.max_send_bytes {
+            builder = builder.max_send_bytes(bytes);
+        }
+        if let Some(bytes) = self.max_receive_bytes {
+            builder = builder.max_receive_bytes(bytes);
+        }
+        if let Some((name, password)) = &self.user {
+            builder = builder.user(name, password);
+        }
+        if let Some(token) = &self.token {
+            builder = builder.token(token);
+        }
+        if let Some(tls) = &self.tls {
+            builder = builder.tls(tls.clone());
+        }
+        builder
+    }
+
+    fn client(&self, endpoints: impl Endpoints) -> Result<Client, Exit> {
+        self.builder(endpoints).build().map_err(Exit::bad_args)
+    }
 }
 
 impl Session {
@@ -98,130 +144,97 @@ impl Session {
         if flags.bool("debug") {
             print_environment(&flags);
         }
-        for name in ["cert", "key", "cacert"] {
-            if flags.changed(name) && flags.text(name).is_empty() {
-                return Err(Exit::bad_args(format!("empty string is passed to --{name} option")));
-            }
-        }
         let tls = tls::of_session(&flags)?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let found = runtime.block_on(discover::endpoints(&flags))?;
-        let mut config = Config::new(match found.is_empty() {
+        let endpoints: Vec<String> = match found.is_empty() {
             true => flags.texts("endpoints").iter().map(|endpoint| endpoint.trim().to_string()).collect(),
             false => found,
-        });
-        config.dial_timeout = flags.duration("dial-timeout");
-        config.keep_alive_time = flags.duration("keepalive-time");
-        config.keep_alive_timeout = flags.duration("keepalive-timeout");
-        config.timeout = Some(flags.duration("command-timeout"));
-        if let Ok(bytes @ 1..) = usize::try_from(flags.int("max-request-bytes")) {
-            config.max_send_bytes = bytes;
-        }
-        if let Ok(bytes @ 1..) = usize::try_from(flags.int("max-recv-bytes")) {
-            config.max_receive_bytes = bytes;
-        }
-        (config.user, config.token) = credentials(&flags)?;
-        config.on_failed_attempt = Some(Arc::new(log::failed_attempt));
+        };
+        let (user, token) = credentials(&flags)?;
+        let limit = |name| usize::try_from(flags.int(name)).ok().filter(|bytes| *bytes > 0);
+        let config = Config {
+            dial_timeout: flags.duration("dial-timeout"),
+            command_timeout: flags.duration("command-timeout"),
+            keep_alive_time: flags.duration("keepalive-time"),
+            keep_alive_timeout: flags.duration("keepalive-timeout"),
+            max_send_bytes: limit("max-request-bytes"),
+            max_receive_bytes: limit("max-recv-bytes"),
+            user,
+            token,
+            tls,
+        };
         let format = Format::named(flags.text("write-out"), flags.bool("hex"))
             .ok_or_else(|| Exit::new(BAD_FEATURE, "unsupported output format"))?;
-        let client = {
-            let _inside = runtime.enter();
-            connected(config.clone(), tls.as_ref(), |builder| builder)
-                .map_err(|e| Exit::new(if config.endpoints.is_empty() { BAD_CONNECTION } else { BAD_ARGS }, e))?
-        };
-        let timeout = flags.changed("command-timeout").then(|| flags.duration("command-timeout"));
-        let session = Session { client, format, timeout, config, tls, runtime };
+        if endpoints.is_empty() {
+            return Err(Exit::new(BAD_CONNECTION, "etcdclient: no available endpoints"));
+        }
+        let client = config.client(&endpoints)?;
+        let explicit_timeout = flags.changed("command-timeout").then_some(config.command_timeout);
+        let session = Session { client, format, endpoints, explicit_timeout, config, runtime };
         session.log_in()?;
         Ok(session)
     }
 
-    /// Logs in before anything else, as clientv3 does: a wrong password is told as such, whatever is asked for.
+    /// Authenticates up front, as clientv3 does, so that every command reports a wrong password in the same way.
     fn log_in(&self) -> Result<(), Exit> {
         if self.config.user.is_none() {
             return Ok(());
         }
-        let client = self.client.etcd();
         let limit = self.config.dial_timeout;
-        let error = match self.block_on(async { tokio::time::timeout(limit, client.log_in_raw()).await }) {
+        let error = match self.block_on(async { tokio::time::timeout(limit, self.client.log_in_raw()).await }) {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(status)) => Error::from(status),
-            Err(_late) => Error::new(Code::DeadlineExceeded, "context deadline exceeded"),
+            Ok(Err(status)) => rpc::Error(status),
+            Err(_elapsed) => rpc::Error::deadline_exceeded(),
         };
-        let (endpoint, method) = (&self.config.endpoints[0], MethodId::Authenticate.method().path);
-        log::failed_attempt(&FailedAttempt { endpoint, method, attempt: 0, error: &error });
+        rpc::log_failed_attempt(&self.endpoints[0], MethodId::Authenticate.method().path, 0, &error);
         Err(Exit::new(BAD_CONNECTION, error))
     }
 
-    /// A call whose answer is shown as it comes.
-    pub(crate) fn call<Q: Message, S: Message + Default>(
-        &self,
-        method: MethodId,
-        repeat: RetryPolicy,
-        request: &Q,
-    ) -> Result<S, Error> {
-        Ok(self.block_on(self.client.etcd().call_raw(method, repeat, request))?)
+    /// Sends a request and waits up to `--command-timeout` for the response.
+    pub(crate) fn call<R: rpc::Request>(&self, request: &R) -> Result<R::Response, rpc::Error> {
+        self.call_with(&self.client, request)
     }
 
-    /// `--dial-timeout`.
-    pub(crate) fn dial_timeout(&self) -> Duration {
-        self.config.dial_timeout
+    /// Sends a request through another client and waits for the response.
+    pub(crate) fn call_with<R: rpc::Request>(&self, client: &Client, request: &R) -> Result<R::Response, rpc::Error> {
+        self.block_on(rpc::call(client, request))
     }
 
-    /// A client that is not bound by `--command-timeout`.
-    pub(crate) fn unhurried(&self) -> Client {
+    /// Returns a client that ignores `--command-timeout`.
+    pub(crate) fn without_timeout(&self) -> Client {
         self.client.with_timeout(None)
     }
 
-    /// The endpoints given, or with `--cluster` those of all members.
-    pub(crate) fn endpoints(&self, invocation: &Invocation) -> Result<Vec<String>, Exit> {
+    /// Returns the session's endpoints or, with `--cluster`, the client URLs of all members.
+    pub(crate) fn target_endpoints(&self, invocation: &Invocation) -> Result<Vec<String>, Exit> {
         if !invocation.flags.bool("cluster") {
-            return Ok(self.client.endpoints().to_vec());
+            return Ok(self.endpoints.clone());
         }
         let members = self
-            .block_on(self.client.member_list(true))
+            .call(&MemberListRequest { linearizable: true })
             .map_err(|e| Exit::error(format!("failed to fetch endpoints from etcd cluster member list: {e}")))?;
         Ok(members.members.into_iter().flat_map(|m| m.client_urls).collect())
     }
 
-    /// A client of one endpoint alone, otherwise alike.
-    pub(crate) fn client_of(&self, endpoint: &str) -> Result<Client, Exit> {
-        self.client_of_with(endpoint, |builder| builder)
+    /// Returns a client for a single endpoint, with the session's settings.
+    pub(crate) fn endpoint_client(&self, endpoint: &str) -> Result<Client, Exit> {
+        self.config.client(endpoint)
     }
 
-    /// The same, with more to its settings.
-    pub(crate) fn client_of_with(
-        &self,
-        endpoint: &str,
-        more: impl FnOnce(ClientBuilder) -> ClientBuilder,
-    ) -> Result<Client, Exit> {
-        let config = Config { endpoints: vec![endpoint.to_string()], ..self.config.clone() };
-        self.client(config, self.tls.as_ref(), more)
+    /// Returns a client with the session's endpoints and settings, but its own connections.
+    pub(crate) fn new_client(&self) -> Result<Client, Exit> {
+        self.config.client(&self.endpoints)
     }
 
-    /// A client like the session's own, with connections of its own.
-    pub(crate) fn another_client(&self) -> Result<Client, Exit> {
-        self.client(self.config.clone(), self.tls.as_ref(), |builder| builder)
-    }
-
-    /// A client of one endpoint of another cluster.
-    pub(crate) fn client_for(
+    /// Returns a client for another cluster, which has its own credentials and TLS settings.
+    pub(crate) fn other_cluster_client(
         &self,
         endpoint: &str,
         user: Option<(String, String)>,
-        tls: Option<&Tls>,
+        tls: Option<Tls>,
     ) -> Result<Client, Exit> {
-        let config = Config { endpoints: vec![endpoint.to_string()], user, token: None, ..self.config.clone() };
-        self.client(config, tls, |builder| builder)
-    }
-
-    fn client(
-        &self,
-        config: Config,
-        tls: Option<&Tls>,
-        more: impl FnOnce(ClientBuilder) -> ClientBuilder,
-    ) -> Result<Client, Exit> {
-        let _inside = self.runtime.enter();
-        connected(config, tls, more).map_err(Exit::bad_args)
+        Config { user, token: None, tls, ..self.config.clone() }.client(endpoint)
     }
 
     pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
@@ -232,19 +245,6 @@ impl Session {
     pub(crate) fn show(&self, answer: &Answer<'_>) -> Result<(), Exit> {
         show(self.format, answer)
     }
-}
-
-fn connected(
-    config: Config,
-    tls: Option<&Tls>,
-    more: impl FnOnce(ClientBuilder) -> ClientBuilder,
-) -> Result<Client, Error> {
-    Client::new_with(config, |builder| {
-        more(match tls {
-            Some(tls) => builder.tls(tls.clone()),
-            None => builder,
-        })
-    })
 }
 
 /// Prints an answer.

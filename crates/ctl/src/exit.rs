@@ -1,7 +1,5 @@
 //! How a command ends that does not end well (contract T-4, T-5).
 
-use cetera_client::Error;
-use cetera_client::concurrency::RecipeError;
 use std::fmt::Display;
 use std::io;
 
@@ -48,18 +46,6 @@ impl Exit {
     /// All is said already.
     pub fn silent(code: i32) -> Exit {
         Exit { code, text: None }
-    }
-}
-
-impl From<Error> for Exit {
-    fn from(error: Error) -> Exit {
-        Exit::error(error)
-    }
-}
-
-impl From<RecipeError> for Exit {
-    fn from(error: RecipeError) -> Exit {
-        Exit::error(error)
     }
 }
 

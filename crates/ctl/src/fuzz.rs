@@ -1,11 +1,11 @@
 //! What fuzz targets need of this crate's insides: its parsers and output formats without a terminal or a cluster.
 //! Behind the feature `fuzz`, which no program enables.
 
-use cetera_client::{Compare, Op};
 use cetera_proto::etcdserverpb::{
     AlarmResponse, DeleteRangeResponse, LeaseTimeToLiveResponse, MemberListResponse, PutResponse, RangeResponse,
     StatusResponse, TxnResponse, WatchResponse,
 };
+use cetera_proto::etcdserverpb::{Compare, RequestOp as Op};
 use prost::{DecodeError, Message};
 
 use crate::printer::{Answer, Format};

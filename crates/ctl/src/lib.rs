@@ -1,7 +1,7 @@
 //! `etcdctl`: the command line client.
 //!
 //! Holds the commands, their flags and their output in the words of etcdctl 3.7. Promises its exit codes, its texts
-//! and where they go. Talks to a cluster through [`cetera_client`] alone.
+//! and where they go. Talks to a cluster through [`cetera_etcd`] alone.
 //!
 //! What makes a command line look like etcd's is for other programs, too: [`cli`], [`exit`], [`log`], and the texts
 //! below.

@@ -1,7 +1,6 @@
 //! Log lines on stderr: one JSON object each, as etcdctl's logger writes them.
 
 use crate::{go, redact_keys};
-use cetera_client::FailedAttempt;
 use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -17,18 +16,6 @@ pub fn line(level: &str, logger: Option<&str>, message: &str, fields: &[(&str, S
     }
     // Nothing is left to do about a closed stderr.
     let _ = writeln!(std::io::stderr(), "{}}}", redact_keys(&line));
-}
-
-/// What clientv3 says of every attempt that failed.
-pub(crate) fn failed_attempt(failed: &FailedAttempt<'_>) {
-    let text = |s: &str| go::json_string(s.as_bytes());
-    let fields = [
-        ("target", text(&format!("etcd-endpoints:///{}", failed.endpoint))),
-        ("method", text(failed.method)),
-        ("attempt", failed.attempt.to_string()),
-        ("error", text(&failed.error.status_text())),
-    ];
-    line("warn", Some("etcd-client"), "retrying of unary invoker failed", &fields);
 }
 
 /// RFC 3339 with microseconds, in UTC.

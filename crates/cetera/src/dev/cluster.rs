@@ -4,11 +4,13 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use cetera_etcd::MemberStatus;
+
 use super::member::{self, Member};
 use super::options::Options;
 use super::plan::Plan;
 use super::say;
-use super::status::{Asker, Said};
+use super::status::StatusClient;
 
 /// Lines of a log that are shown unless told otherwise.
 const LOG_LINES: usize = 20;
@@ -47,7 +49,7 @@ pub(super) enum Flow {
 pub(super) struct Cluster {
     pub(super) members: Vec<Member>,
     pub(super) plan: Plan,
-    asker: Asker,
+    client: StatusClient,
     own: PathBuf,
 }
 
@@ -56,27 +58,32 @@ impl Cluster {
     pub(super) fn start(options: &Options) -> Result<Cluster, String> {
         let own = std::env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
         let program = options.binary.clone().unwrap_or_else(|| own.clone());
-        let asker = Asker::new()?;
+        let client = StatusClient::new()?;
         let plan = Plan::make(options)?;
         let members = plan.places.iter().map(|place| Member::new(&plan, place, &program, &options.flags)).collect();
-        let mut cluster = Cluster { members, plan, asker, own };
+        let mut cluster = Cluster { members, plan, client, own };
         cluster.members.iter_mut().try_for_each(Member::start)?;
         Ok(cluster)
     }
 
     /// Whether all running members know the same leader, and it is one of them.
     pub(super) fn is_ready(&self) -> bool {
-        let answers = self.ask();
-        let running: Vec<Option<&Said>> =
-            self.members.iter().zip(&answers).filter(|(m, _)| m.is_running()).map(|(_, said)| said.as_ref()).collect();
+        let statuses = self.statuses();
+        let running: Vec<Option<&MemberStatus>> = self
+            .members
+            .iter()
+            .zip(&statuses)
+            .filter(|(m, _)| m.is_running())
+            .map(|(_, status)| status.as_ref())
+            .collect();
         let Some(Some(first)) = running.first() else { return false };
-        running.iter().all(|said| said.is_some_and(|said| said.leader == first.leader))
-            && running.iter().flatten().any(|said| said.member_id == first.leader)
+        running.iter().all(|status| status.is_some_and(|status| status.leader == first.leader))
+            && running.iter().flatten().any(|status| Some(status.header.member_id) == first.leader)
     }
 
-    fn ask(&self) -> Vec<Option<Said>> {
+    fn statuses(&self) -> Vec<Option<MemberStatus>> {
         let endpoints = self.members.iter().map(|member| member.is_running().then(|| member.place.client.clone()));
-        self.asker.ask(&endpoints.collect::<Vec<_>>())
+        self.client.query(&endpoints.collect::<Vec<_>>())
     }
 
     /// The table of `status`.
@@ -85,24 +92,25 @@ impl Cluster {
             "{:<8}{:<18}{:<14}{:<11}{:<6}{:<10}{:<9}{:<8}version\n",
             "member", "client", "state", "role", "term", "revision", "applied", "pid"
         );
-        for (member, said) in self.members.iter().zip(self.ask()) {
+        for (member, status) in self.members.iter().zip(self.statuses()) {
             let pid = member.pid().map_or_else(|| "-".to_owned(), |pid| pid.to_string());
-            let state = match (&said, member.is_running()) {
+            let state = match (&status, member.is_running()) {
                 (None, true) => "no answer".to_owned(),
                 _ => member.state(),
             };
-            let role = said.as_ref().map_or("-", role);
-            let number =
-                |of: fn(&Said) -> u64| said.as_ref().map_or_else(|| "-".to_owned(), |said| of(said).to_string());
+            let role = status.as_ref().map_or("-", role);
+            let number = |of: fn(&MemberStatus) -> u64| {
+                status.as_ref().map_or_else(|| "-".to_owned(), |status| of(status).to_string())
+            };
             let _ = writeln!(
                 table,
                 "{:<8}{:<18}{state:<14}{role:<11}{:<6}{:<10}{:<9}{pid:<8}{}",
                 member.name(),
                 member.place.client,
-                number(|said| said.term),
-                number(|said| said.revision.max(0) as u64),
-                number(|said| said.applied_index),
-                said.as_ref().map_or("-", |said| &said.version),
+                number(|status| status.header.raft_term),
+                number(|status| status.header.revision.max(0) as u64),
+                number(|status| status.raft_applied_index),
+                status.as_ref().map_or("-", |status| &status.version),
             );
         }
         table
@@ -166,11 +174,11 @@ impl Cluster {
             return Ok((0..self.members.len()).collect());
         }
         if word == "leader" {
-            let leads = |said: &Option<Said>| said.as_ref().is_some_and(|said| said.leader == said.member_id);
-            let answers = self.ask();
-            let leaders = answers.iter().enumerate().filter(|(_, said)| leads(said));
+            let leads = |status: &Option<MemberStatus>| status.as_ref().is_some_and(MemberStatus::is_leader);
+            let statuses = self.statuses();
+            let leaders = statuses.iter().enumerate().filter(|(_, status)| leads(status));
             // One that was cut off may not know yet that another leads.
-            let leader = leaders.max_by_key(|(_, said)| said.as_ref().map_or(0, |said| said.term));
+            let leader = leaders.max_by_key(|(_, status)| status.as_ref().map_or(0, |status| status.header.raft_term));
             return leader.map(|(n, _)| vec![n]).ok_or_else(|| "no member leads".to_owned());
         }
         let number = word.strip_prefix('m').unwrap_or(word).parse::<usize>().ok();
@@ -203,11 +211,11 @@ impl Cluster {
 /// What is done to a member.
 type Act = fn(&mut Member) -> Result<(), String>;
 
-fn role(said: &Said) -> &'static str {
-    match said {
-        said if said.is_learner => "learner",
-        said if said.leader == 0 => "no leader",
-        said if said.leader == said.member_id => "leader",
+fn role(status: &MemberStatus) -> &'static str {
+    match status {
+        status if status.is_learner => "learner",
+        status if status.leader.is_none() => "no leader",
+        status if status.is_leader() => "leader",
         _ => "follower",
     }
 }

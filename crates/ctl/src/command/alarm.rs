@@ -5,7 +5,8 @@ use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
-use cetera_proto::etcdserverpb::AlarmMember;
+use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
+use cetera_proto::etcdserverpb::{AlarmMember, AlarmRequest};
 
 pub(super) const COMMAND: Command = Command {
     usage: "alarm <subcommand>",
@@ -19,12 +20,19 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
+/// The request that lists the active alarms.
+pub(super) const LIST: AlarmRequest = AlarmRequest { action: AlarmAction::Get as i32, member_id: 0, alarm: 0 };
+
 fn disarm(invocation: &Invocation) -> Result<(), Exit> {
     if !invocation.args.is_empty() {
         return Err(Exit::bad_args("alarm disarm command accepts no arguments"));
     }
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.alarm_disarm(AlarmMember::default()))?;
+    let mut response = session.call(&LIST)?;
+    for AlarmMember { member_id, alarm } in std::mem::take(&mut response.alarms) {
+        let disarmed = session.call(&AlarmRequest { action: AlarmAction::Deactivate as i32, member_id, alarm })?;
+        response.alarms.extend(disarmed.alarms);
+    }
     session.show(&Answer::Alarm(&response))
 }
 
@@ -33,6 +41,6 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("alarm list command accepts no arguments"));
     }
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.alarm_list())?;
+    let response = session.call(&LIST)?;
     session.show(&Answer::Alarm(&response))
 }

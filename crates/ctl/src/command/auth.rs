@@ -5,13 +5,9 @@ use crate::cli::{Command, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
-use cetera_client::Error;
-use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::etcdserverpb::{
-    AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse, AuthRoleAddRequest,
-    AuthRoleAddResponse, AuthStatusRequest, AuthStatusResponse, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse,
+    AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
-use cetera_proto::services::MethodId;
 
 pub(super) const COMMAND: Command = Command {
     usage: "auth <enable or disable>",
@@ -31,16 +27,14 @@ const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
 
 fn enable(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "enable")?;
-    let enable = || -> Result<AuthEnableResponse, Error> {
-        session.call(MethodId::AuthEnable, RetryPolicy::No, &AuthEnableRequest {})
-    };
+    let enable = || session.call(&AuthEnableRequest {});
     match enable() {
-        Err(error) if error.message() == NO_ROOT_ROLE => {
+        Err(error) if error.0.message == NO_ROOT_ROLE => {
             let root = || "root".to_string();
             let role = AuthRoleAddRequest { name: root() };
-            session.call::<_, AuthRoleAddResponse>(MethodId::RoleAdd, RetryPolicy::No, &role)?;
+            session.call(&role)?;
             let grant = AuthUserGrantRoleRequest { user: root(), role: root() };
-            session.call::<_, AuthUserGrantRoleResponse>(MethodId::UserGrantRole, RetryPolicy::No, &grant)?;
+            session.call(&grant)?;
             enable()?
         }
         answer => answer?,
@@ -50,13 +44,13 @@ fn enable(invocation: &Invocation) -> Result<(), Exit> {
 
 fn disable(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "disable")?;
-    session.call::<_, AuthDisableResponse>(MethodId::AuthDisable, RetryPolicy::No, &AuthDisableRequest {})?;
+    session.call(&AuthDisableRequest {})?;
     print(b"Authentication Disabled\n")
 }
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "status")?;
-    let answer: AuthStatusResponse = session.call(MethodId::AuthStatus, RetryPolicy::Yes, &AuthStatusRequest {})?;
+    let answer = session.call(&AuthStatusRequest {})?;
     session.show(&Answer::AuthStatus(&answer))
 }
 

@@ -6,10 +6,11 @@ mod memory;
 use super::progress::Progress;
 use super::{UTILITY, defrag};
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, ERROR, Exit, INVALID_INPUT};
 use crate::go::quote;
-use cetera_client::{Client, Delete, Get};
+use cetera_etcd::Client;
+use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest};
 use load::{Load, Outcome};
 use std::time::Duration;
 
@@ -114,7 +115,7 @@ fn data_scale(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let clients = clients(&session, CLIENTS[size])?;
     let prefix = unused_prefix(&session, invocation)?;
-    let endpoint = &session.client.endpoints()[0];
+    let endpoint = &session.endpoints[0];
     let before = memory::resident(endpoint).map_err(Exit::error)?;
     let (keys, writers) = (KEYS[size], CLIENTS[size]);
     let start = format!(
@@ -157,13 +158,14 @@ fn size(invocation: &Invocation) -> Result<usize, Exit> {
 
 /// Clients with connections of their own.
 fn clients(session: &Session, count: usize) -> Result<Vec<Client>, Exit> {
-    (0..count).map(|_| session.another_client()).collect()
+    (0..count).map(|_| session.new_client()).collect()
 }
 
 /// `--prefix`, if no key begins so: all that do are deleted in the end.
 fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, Exit> {
     let prefix = invocation.flags.text("prefix");
-    let found = session.block_on(session.client.get(Get::new(prefix.to_owned()).prefix().limit(1)))?;
+    let (key, range_end) = rpc::prefix_range(prefix.as_bytes());
+    let found = session.call(&RangeRequest { key, range_end, limit: 1, ..Default::default() })?;
     if found.kvs.is_empty() {
         return Ok(prefix.to_string());
     }
@@ -174,18 +176,19 @@ fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, E
 
 fn clean_up(session: &Session, invocation: &Invocation, prefix: &str) -> Result<(), Exit> {
     let client = session.client.with_timeout(Some(CLEANUP));
-    let deleted = match session.block_on(client.delete(Delete::new(prefix.to_owned()).prefix())) {
+    let (key, range_end) = rpc::prefix_range(prefix.as_bytes());
+    let deleted = match session.call_with(&client, &DeleteRangeRequest { key, range_end, prev_kv: false }) {
         Ok(deleted) => deleted,
         Err(e) => return print(format!("FAIL: Cleanup failed during key deletion: ERROR({e})\n").as_bytes()),
     };
     if invocation.flags.bool("auto-compact") {
         let revision = deleted.header.map_or(0, |header| header.revision);
         print(format!("Compacting with revision {revision}\n").as_bytes())?;
-        session.block_on(client.compact(revision, true))?;
+        session.call_with(&client, &CompactionRequest { revision, physical: true })?;
         print(format!("Compacted with revision {revision}\n").as_bytes())?;
     }
     if invocation.flags.bool("auto-defrag") {
-        for endpoint in session.client.endpoints() {
+        for endpoint in &session.endpoints {
             defrag::one(session, endpoint, CLEANUP)?;
         }
     }

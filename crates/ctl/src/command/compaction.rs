@@ -5,6 +5,7 @@ use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
+use cetera_proto::etcdserverpb::CompactionRequest;
 
 pub(super) const COMMAND: Command = Command {
     usage: "compaction [options] <revision>",
@@ -21,6 +22,6 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let revision = go::parse_int(&invocation.arg(0), 10).map_err(Exit::error)?;
     let session = Session::open(invocation)?;
-    session.block_on(session.client.compact(revision, invocation.flags.bool("physical")))?;
+    session.call(&CompactionRequest { revision, physical: invocation.flags.bool("physical") })?;
     print(format!("compacted revision {revision}\n").as_bytes())
 }

@@ -5,6 +5,7 @@ use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::{ERROR, Exit};
 use crate::go::{format_duration, quote};
+use cetera_proto::etcdserverpb::DefragmentRequest;
 use std::time::{Duration, Instant};
 
 pub(super) const COMMAND: Command = Command {
@@ -20,18 +21,18 @@ pub(super) const COMMAND: Command = Command {
 pub(super) fn one(session: &Session, endpoint: &str, limit: Duration) -> Result<(), Exit> {
     let name = quote(endpoint.as_bytes());
     print(format!("Defragmenting {name}\n").as_bytes())?;
-    let client = session.client_of(endpoint)?.with_timeout(Some(limit));
-    session.block_on(client.defragment())?;
+    let client = session.endpoint_client(endpoint)?.with_timeout(Some(limit));
+    session.call_with(&client, &DefragmentRequest {})?;
     print(format!("Defragmented {name}\n").as_bytes())
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let mut failed = false;
-    for endpoint in session.endpoints(invocation)? {
-        let client = session.client_of(&endpoint)?;
+    for endpoint in session.target_endpoints(invocation)? {
+        let client = session.endpoint_client(&endpoint)?;
         let start = Instant::now();
-        let result = session.block_on(client.defragment());
+        let result = session.call_with(&client, &DefragmentRequest {});
         let took = format_duration(start.elapsed());
         match result {
             Ok(_) => print(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n").as_bytes())?,

@@ -2,11 +2,11 @@
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::go;
 use crate::printer::Answer;
-use cetera_client::Delete;
+use cetera_proto::etcdserverpb::DeleteRangeRequest;
 use std::time::Duration;
 
 /// Time to think before a range is deleted without `--range`.
@@ -29,12 +29,12 @@ pub(super) const COMMAND: Command = Command {
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let delete = request(invocation)?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.delete(delete))?;
+    let response = session.call(&delete)?;
     session.show(&Answer::Delete(&response))
 }
 
 /// What the flags and words of a `del` ask for.
-pub(super) fn request(invocation: &Invocation) -> Result<Delete, Exit> {
+pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
     if args.is_empty() || args.len() > 2 {
@@ -43,13 +43,13 @@ pub(super) fn request(invocation: &Invocation) -> Result<Delete, Exit> {
     if prefix && from_key {
         return Err(Exit::bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
-    let mut delete = Delete::new(args[0].clone());
+    let mut delete = DeleteRangeRequest { key: args[0].clone().into(), ..Default::default() };
     if let Some(end) = args.get(1) {
         if prefix || from_key {
             let text = "too many arguments, only accept one argument when `--prefix` or `--from-key` is set";
             return Err(Exit::bad_args(text));
         }
-        delete = delete.range(end.clone());
+        delete.range_end = end.clone().into();
         if !flags.bool("range") {
             let (from, to) = (go::quote(&args[0]), go::quote(end));
             eprintln!(
@@ -60,11 +60,11 @@ pub(super) fn request(invocation: &Invocation) -> Result<Delete, Exit> {
         }
     }
     if prefix {
-        delete = delete.prefix();
+        (delete.key, delete.range_end) = rpc::prefix_range(&args[0]);
     }
     if from_key {
-        delete = delete.from_key();
+        (delete.key, delete.range_end) = rpc::open_range(&args[0]);
     }
-    delete.0.prev_kv = flags.bool("prev-kv");
+    delete.prev_kv = flags.bool("prev-kv");
     Ok(delete)
 }

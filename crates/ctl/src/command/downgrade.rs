@@ -5,10 +5,8 @@ use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
-use cetera_etcd::raw::RetryPolicy;
+use cetera_proto::etcdserverpb::DowngradeRequest;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
-use cetera_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse};
-use cetera_proto::services::MethodId;
 
 pub(super) const COMMAND: Command = Command {
     usage: "downgrade <TARGET_VERSION>",
@@ -53,7 +51,7 @@ fn cancel(invocation: &Invocation) -> Result<(), Exit> {
 fn ask(invocation: &Invocation, name: &'static str, action: DowngradeAction, version: String) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let request = DowngradeRequest { action: action as i32, version };
-    let answer: DowngradeResponse = session.call(MethodId::Downgrade, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Downgrade(name, &answer))
 }
 

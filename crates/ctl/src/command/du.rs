@@ -5,10 +5,8 @@ use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
 use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Answer;
-use cetera_client::Code;
-use cetera_etcd::raw::RetryPolicy;
-use cetera_proto::ceterapb::{Folder, FoldersRequest, FoldersResponse};
-use cetera_proto::services::MethodId;
+use cetera_etcd::Code;
+use cetera_proto::ceterapb::{Folder, FoldersRequest};
 use std::cmp::Reverse;
 
 pub(super) const COMMAND: Command = Command {
@@ -46,8 +44,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         ..Default::default()
     };
     let ask = |request: &FoldersRequest| {
-        let asked = session.call::<_, FoldersResponse>(MethodId::Folders, RetryPolicy::Yes, request);
-        asked.map_err(|error| match error.code() {
+        session.call(request).map_err(|error| match error.0.code {
             Code::Unimplemented => {
                 Exit::error("this server cannot tell: etcd has no such call, nor had Cetera at first")
             }

@@ -3,11 +3,16 @@
 use super::CONCURRENCY;
 use super::signal::Stop;
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::{Session, show};
+use crate::connect::{Session, rpc, show};
 use crate::exit::Exit;
 use crate::printer::{Answer, Format};
-use cetera_client::concurrency::{self, Election};
-use cetera_client::{Client, Get};
+use cetera_etcd::Client;
+use cetera_etcd::concurrency::{self, Election};
+use cetera_etcd::raw::RawWatcher;
+use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse};
+use cetera_proto::mvccpb::KeyValue;
+use cetera_proto::mvccpb::event::EventType;
 
 pub(super) const COMMAND: Command = Command {
     usage: "elect <election-name> [proposal]",
@@ -25,48 +30,101 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args(text));
     }
     let listen = invocation.flags.bool("listen");
-    // Flags are read before a client is made, as etcdctl connects only then.
+    // As in etcdctl, errors in the global flags take precedence over a missing or unexpected proposal.
     let session = Session::open(invocation)?;
-    let client = session.unhurried();
     match args.get(1) {
-        None if !listen => Err(Exit::bad_args("no proposal argument but -l not set")),
-        None => session.block_on(observe(client, session.format, &args[0])),
-        Some(_) if listen => Err(Exit::bad_args("proposal given but -l is set")),
-        Some(proposal) => session.block_on(campaign(client, session.format, &args[0], proposal)),
+        None if !listen => return Err(Exit::bad_args("no proposal argument but -l not set")),
+        Some(_) if listen => return Err(Exit::bad_args("proposal given but -l is set")),
+        _ => {}
+    }
+    let (client, format, name) = (session.without_timeout(), session.format, &args[0]);
+    session.block_on(async {
+        let mut stop = Stop::new()?;
+        let lease = concurrency::Session::new(&client).await.map_err(rpc::Error::from)?;
+        let result = match args.get(1) {
+            Some(proposal) => campaign(&lease, stop, format, name, proposal).await,
+            None => tokio::select! {
+                () = stop.wait() => Ok(()),
+                result = observe(&client, format, name) => result,
+            },
+        };
+        // etcdctl lets the lease expire instead of revoking it.
+        lease.orphan();
+        result
+    })
+}
+
+async fn campaign(
+    lease: &concurrency::Session,
+    mut stop: Stop,
+    format: Format,
+    name: &[u8],
+    proposal: &[u8],
+) -> Result<(), Exit> {
+    let election = Election::new(lease, name);
+    let leadership = tokio::select! {
+        elected = election.campaign(proposal) => elected.map_err(rpc::concurrency_error)?,
+        () = stop.wait() => {
+            // The canceled campaign deletes its key in the background.
+            lease.settled().await;
+            return Err(Exit::error("context canceled"));
+        }
+    };
+    show(format, &Answer::Get(&rpc::get(lease.client(), leadership.key().clone()).await?))?;
+    tokio::select! {
+        () = stop.wait() => leadership.resign().await.map_err(rpc::concurrency_error),
+        _ = lease.lost() => Err(Exit::error("elect: session expired")),
     }
 }
 
-async fn observe(client: Client, format: Format, name: &[u8]) -> Result<(), Exit> {
-    let mut stop = Stop::new()?;
-    let lease = concurrency::Session::new(&client, concurrency::Session::DEFAULT_TTL).await?;
-    let mut leaders = Election::new(&lease, name).observe();
+/// Prints each leader and its proposals until an error occurs. [`Election::observe`] would omit the response headers,
+/// which the output formats print.
+async fn observe(client: &Client, format: Format, name: &[u8]) -> Result<(), Exit> {
+    let lost = || Exit::error("elect: observer lost");
+    let print = |header, kv| show(format, &Answer::Get(&RangeResponse { header, kvs: vec![kv], ..Default::default() }));
     loop {
-        tokio::select! {
-            () = stop.wait() => return Ok(()),
-            leader = leaders.next() => match leader {
-                Ok(leader) => show(format, &Answer::Get(&leader))?,
-                Err(_) => return Err(Exit::error("elect: observer lost")),
+        let (header, leader) = wait_for_leader(client, name).await.ok_or_else(lost)?;
+        let (key, start_revision) = (leader.key.clone(), header.map_or(0, |h| h.revision) + 1);
+        let mut watcher = RawWatcher::new(client, WatchCreateRequest { key, start_revision, ..Default::default() });
+        print(header, leader)?;
+        loop {
+            let WatchResponse { header, events, .. } = next_events(&mut watcher).await.ok_or_else(lost)?;
+            let deleted = events.iter().position(|event| event.r#type() == EventType::Delete);
+            // If the leader has already resigned, only its last proposal is printed.
+            let proposals = deleted.map_or(&events[..], |end| &events[end.saturating_sub(1)..end]);
+            proposals.iter().filter_map(|event| event.kv.clone()).try_for_each(|kv| print(header, kv))?;
+            if deleted.is_some() {
+                break;
             }
         }
     }
 }
 
-async fn campaign(client: Client, format: Format, name: &[u8], proposal: &[u8]) -> Result<(), Exit> {
-    let mut stop = Stop::new()?;
-    let lease = concurrency::Session::new(&client, concurrency::Session::DEFAULT_TTL).await?;
-    let mut election = Election::new(&lease, name);
-    tokio::select! {
-        elected = election.campaign(proposal.to_vec()) => elected?,
-        () = stop.wait() => {
-            // The user is leaving; the lease ends what this does not.
-            let _ = election.resign().await;
-            return Err(Exit::error("context canceled"));
+/// Returns the oldest candidate's key, with a header at the revision where it was seen. Returns `None` on an error.
+async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<ResponseHeader>, KeyValue)> {
+    let (key, range_end) = rpc::prefix_range(&[name, b"/"].concat());
+    let mut oldest = RangeRequest { key, range_end, limit: 1, ..Default::default() };
+    oldest.set_sort_target(SortTarget::Create);
+    oldest.set_sort_order(SortOrder::Ascend);
+    let RangeResponse { header, kvs, .. } = rpc::call(client, &oldest).await.ok()?;
+    if let Some(leader) = kvs.into_iter().next() {
+        return Some((header, leader));
+    }
+    let RangeRequest { key, range_end, .. } = oldest;
+    let start_revision = header.map_or(0, |h| h.revision);
+    let candidates = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+    let mut watcher = RawWatcher::new(client, candidates);
+    loop {
+        let WatchResponse { header, events, .. } = next_events(&mut watcher).await?;
+        let put = events.into_iter().find(|event| event.r#type() == EventType::Put);
+        if let Some(leader) = put.and_then(|event| event.kv) {
+            // The batch may extend to later revisions, which the caller must still watch.
+            return Some((header.map(|h| ResponseHeader { revision: leader.mod_revision, ..h }), leader));
         }
     }
-    let leading = client.get(Get::new(election.key())).await?;
-    show(format, &Answer::Get(&leading))?;
-    tokio::select! {
-        () = stop.wait() => Ok(election.resign().await?),
-        () = lease.done() => Err(Exit::error("elect: session expired")),
-    }
+}
+
+/// Returns the next response, or `None` if the watch has ended or failed.
+async fn next_events(watcher: &mut RawWatcher) -> Option<WatchResponse> {
+    rpc::next_response(watcher).await.ok()?.filter(|response| rpc::watch_error(response).is_none())
 }

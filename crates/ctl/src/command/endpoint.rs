@@ -1,13 +1,13 @@
 //! `endpoint health`, `endpoint status`, `endpoint hashkv`.
 
-use super::MAINTENANCE;
+use super::{MAINTENANCE, alarm};
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{ERROR, Exit};
 use crate::go::format_duration;
 use crate::printer::{Answer, Health};
-use cetera_client::{Client, Code, Get};
-use cetera_proto::etcdserverpb::AlarmType;
+use cetera_etcd::{Client, Code};
+use cetera_proto::etcdserverpb::{AlarmType, HashKvRequest, StatusRequest};
 use std::time::Instant;
 
 pub(super) const COMMAND: Command = Command {
@@ -46,8 +46,8 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
 fn health(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let mut checks = Vec::new();
-    for endpoint in session.endpoints(invocation)? {
-        checks.push((session.client_of(&endpoint)?, endpoint));
+    for endpoint in session.target_endpoints(invocation)? {
+        checks.push((session.endpoint_client(&endpoint)?, endpoint));
     }
     // All at once: a dead one takes the whole timeout.
     let list = session.block_on(async {
@@ -67,11 +67,11 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
 /// Healthy means that a linearizable read is answered and no alarm is on.
 async fn check(client: Client, endpoint: String) -> Health {
     let start = Instant::now();
-    let read = client.get(Get::new("health")).await;
+    let read = rpc::get(&client, "health").await;
     let took = format_duration(start.elapsed());
     let error = match read {
         // The read went through consensus to be refused.
-        Err(e) if e.code() != Code::PermissionDenied => e.to_string(),
+        Err(e) if e.0.code != Code::PermissionDenied => e.to_string(),
         _ => alarms(&client).await,
     };
     Health { endpoint, healthy: error.is_empty(), took, error }
@@ -79,7 +79,9 @@ async fn check(client: Client, endpoint: String) -> Health {
 
 /// What is wrong by the alarms: nothing if none is on.
 async fn alarms(client: &Client) -> String {
-    let Ok(response) = client.alarm_list().await else { return "Unable to fetch the alarm list".to_string() };
+    let Ok(response) = rpc::call(client, &alarm::LIST).await else {
+        return "Unable to fetch the alarm list".to_string();
+    };
     if response.alarms.is_empty() {
         return String::new();
     }
@@ -95,9 +97,9 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let mut list = Vec::new();
     let mut failed = false;
-    for endpoint in session.endpoints(invocation)? {
-        let client = session.client_of(&endpoint)?;
-        match session.block_on(client.status()) {
+    for endpoint in session.target_endpoints(invocation)? {
+        let client = session.endpoint_client(&endpoint)?;
+        match session.call_with(&client, &StatusRequest {}) {
             Ok(response) => list.push((endpoint, response)),
             Err(e) => {
                 eprintln!("Failed to get the status of endpoint {endpoint} ({e})");
@@ -113,9 +115,9 @@ fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let mut list = Vec::new();
     let mut failed = None;
-    for endpoint in session.endpoints(invocation)? {
-        let client = session.client_of(&endpoint)?;
-        match session.block_on(client.hash_kv(invocation.flags.int("rev"))) {
+    for endpoint in session.target_endpoints(invocation)? {
+        let client = session.endpoint_client(&endpoint)?;
+        match session.call_with(&client, &HashKvRequest { revision: invocation.flags.int("rev") }) {
             Ok(response) => list.push((endpoint, response)),
             Err(e) => {
                 eprintln!("Failed to get the hash of endpoint {endpoint} ({e})");

@@ -2,11 +2,14 @@
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Answer;
-use cetera_client::Get;
+use cetera_etcd::Client;
+use cetera_etcd::raw::Status;
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
+use cetera_proto::services::MethodId;
 
 pub(super) const COMMAND: Command = Command {
     usage: "get [options] <key> [range_end]",
@@ -37,12 +40,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let get = request(invocation)?;
     let session = Session::open(invocation)?;
     let flags = &invocation.flags;
-    let response = session.block_on(async {
-        match flags.bool("stream") {
-            true => session.client.get_streamed(get).await,
-            false => session.client.get(get).await,
-        }
-    })?;
+    let response = match flags.bool("stream") {
+        true => session.block_on(async {
+            let streamed = tokio::time::timeout(session.config.command_timeout, stream(&session.client, &get)).await;
+            streamed.map_err(|_| rpc::Error::deadline_exceeded())?.map_err(rpc::Error)
+        })?,
+        false => session.call(&get)?,
+    };
     if flags.bool("count-only") && !session.format.is_fields() {
         return Err(Exit::bad_args("--count-only is only for `--write-out=fields`"));
     }
@@ -55,8 +59,33 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.show(&Answer::Values(&response))
 }
 
+/// Reads a range with the RangeStream RPC and merges the chunks. Starts over if the auth token had to be renewed.
+async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse, Status> {
+    loop {
+        let mut chunks = client.stream_raw::<RangeRequest, RangeStreamResponse>(MethodId::RangeStream).await?;
+        let read = async {
+            chunks.send(request).await?;
+            chunks.finish()?;
+            let mut merged = RangeResponse::default();
+            while let Some(RangeStreamResponse { range_response }) = chunks.message().await? {
+                let Some(chunk) = range_response else { continue };
+                merged.kvs.extend(chunk.kvs);
+                // Only the last chunk sets these fields (contract KV-12).
+                merged.header = chunk.header.or(merged.header);
+                merged.more |= chunk.more;
+                merged.count += chunk.count;
+            }
+            Ok(merged)
+        };
+        match read.await {
+            Err(status) if chunks.refused(&status).await? => {}
+            result => return result,
+        }
+    }
+}
+
 /// What the flags and words of a `get` ask for.
-pub(super) fn request(invocation: &Invocation) -> Result<Get, Exit> {
+pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
     if args.is_empty() {
@@ -68,29 +97,29 @@ pub(super) fn request(invocation: &Invocation) -> Result<Get, Exit> {
     if flags.bool("keys-only") && flags.bool("count-only") {
         return Err(Exit::bad_args("`--keys-only` and `--count-only` cannot be set at the same time, choose one"));
     }
-    let mut get = Get::new(args[0].clone());
-    get.0.serializable = is_serializable(flags.text("consistency"))?;
+    let mut get = RangeRequest { key: args[0].clone().into(), ..Default::default() };
+    get.serializable = is_serializable(flags.text("consistency"))?;
     if let Some(end) = args.get(1) {
         if prefix || from_key {
             let text = "too many arguments, only accept one argument when `--prefix` or `--from-key` is set";
             return Err(Exit::bad_args(text));
         }
-        get = get.range(end.clone());
+        get.range_end = end.clone().into();
     }
-    get = get
-        .limit(flags.int("limit"))
-        .revision(flags.int("rev").max(0))
-        .sort(sort_target(flags.text("sort-by"))?, sort_order(flags.text("order"))?);
+    get.limit = flags.int("limit");
+    get.revision = flags.int("rev").max(0);
+    get.set_sort_target(sort_target(flags.text("sort-by"))?);
+    get.set_sort_order(sort_order(flags.text("order"))?);
     if prefix {
-        get = get.prefix();
+        (get.key, get.range_end) = rpc::prefix_range(&args[0]);
     }
     if from_key {
-        get = get.from_key();
+        (get.key, get.range_end) = rpc::open_range(&args[0]);
     }
-    get.0.keys_only = flags.bool("keys-only");
-    get.0.count_only = flags.bool("count-only");
-    (get.0.min_create_revision, get.0.max_create_revision) = revisions(invocation, "Create", "create")?;
-    (get.0.min_mod_revision, get.0.max_mod_revision) = revisions(invocation, "Mod", "mod")?;
+    get.keys_only = flags.bool("keys-only");
+    get.count_only = flags.bool("count-only");
+    (get.min_create_revision, get.max_create_revision) = revisions(invocation, "Create", "create")?;
+    (get.min_mod_revision, get.max_mod_revision) = revisions(invocation, "Mod", "mod")?;
     Ok(get)
 }
 

@@ -2,11 +2,16 @@
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{BAD_CONNECTION, ERROR, Exit};
 use crate::go;
 use crate::printer::Answer;
-use cetera_client::Error;
+use cetera_etcd::{Error, Header, LeaseLost, Renewal};
+use cetera_proto::etcdserverpb::{
+    LeaseGrantRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    ResponseHeader,
+};
+use std::time::Duration;
 
 pub(super) const COMMAND: Command = Command {
     usage: "lease <subcommand>",
@@ -38,6 +43,9 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
+/// How long the first renewal may take, since the TTL is not known yet (clientv3 `defaultTTL`).
+const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
+
 fn grant(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.args.len() != 1 {
         return Err(Exit::bad_args("lease grant command needs TTL argument"));
@@ -45,7 +53,7 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
     let ttl = go::parse_int(&invocation.arg(0), 10).map_err(|e| Exit::bad_args(format!("bad TTL ({e})")))?;
     let session = Session::open(invocation)?;
     let response = session
-        .block_on(session.client.lease_grant(ttl, 0))
+        .call(&LeaseGrantRequest { ttl, id: 0 })
         .map_err(|e| Exit::error(format!("failed to grant lease ({e})")))?;
     session.show(&Answer::Grant(&response))
 }
@@ -53,9 +61,8 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
 fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease revoke command needs 1 argument")?;
     let session = Session::open(invocation)?;
-    let response = session
-        .block_on(session.client.lease_revoke(id))
-        .map_err(|e| Exit::error(format!("failed to revoke lease ({e})")))?;
+    let response =
+        session.call(&LeaseRevokeRequest { id }).map_err(|e| Exit::error(format!("failed to revoke lease ({e})")))?;
     session.show(&Answer::Revoke(id, &response))
 }
 
@@ -63,14 +70,15 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease timetolive command needs lease ID as argument")?;
     let keys = invocation.flags.bool("keys");
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.unhurried().lease_time_to_live(id, keys)).map_err(bad_connection)?;
+    let request = LeaseTimeToLiveRequest { id, keys };
+    let response = session.call_with(&session.without_timeout(), &request).map_err(bad_connection)?;
     session.show(&Answer::TimeToLive(&response, keys))?;
     told_of_lease(response.ttl >= 0)
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.unhurried().lease_leases()).map_err(bad_connection)?;
+    let response = session.call_with(&session.without_timeout(), &LeaseLeasesRequest {}).map_err(bad_connection)?;
     session.show(&Answer::Leases(&response))
 }
 
@@ -78,18 +86,40 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease keep-alive command needs lease ID as argument")?;
     let session = Session::open(invocation)?;
     if invocation.flags.bool("once") {
-        let response = session.block_on(session.client.lease_keep_alive_once(id)).map_err(bad_connection)?;
-        session.show(&Answer::KeepAlive(&response))?;
-        return told_of_lease(response.ttl > 0);
+        let renewal = session.block_on(session.client.renew_lease(id)).map_err(bad_connection)?;
+        show_renewal(&session, &renewal)?;
+        return told_of_lease(renewal.ttl.as_secs() > 0);
     }
-    let mut renewals = session.client.lease_keep_alive(id);
-    while let Some(response) = session.block_on(renewals.next()).map_err(bad_connection)? {
-        session.show(&Answer::KeepAlive(&response))?;
-    }
+    session.block_on(renew_until_lost(&session, id))?;
     if session.format.is_simple() {
         print(format!("lease {id:016x} expired or revoked.\n").as_bytes())?;
     }
     told_of_lease(false)
+}
+
+/// Prints each renewal until the lease expires, is revoked or cannot be renewed in time.
+async fn renew_until_lost(session: &Session, id: i64) -> Result<(), Exit> {
+    let lease = match session.client.with_timeout(FIRST_RENEWAL_TIMEOUT).keep_lease(id).await {
+        Ok(lease) => lease,
+        Err(Error::LeaseNotFound | Error::DeadlineExceeded) => return Ok(()),
+        Err(error) => return Err(bad_connection(error)),
+    };
+    let mut renewals = lease.renewals();
+    show_renewal(session, &lease.renewal())?;
+    while let Some(renewal) = renewals.next().await {
+        show_renewal(session, &renewal)?;
+    }
+    match lease.lost().await {
+        LeaseLost::Refused(error) => Err(bad_connection(error)),
+        LeaseLost::Ended | LeaseLost::NotRenewed => Ok(()),
+    }
+}
+
+fn show_renewal(session: &Session, renewal: &Renewal) -> Result<(), Exit> {
+    let Header { cluster_id, member_id, revision, raft_term } = renewal.header;
+    let header = Some(ResponseHeader { cluster_id, member_id, revision, raft_term });
+    let response = LeaseKeepAliveResponse { header, id: renewal.id.get(), ttl: renewal.ttl.as_secs() as i64 };
+    session.show(&Answer::KeepAlive(&response))
 }
 
 /// A script that asks for a lease which is gone must not take that for success. All is said already.
@@ -105,6 +135,6 @@ fn lease_id(invocation: &Invocation, needs: &str) -> Result<i64, Exit> {
         .map_err(|e| Exit::bad_args(format!("bad lease ID arg ({e}), expecting ID in Hex")))
 }
 
-fn bad_connection(error: Error) -> Exit {
-    Exit::new(BAD_CONNECTION, error)
+fn bad_connection(error: impl Into<rpc::Error>) -> Exit {
+    Exit::new(BAD_CONNECTION, error.into())
 }

@@ -3,11 +3,10 @@
 use super::CONCURRENCY;
 use super::signal::Stop;
 use crate::cli::{Command, Flag, Invocation};
-use crate::connect::{Session, show};
+use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit};
 use crate::printer::{Answer, Format};
-use cetera_client::concurrency::{self, Mutex};
-use cetera_client::{Client, Get};
+use cetera_etcd::concurrency::{self, Guard, Mutex};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::process::ExitStatusExt;
@@ -32,45 +31,54 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         _ => concurrency::Session::DEFAULT_TTL,
     };
     let session = Session::open(invocation)?;
-    session.block_on(hold(session.unhurried(), session.format, ttl, name, command))
+    session.block_on(async {
+        let stop = Stop::new()?;
+        let lease = concurrency::Session::with_ttl(&session.without_timeout(), ttl).await.map_err(rpc::Error::from)?;
+        let result = hold(&lease, stop, session.format, name, command).await;
+        // etcdctl lets the lease expire instead of revoking it.
+        lease.orphan();
+        result
+    })
 }
 
-async fn hold(client: Client, format: Format, ttl: Duration, name: &[u8], command: &[Vec<u8>]) -> Result<(), Exit> {
-    let mut stop = Stop::new()?;
-    let lease = concurrency::Session::new(&client, ttl).await?;
-    let mut mutex = Mutex::new(&lease, name);
-    tokio::select! {
-        locked = mutex.lock() => locked?,
+async fn hold(
+    lease: &concurrency::Session,
+    mut stop: Stop,
+    format: Format,
+    name: &[u8],
+    command: &[Vec<u8>],
+) -> Result<(), Exit> {
+    let mutex = Mutex::new(lease, name);
+    let guard = tokio::select! {
+        locked = mutex.lock() => locked.map_err(rpc::concurrency_error)?,
         () = stop.wait() => {
-            // The user is leaving; the lease ends what this does not.
-            let _ = mutex.unlock().await;
+            // The canceled attempt deletes its key in the background.
+            lease.settled().await;
             return Err(Exit::error("context canceled"));
         }
-    }
+    };
     if !command.is_empty() {
-        let ran = execute(&mutex, command).await;
-        let unlocked = mutex.unlock().await;
-        ran?;
-        return Ok(unlocked?);
+        let result = execute(&guard, command).await;
+        return result.and(guard.unlock().await.map_err(rpc::concurrency_error));
     }
-    let held = client.get(Get::new(mutex.key())).await?;
+    let held = rpc::get(lease.client(), guard.key().clone()).await?;
     if held.kvs.is_empty() {
         return Err(Exit::error("lock lost on init"));
     }
     show(format, &Answer::Get(&held))?;
     tokio::select! {
-        () = stop.wait() => Ok(mutex.unlock().await?),
-        () = lease.done() => Err(Exit::error("session expired")),
+        () = stop.wait() => guard.unlock().await.map_err(rpc::concurrency_error),
+        _ = lease.lost() => Err(Exit::error("session expired")),
     }
 }
 
-/// Runs the command with the lock's key and revision in its environment, and fails as it fails.
-async fn execute(mutex: &Mutex<'_>, command: &[Vec<u8>]) -> Result<(), Exit> {
-    let revision = mutex.header().map_or(0, |h| h.revision);
+/// Runs the command with the lock's key and revision in its environment, and passes on its exit code.
+async fn execute(guard: &Guard, command: &[Vec<u8>]) -> Result<(), Exit> {
+    let revision = guard.header().revision;
     let program = OsStr::from_bytes(&command[0]);
     let status = tokio::process::Command::new(program)
         .args(command[1..].iter().map(|a| OsStr::from_bytes(a)))
-        .env("ETCD_LOCK_KEY", OsString::from_vec(mutex.key().to_vec()))
+        .env("ETCD_LOCK_KEY", OsString::from_vec(guard.key().to_vec()))
         .env("ETCD_LOCK_REV", revision.to_string())
         .status()
         .await

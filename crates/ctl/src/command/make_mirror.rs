@@ -5,11 +5,13 @@
 
 use super::UTILITY;
 use crate::cli::{Command, Flag, Invocation, Values, print};
-use crate::connect::{Session, tls};
+use crate::connect::{Session, rpc, tls};
 use crate::exit::Exit;
 use crate::prompt;
-use cetera_client::{Client, Delete, Get, Op, Put, Txn, Watch, watch_error};
+use cetera_etcd::raw::RawWatcher;
+use cetera_etcd::{Client, Delete, Op, Put};
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use cetera_proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest};
 use cetera_proto::mvccpb::Event;
 use cetera_proto::mvccpb::event::EventType;
 use std::cell::Cell;
@@ -70,8 +72,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let tls = tls(cert, key, cacert, flags.bool("dest-insecure-transport"), false)?;
     let user = user(flags)?;
     let session = Session::open(invocation)?;
-    let destination = session.client_for(&String::from_utf8_lossy(destination), user, tls.as_ref())?.with_timeout(None);
-    let mirror = Mirror::new(session.unhurried(), destination, flags)?;
+    let destination = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;
+    let mirror = Mirror::new(session.without_timeout(), destination.with_timeout(None), flags)?;
     session.block_on(async {
         tokio::select! {
             ended = mirror.run() => ended,
@@ -137,18 +139,21 @@ impl Mirror {
 
     /// Mirrors until the source ends it.
     async fn run(&self) -> Result<(), Exit> {
-        let from = match self.first_revision {
+        let start_revision = match self.first_revision {
             Some(revision) => revision,
             None => self.copy().await? + 1,
         };
-        let mut watcher = self.source.watch(Watch::new(self.prefix.clone()).prefix().revision(from));
-        while let Some(response) = watcher.next().await? {
-            if let Some(reason) = watch_error(&response) {
+        let (key, range_end) = rpc::prefix_range(&self.prefix);
+        let watch = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        let mut watcher = RawWatcher::new(&self.source, watch);
+        while let Some(response) = rpc::next_response(&mut watcher).await? {
+            if let Some(reason) = rpc::watch_error(&response) {
                 return Err(Exit::error(reason));
             }
             for ops in self.transactions(&response.events) {
                 let count = ops.len() as i64;
-                self.destination.txn(Txn::new().and_then(ops)).await?;
+                let success = ops.into_iter().map(RequestOp::from).collect();
+                rpc::call(&self.destination, &TxnRequest { success, ..Default::default() }).await?;
                 self.total.set(self.total.get() + count);
             }
         }
@@ -159,18 +164,21 @@ impl Mirror {
     async fn copy(&self) -> Result<i64, Exit> {
         // Any key tells the present revision.
         let asked = if self.prefix.is_empty() { b"foo".to_vec() } else { self.prefix.clone() };
-        let revision = self.source.get(Get::new(asked)).await?.header.map_or(0, |header| header.revision);
-        let all = Get::new(self.prefix.clone()).prefix().sort(SortTarget::Key, SortOrder::Ascend);
-        let mut page = all.limit(PAGE).revision(revision);
+        let revision = rpc::get(&self.source, asked).await?.header.map_or(0, |header| header.revision);
+        let (key, range_end) = rpc::prefix_range(&self.prefix);
+        let mut page = RangeRequest { key, range_end, limit: PAGE, revision, ..Default::default() };
+        page.set_sort_target(SortTarget::Key);
+        page.set_sort_order(SortOrder::Ascend);
         loop {
-            let response = self.source.get(page.clone()).await?;
+            let response = rpc::call(&self.source, &page).await?;
             let last = response.kvs.last().map(|kv| kv.key.clone());
             for kv in response.kvs {
-                self.destination.put(Put::new(self.renamed(&kv.key), kv.value)).await?;
+                let put = PutRequest { key: self.renamed(&kv.key).into(), value: kv.value, ..Default::default() };
+                rpc::call(&self.destination, &put).await?;
                 self.total.set(self.total.get() + 1);
             }
             match last {
-                Some(last) if response.more => page.0.key = [&last[..], b"\0"].concat().into(),
+                Some(last) if response.more => page.key = [&last[..], b"\0"].concat().into(),
                 _ => return Ok(revision),
             }
         }
@@ -204,9 +212,7 @@ mod tests {
     fn mirror(args: &[&str]) -> Result<Mirror, Exit> {
         let args = args.iter().map(|arg| arg.as_bytes().to_vec()).collect();
         let call = crate::cli::parse_line(&MAKE_MIRROR, args).map_err(Exit::bad_args)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let _inside = runtime.enter();
-        let client = || Client::new(cetera_client::Config::new(["127.0.0.1:1"])).expect("a client");
+        let client = || Client::new("127.0.0.1:1").expect("a client");
         Mirror::new(client(), client(), &call.flags)
     }
 

@@ -7,6 +7,9 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
 use crate::printer::Answer;
+use cetera_proto::etcdserverpb::{
+    MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
+};
 
 pub(super) const COMMAND: Command = Command {
     usage: "member <subcommand>",
@@ -72,8 +75,8 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     };
     let peer_urls = peer_urls(invocation)?;
     let session = Session::open(invocation)?;
-    let call = session.client.member_add(peer_urls, invocation.flags.bool("learner"));
-    let response = session.block_on(call)?;
+    validate_urls(&peer_urls).map_err(Exit::error)?;
+    let response = session.call(&MemberAddRequest { peer_urls, is_learner: invocation.flags.bool("learner") })?;
     session.show(&Answer::MemberAdd(&response))?;
     if !session.format.is_simple() {
         return Ok(());
@@ -97,7 +100,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
 fn remove(invocation: &Invocation) -> Result<(), Exit> {
     let id = member_id(invocation)?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.member_remove(id))?;
+    let response = session.call(&MemberRemoveRequest { id })?;
     session.show(&Answer::MemberRemove(id, &response))
 }
 
@@ -105,21 +108,22 @@ fn update(invocation: &Invocation) -> Result<(), Exit> {
     let id = member_id(invocation)?;
     let peer_urls = peer_urls(invocation)?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.member_update(id, peer_urls))?;
+    validate_urls(&peer_urls).map_err(Exit::error)?;
+    let response = session.call(&MemberUpdateRequest { id, peer_urls })?;
     session.show(&Answer::MemberUpdate(id, &response))
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     let serializable = is_serializable(invocation.flags.text("consistency"))?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.member_list(!serializable))?;
+    let response = session.call(&MemberListRequest { linearizable: !serializable })?;
     session.show(&Answer::MemberList(&response))
 }
 
 fn promote(invocation: &Invocation) -> Result<(), Exit> {
     let id = member_id(invocation)?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.member_promote(id))?;
+    let response = session.call(&MemberPromoteRequest { id })?;
     session.show(&Answer::MemberPromote(id, &response))
 }
 
@@ -137,4 +141,39 @@ fn peer_urls(invocation: &Invocation) -> Result<Vec<String>, Exit> {
         return Err(Exit::bad_args("member peer urls not provided"));
     }
     Ok(urls.split(',').map(str::to_string).collect())
+}
+
+/// Rejects the URLs that clientv3 rejects (`types.NewURLs`). Servers before 3.8 crash on such a URL in their log.
+fn validate_urls(urls: &[String]) -> Result<(), String> {
+    for url in urls.iter().map(|url| url.trim()) {
+        let address = match url.split_once("://") {
+            Some(("http" | "https", address)) => address,
+            Some(("unix" | "unixs", _)) => continue,
+            _ => return Err(format!("URL scheme must be http, https, unix, or unixs: {url}")),
+        };
+        let (authority, path) = address.split_at(address.find('/').unwrap_or(address.len()));
+        let port = authority.rsplit_once(':').map(|(_, port)| port);
+        if port.is_none_or(|port| port.is_empty() || !port.bytes().all(|b| b.is_ascii_digit())) {
+            return Err(format!("URL address does not have the form \"host:port\": {url}"));
+        }
+        if !path.is_empty() {
+            return Err(format!("URL must not contain a path: {url}"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn malformed_peer_urls_are_rejected() {
+        let error = |url: &str| validate_urls(&[url.to_string()]).unwrap_err();
+        assert_eq!(error("nonsense"), "URL scheme must be http, https, unix, or unixs: nonsense");
+        assert_eq!(error("http://a"), "URL address does not have the form \"host:port\": http://a");
+        assert_eq!(error("http://a:1/b"), "URL must not contain a path: http://a:1/b");
+        let valid = ["http://127.0.0.1:2380", " https://[::1]:2380", "unix:///run/x"].map(str::to_string);
+        assert_eq!(validate_urls(&valid), Ok(()));
+    }
 }

@@ -6,6 +6,7 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
 use crate::printer::Answer;
+use cetera_proto::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 
 pub(super) const COMMAND: Command = Command {
     usage: "move-leader <transferee-member-id>",
@@ -22,14 +23,14 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let target = go::parse_uint(&invocation.arg(0), 16).map_err(Exit::bad_args)?;
     let session = Session::open(invocation)?;
     // Only the leader hands its place on: find it among the endpoints.
-    for endpoint in session.client.endpoints() {
-        let client = session.client_of(endpoint)?;
-        let status = session.block_on(client.status())?;
+    for endpoint in &session.endpoints {
+        let client = session.endpoint_client(endpoint)?;
+        let status = session.call_with(&client, &StatusRequest {})?;
         if status.header.is_some_and(|h| h.member_id == status.leader) {
-            let response = session.block_on(client.move_leader(target))?;
+            let response = session.call_with(&client, &MoveLeaderRequest { target_id: target })?;
             return session.show(&Answer::MoveLeader { from: status.leader, to: target, response: &response });
         }
     }
-    let all = session.client.endpoints().join(" ");
+    let all = session.endpoints.join(" ");
     Err(Exit::bad_args(format!("no leader endpoint given at [{all}]")))
 }

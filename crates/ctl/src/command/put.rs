@@ -6,7 +6,7 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
 use crate::printer::Answer;
-use cetera_client::Put;
+use cetera_proto::etcdserverpb::PutRequest;
 use std::io::Read;
 
 pub(super) const COMMAND: Command = Command {
@@ -47,12 +47,12 @@ const NEEDS: &str = "put command needs 1 argument and input from stdin or 2 argu
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let put = request(invocation)?;
     let session = Session::open(invocation)?;
-    let response = session.block_on(session.client.put(put))?;
+    let response = session.call(&put)?;
     session.show(&Answer::Put(&response))
 }
 
 /// What the flags and words of a `put` ask for.
-pub(super) fn request(invocation: &Invocation) -> Result<Put, Exit> {
+pub(super) fn request(invocation: &Invocation) -> Result<PutRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let ignore_value = flags.bool("ignore-value");
     let key = args.first().ok_or_else(|| Exit::bad_args(NEEDS))?;
@@ -66,11 +66,8 @@ pub(super) fn request(invocation: &Invocation) -> Result<Put, Exit> {
     };
     let lease = go::parse_int(flags.text("lease"), 16)
         .map_err(|e| Exit::bad_args(format!("bad lease ID ({e}), expecting ID in Hex")))?;
-    let mut put = Put::new(key.clone(), value).lease(lease);
-    put.0.prev_kv = flags.bool("prev-kv");
-    put.0.ignore_value = ignore_value;
-    put.0.ignore_lease = flags.bool("ignore-lease");
-    Ok(put)
+    let (prev_kv, ignore_lease) = (flags.bool("prev-kv"), flags.bool("ignore-lease"));
+    Ok(PutRequest { key: key.clone().into(), value: value.into(), lease, prev_kv, ignore_value, ignore_lease })
 }
 
 fn from_stdin() -> Result<Vec<u8>, Exit> {

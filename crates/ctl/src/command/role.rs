@@ -6,15 +6,12 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
 use cetera_etcd::prefix_end;
-use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::authpb::Permission;
 use cetera_proto::authpb::permission::Type;
 use cetera_proto::etcdserverpb::{
-    AuthRoleAddRequest, AuthRoleAddResponse, AuthRoleDeleteRequest, AuthRoleDeleteResponse, AuthRoleGetRequest,
-    AuthRoleGetResponse, AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse, AuthRoleListRequest,
-    AuthRoleListResponse, AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse,
+    AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGetRequest, AuthRoleGrantPermissionRequest, AuthRoleListRequest,
+    AuthRoleRevokePermissionRequest,
 };
-use cetera_proto::services::MethodId;
 
 pub(super) const COMMAND: Command = Command {
     usage: "role <subcommand>",
@@ -68,7 +65,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "add")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleAddRequest { name: name.clone() };
-    let answer: AuthRoleAddResponse = session.call(MethodId::RoleAdd, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(format!("Role {name} created"), &answer.header))
 }
 
@@ -76,7 +73,7 @@ fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let role = name(invocation, "delete")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleDeleteRequest { role: role.clone() };
-    let answer: AuthRoleDeleteResponse = session.call(MethodId::RoleDelete, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(format!("Role {role} deleted"), &answer.header))
 }
 
@@ -84,7 +81,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     let role = name(invocation, "get")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleGetRequest { role: role.clone() };
-    let answer: AuthRoleGetResponse = session.call(MethodId::RoleGet, RetryPolicy::Yes, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Role(&role, &answer))
 }
 
@@ -93,7 +90,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("role list command requires no arguments"));
     }
     let session = Session::open(invocation)?;
-    let answer: AuthRoleListResponse = session.call(MethodId::RoleList, RetryPolicy::Yes, &AuthRoleListRequest {})?;
+    let answer = session.call(&AuthRoleListRequest {})?;
     session.show(&Answer::Roles(&answer))
 }
 
@@ -112,8 +109,7 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let perm = Some(Permission { perm_type: access as i32, key: key.into(), range_end: end.into() });
     let request = AuthRoleGrantPermissionRequest { name: invocation.arg(0), perm };
-    let answer: AuthRoleGrantPermissionResponse =
-        session.call(MethodId::RoleGrantPermission, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(format!("Role {} updated", request.name), &answer.header))
 }
 
@@ -132,8 +128,7 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     let text = format!("Permission of {what} is revoked from role {role}");
     let session = Session::open(invocation)?;
     let request = AuthRoleRevokePermissionRequest { role, key: key.into(), range_end: end.into() };
-    let answer: AuthRoleRevokePermissionResponse =
-        session.call(MethodId::RoleRevokePermission, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(text, &answer.header))
 }
 

@@ -3,12 +3,11 @@
 use super::MAINTENANCE;
 use super::progress::Progress;
 use crate::cli::{Command, Invocation, print};
-use crate::connect::Session;
+use crate::connect::{Session, rpc};
 use crate::exit::{Exit, INTERRUPTED};
 use crate::go::{format_duration, json_string};
 use crate::log;
 use crate::printer::bytes_text;
-use cetera_client::Error;
 use cetera_etcd::raw::Status;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -56,14 +55,14 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
     };
     let path = Path::new(OsStr::from_bytes(name));
     let session = Session::open(invocation)?;
-    let [endpoint] = session.client.endpoints() else {
-        let all = session.client.endpoints().join(" ");
+    let [endpoint] = &session.endpoints[..] else {
+        let all = session.endpoints.join(" ");
         let text = format!("snapshot must be requested to one selected node, not multiple [{all}]");
         return Err(Exit::new(INTERRUPTED, text));
     };
     let part = make_part(path)?;
     let saving = fetch(&session, endpoint, path);
-    let version = match session.timeout {
+    let version = match session.explicit_timeout {
         None => session.block_on(saving),
         Some(limit) => session.block_on(async {
             tokio::time::timeout(limit, saving)
@@ -97,14 +96,14 @@ fn make_part(path: &Path) -> Result<PathBuf, Exit> {
 async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String, Exit> {
     let start = Instant::now();
     // An endpoint that is not there is told as soon as connecting takes too long.
-    let impatient = session.client_of_with(endpoint, |builder| builder.dial_timeout(session.dial_timeout()))?;
-    let member = impatient.with_timeout(None).etcd().member_at(endpoint).map_err(failed)?;
+    let client = session.config.builder(endpoint).dial_timeout(session.config.dial_timeout).build();
+    let member = client.map_err(Exit::bad_args)?.with_timeout(None).member_at(endpoint).map_err(failed)?;
     let opened = member.snapshot().await;
     if !matches!(opened, Err(cetera_etcd::Error::Unreachable { .. })) {
         log::line("info", Some("client"), "opened snapshot stream; downloading", &[]);
     }
     let snapshot = opened.map_err(|error| {
-        let status = Error::from(Status::from(error.clone())).status_text();
+        let status = rpc::Error::from(error.clone()).status_text();
         let message = "failed to receive from snapshot stream; closing";
         log::line("warn", Some("client"), message, &[("error", text(&status))]);
         failed(error)
@@ -131,7 +130,7 @@ async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String,
 /// What the server says with its code, as etcdctl shows it here; everything else as it is.
 fn failed(error: cetera_etcd::Error) -> Exit {
     let status = Status::from(error.clone());
-    let text = if status.is_etcd() { Error::from(status).status_text() } else { error.to_string() };
+    let text = if status.is_etcd() { rpc::Error(status).status_text() } else { error.to_string() };
     Exit::new(INTERRUPTED, text)
 }
 

@@ -8,7 +8,8 @@ use crate::connect::Session;
 use crate::exit::{Exit, INVALID_INPUT};
 use crate::go::argify;
 use crate::printer::Answer;
-use cetera_client::{Op, Txn};
+use cetera_proto::etcdserverpb::request_op::Request;
+use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 use std::io::BufRead;
 
 pub(super) const COMMAND: Command = Command {
@@ -67,8 +68,8 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         .collect::<Result<Vec<_>, _>>()?;
     prompt("failure requests (get, put, del):\n")?;
     let failure = block(None)?.iter().map(|line| operation(line)).collect::<Result<Vec<_>, _>>()?;
-    let txn = Txn::new().when(compares).and_then(success).or_else(failure);
-    let response = session.block_on(session.unhurried().txn(txn))?;
+    let txn = TxnRequest { compare: compares, success, failure };
+    let response = session.call_with(&session.without_timeout(), &txn)?;
     session.show(&Answer::Txn(&response))
 }
 
@@ -97,7 +98,7 @@ fn block(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
     }
 }
 
-fn operation(line: &[u8]) -> Result<Op, Exit> {
+fn operation(line: &[u8]) -> Result<RequestOp, Exit> {
     let shown = String::from_utf8_lossy(line);
     let mut args = argify(line).map_err(|e| Exit::new(INVALID_INPUT, e))?;
     if args.len() < 2 {
@@ -107,15 +108,16 @@ fn operation(line: &[u8]) -> Result<Op, Exit> {
     let invalid = || Exit::new(INVALID_INPUT, format!("invalid txn request: {shown}"));
     let command = OPERATIONS.iter().find(|c| c.name().as_bytes() == name).ok_or_else(invalid)?;
     let call = parse_line(command, args).map_err(|_| invalid())?;
-    Ok(match command.name() {
-        "put" => put::request(&call)?.into(),
-        "get" => get::request(&call)?.into(),
-        _ => del::request(&call)?.into(),
-    })
+    let request = match command.name() {
+        "put" => Request::RequestPut(put::request(&call)?),
+        "get" => Request::RequestRange(get::request(&call)?),
+        _ => Request::RequestDeleteRange(del::request(&call)?),
+    };
+    Ok(RequestOp { request: Some(request) })
 }
 
 /// A line as a condition and as an operation, for fuzz targets.
 #[cfg(feature = "fuzz")]
-pub(crate) fn read_line(line: &[u8]) -> (Option<cetera_client::Compare>, Option<Op>) {
+pub(crate) fn read_line(line: &[u8]) -> (Option<cetera_proto::etcdserverpb::Compare>, Option<RequestOp>) {
     (compare::parse(line).ok(), operation(line).ok())
 }

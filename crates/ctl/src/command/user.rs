@@ -6,15 +6,11 @@ use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::Answer;
 use crate::prompt;
-use cetera_etcd::raw::RetryPolicy;
 use cetera_proto::authpb::UserAddOptions;
 use cetera_proto::etcdserverpb::{
-    AuthRoleGetRequest, AuthRoleGetResponse, AuthUserAddRequest, AuthUserAddResponse, AuthUserChangePasswordRequest,
-    AuthUserChangePasswordResponse, AuthUserDeleteRequest, AuthUserDeleteResponse, AuthUserGetRequest,
-    AuthUserGetResponse, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse, AuthUserListRequest,
-    AuthUserListResponse, AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse,
+    AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest, AuthUserGetRequest,
+    AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
-use cetera_proto::services::MethodId;
 
 pub(super) const COMMAND: Command = Command {
     usage: "user <subcommand>",
@@ -83,7 +79,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let options = Some(UserAddOptions { no_password });
     let request = AuthUserAddRequest { name: name.clone(), password, options, ..Default::default() };
-    let answer: AuthUserAddResponse = session.call(MethodId::UserAdd, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(format!("User {name} created"), &answer.header))
 }
 
@@ -91,7 +87,7 @@ fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "delete")?;
     let session = Session::open(invocation)?;
     let request = AuthUserDeleteRequest { name: name.clone() };
-    let answer: AuthUserDeleteResponse = session.call(MethodId::UserDelete, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(format!("User {name} deleted"), &answer.header))
 }
 
@@ -99,7 +95,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "get")?;
     let session = Session::open(invocation)?;
     let request = AuthUserGetRequest { name: name.clone() };
-    let answer: AuthUserGetResponse = session.call(MethodId::UserGet, RetryPolicy::Yes, &request)?;
+    let answer = session.call(&request)?;
     if !invocation.flags.bool("detail") {
         return session.show(&Answer::User(&name, &answer));
     }
@@ -107,7 +103,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
     for role in &answer.roles {
         print(b"\n")?;
         let request = AuthRoleGetRequest { role: role.clone() };
-        let answer: AuthRoleGetResponse = session.call(MethodId::RoleGet, RetryPolicy::Yes, &request)?;
+        let answer = session.call(&request)?;
         session.show(&Answer::Role(role, &answer))?;
     }
     Ok(())
@@ -118,7 +114,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("user list command requires no arguments"));
     }
     let session = Session::open(invocation)?;
-    let answer: AuthUserListResponse = session.call(MethodId::UserList, RetryPolicy::Yes, &AuthUserListRequest {})?;
+    let answer = session.call(&AuthUserListRequest {})?;
     session.show(&Answer::Users(&answer))
 }
 
@@ -131,15 +127,13 @@ fn change_password(invocation: &Invocation) -> Result<(), Exit> {
             // etcdctl reports "permission denied" to a script without the root role, whatever its input. Listing users
             // requires the same role and changes nothing.
             let session = Session::open(invocation)?;
-            let _: AuthUserListResponse =
-                session.call(MethodId::UserList, RetryPolicy::Yes, &AuthUserListRequest {})?;
+            session.call(&AuthUserListRequest {})?;
             return Err(unusable);
         }
     };
     let session = Session::open(invocation)?;
     let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    let answer: AuthUserChangePasswordResponse =
-        session.call(MethodId::UserChangePassword, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed("Password updated".to_string(), &answer.header))
 }
 
@@ -151,7 +145,7 @@ fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is granted to user {user}");
     let request = AuthUserGrantRoleRequest { user, role };
-    let answer: AuthUserGrantRoleResponse = session.call(MethodId::UserGrantRole, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(text, &answer.header))
 }
 
@@ -163,7 +157,7 @@ fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is revoked from user {name}");
     let request = AuthUserRevokeRoleRequest { name, role };
-    let answer: AuthUserRevokeRoleResponse = session.call(MethodId::UserRevokeRole, RetryPolicy::No, &request)?;
+    let answer = session.call(&request)?;
     session.show(&Answer::Changed(text, &answer.header))
 }
 

@@ -5,12 +5,13 @@ mod words;
 use super::KEY_VALUE;
 use super::lock::{cannot_run, exit_text};
 use crate::cli::{Command, Flag, Invocation, Values, parse_line, print};
-use crate::connect::{Session, show};
+use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
 use crate::go::{argify, quote};
 use crate::printer::{Answer, Format};
-use cetera_client::{Client, Watch, WatchHandle, Watcher, watch_error};
-use cetera_proto::etcdserverpb::WatchResponse;
+use cetera_etcd::Client;
+use cetera_etcd::raw::RawWatcher;
+use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest, WatchResponse};
 use cetera_proto::mvccpb::Event;
 use cetera_proto::mvccpb::event::EventType;
 use std::convert::Infallible;
@@ -40,20 +41,23 @@ static SELF: Command = COMMAND;
 
 /// Typed lines that wait to be acted on.
 const LINE_QUEUE: usize = 16;
+/// Pending progress requests per watch. Further ones are dropped, because one response serves them all.
+const PROGRESS_QUEUE: usize = 4;
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let environment = words::environment()?;
     if invocation.flags.bool("interactive") {
         let session = Session::open(invocation)?;
-        return session.block_on(interactive(session.unhurried(), session.format, &environment));
+        return session.block_on(interactive(session.without_timeout().require_leader(), session.format, &environment));
     }
     let words = words::of_command_line(&invocation.args, invocation.dash, &environment).map_err(Exit::bad_args)?;
     let session = Session::open(invocation)?;
     let watch = request(&words.watch, &invocation.flags).map_err(Exit::bad_args)?;
-    let followed = follow(session.unhurried().watch(watch), session.format, words.command);
     session.block_on(async {
+        let watcher = RawWatcher::new(&session.without_timeout().require_leader(), watch);
+        let (_, no_progress) = mpsc::channel(1);
         tokio::select! {
-            ended = followed => ended,
+            ended = follow(watcher, no_progress, session.format, words.command) => ended,
             never = say_if_unanswered(&session) => match never {},
         }
     })?;
@@ -63,41 +67,54 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// A watch goes on trying, in silence, and looks as if nothing changed: says it when nobody answers within
 /// `--dial-timeout`.
 async fn say_if_unanswered(session: &Session) -> Infallible {
-    let client = session.client.with_timeout(Some(session.dial_timeout()));
-    if let Err(error) = client.member_list(false).await {
-        eprintln!("no answer from {} yet: {error}; trying on", client.endpoints().join(", "));
+    let client = session.client.with_timeout(Some(session.config.dial_timeout));
+    if let Err(error) = rpc::call(&client, &MemberListRequest { linearizable: false }).await {
+        eprintln!("no answer from {} yet: {error}; trying on", session.endpoints.join(", "));
     }
     std::future::pending().await
 }
 
 /// What the flags and words of a watch ask for.
-fn request(words: &[Vec<u8>], flags: &Values) -> Result<Watch, String> {
+fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, String> {
     let key = words.first().ok_or(words::BAD_NUMBER)?;
-    let mut watch = Watch::new(key.clone()).revision(flags.int("rev")).require_leader();
+    let mut watch = WatchCreateRequest {
+        key: key.clone().into(),
+        start_revision: flags.int("rev"),
+        prev_kv: flags.bool("prev-kv"),
+        progress_notify: flags.bool("progress-notify"),
+        ..Default::default()
+    };
     if let [_, end] = words {
         if flags.bool("prefix") {
             return Err("`range_end` and `--prefix` are mutually exclusive".to_string());
         }
-        watch = watch.range(end.clone());
+        watch.range_end = end.clone().into();
     }
     if flags.bool("prefix") {
-        watch = watch.prefix();
-    }
-    if flags.bool("prev-kv") {
-        watch = watch.prev_kv();
-    }
-    if flags.bool("progress-notify") {
-        watch = watch.progress_notify();
+        (watch.key, watch.range_end) = rpc::prefix_range(key);
     }
     Ok(watch)
 }
 
 /// Prints what a watch brings until the server ends it.
-async fn follow(mut watcher: Watcher, format: Format, command: Vec<Vec<u8>>) -> Result<(), Exit> {
+async fn follow(
+    mut watcher: RawWatcher,
+    mut progress: mpsc::Receiver<()>,
+    format: Format,
+    command: Vec<Vec<u8>>,
+) -> Result<(), Exit> {
     loop {
-        match watcher.next().await {
+        let next = tokio::select! {
+            biased;
+            Some(()) = progress.recv() => {
+                watcher.request_progress();
+                continue;
+            }
+            next = rpc::next_response(&mut watcher) => next,
+        };
+        match next {
             Ok(Some(response)) => {
-                if let Some(reason) = watch_error(&response) {
+                if let Some(reason) = rpc::watch_error(&response) {
                     eprintln!("watch was canceled ({reason})");
                 }
                 tell(&response, format)?;
@@ -152,7 +169,7 @@ async fn execute(command: &[Vec<u8>], response: &WatchResponse, event: &Event) -
 async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) -> Result<(), Exit> {
     let mut lines = typed_lines();
     let mut watches: JoinSet<Result<(), Exit>> = JoinSet::new();
-    let mut handles: Vec<WatchHandle> = Vec::new();
+    let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
     loop {
         let line = tokio::select! {
             line = lines.recv() => line.ok_or_else(|| {
@@ -181,13 +198,18 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
                 match request(&watch, &call.flags) {
                     Err(e) => eprintln!("Invalid command {shown} ({e})"),
                     Ok(watch) => {
-                        let watcher = client.watch(watch);
-                        handles.push(watcher.handle());
-                        watches.spawn(follow(watcher, format, command));
+                        let (sender, progress) = mpsc::channel(PROGRESS_QUEUE);
+                        progress_senders.push(sender);
+                        watches.spawn(follow(RawWatcher::new(&client, watch), progress, format, command));
                     }
                 }
             }
-            b"progress" => handles.iter().for_each(WatchHandle::request_progress),
+            b"progress" => {
+                for sender in &progress_senders {
+                    // Fails only if requests are already pending or the watch has ended.
+                    let _ = sender.try_send(());
+                }
+            }
             _ => eprintln!("Invalid command {shown} (only support watch)"),
         }
     }

@@ -2,8 +2,10 @@
 
 use crate::command::progress::Progress;
 use crate::command::signal::Stop;
+use crate::connect::rpc;
 use crate::exit::Exit;
-use cetera_client::{Client, Put};
+use cetera_etcd::Client;
+use cetera_proto::etcdserverpb::PutRequest;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -177,7 +179,8 @@ async fn write(
         key.extend(RandomState::new().build_hasher().finish().to_be_bytes());
         key.resize(prefix.len() + key_bytes, 0);
         let start = Instant::now();
-        match client.put(Put::new(key, vec![0; value_bytes])).await {
+        let put = PutRequest { key: key.into(), value: vec![0; value_bytes].into(), ..Default::default() };
+        match rpc::call(&client, &put).await {
             Ok(_) => outcome.succeeded(start.elapsed()),
             Err(e) => *outcome.errors.entry(e.to_string()).or_default() += 1,
         }

@@ -2,7 +2,8 @@
 
 use crate::exit::{Exit, INVALID_INPUT};
 use crate::go::{parse_int, quote, scan_quoted};
-use cetera_client::{Cmp, Compare};
+use cetera_proto::etcdserverpb::Compare;
+use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
 pub(super) fn parse(line: &[u8]) -> Result<Compare, Exit> {
     condition(line).map_err(|text| Exit::new(INVALID_INPUT, text))
@@ -24,20 +25,22 @@ fn condition(line: &[u8]) -> Result<Compare, String> {
     let text = String::from_utf8_lossy(&value).into_owned();
     let number = |base| parse_int(&text, base).map_err(|_| format!("invalid txn compare request: {shown}"));
     let cmp = || match op.as_str() {
-        "=" => Ok(Cmp::Equal),
-        "!=" => Ok(Cmp::NotEqual),
-        ">" => Ok(Cmp::Greater),
-        "<" => Ok(Cmp::Less),
+        "=" => Ok(CompareResult::Equal),
+        "!=" => Ok(CompareResult::NotEqual),
+        ">" => Ok(CompareResult::Greater),
+        "<" => Ok(CompareResult::Less),
         _ => Err(format!("malformed comparison: {shown} (unknown result op {op})")),
     };
-    match &*target {
-        "ver" | "version" => Ok(Compare::version(key, cmp()?, number(10)?)),
-        "c" | "create" => Ok(Compare::create_revision(key, cmp()?, number(10)?)),
-        "m" | "mod" => Ok(Compare::mod_revision(key, cmp()?, number(10)?)),
-        "val" | "value" => Ok(Compare::value(key, cmp()?, value)),
-        "lease" => Ok(Compare::lease(key, cmp()?, number(16)?)),
-        _ => Err(format!("malformed comparison: {shown} (unknown target {target})")),
-    }
+    let (result, target, operand) = match &*target {
+        "ver" | "version" => (cmp()?, CompareTarget::Version, TargetUnion::Version(number(10)?)),
+        "c" | "create" => (cmp()?, CompareTarget::Create, TargetUnion::CreateRevision(number(10)?)),
+        "m" | "mod" => (cmp()?, CompareTarget::Mod, TargetUnion::ModRevision(number(10)?)),
+        "val" | "value" => (cmp()?, CompareTarget::Value, TargetUnion::Value(value.into())),
+        "lease" => (cmp()?, CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
+        _ => return Err(format!("malformed comparison: {shown} (unknown target {target})")),
+    };
+    let (result, target) = (result as i32, target as i32);
+    Ok(Compare { result, target, key: key.into(), target_union: Some(operand), ..Default::default() })
 }
 
 #[derive(Default)]
@@ -72,11 +75,17 @@ mod tests {
 
     #[test]
     fn conditions() {
-        let ok = |line: &str| condition(line.as_bytes()).unwrap();
-        assert_eq!(ok("create(\"t\") = \"0\""), Compare::create_revision("t", Cmp::Equal, 0));
-        assert_eq!(ok("val(\"a b\")   != `x`"), Compare::value("a b", Cmp::NotEqual, "x"));
-        assert_eq!(ok("m(\"k\") > \"12\" and more"), Compare::mod_revision("k", Cmp::Greater, 12));
-        assert_eq!(ok("lease(\"k\") = \"1f\""), Compare::lease("k", Cmp::Equal, 0x1f));
+        use CompareResult::{Equal, Greater, NotEqual};
+        for (line, key, result, target, operand) in [
+            ("create(\"t\") = \"0\"", "t", Equal, CompareTarget::Create, TargetUnion::CreateRevision(0)),
+            ("val(\"a b\")   != `x`", "a b", NotEqual, CompareTarget::Value, TargetUnion::Value("x".into())),
+            ("m(\"k\") > \"12\" and more", "k", Greater, CompareTarget::Mod, TargetUnion::ModRevision(12)),
+            ("lease(\"k\") = \"1f\"", "k", Equal, CompareTarget::Lease, TargetUnion::Lease(0x1f)),
+        ] {
+            let parsed = condition(line.as_bytes()).unwrap();
+            assert_eq!((parsed.result(), parsed.target()), (result, target), "{line}");
+            assert_eq!((parsed.key, parsed.target_union), (key.into(), Some(operand)), "{line}");
+        }
     }
 
     #[test]

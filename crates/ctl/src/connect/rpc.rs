@@ -1,0 +1,249 @@
+//! Sends raw protobuf requests and formats their errors as etcdctl does.
+//!
+//! The commands bypass the client's typed API because the output formats print every field of the wire messages.
+
+use crate::exit::Exit;
+use crate::{go, log};
+use bytes::Bytes;
+use cetera_etcd::raw::{RawWatcher, Repeat, Status};
+use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};
+use cetera_proto::ceterapb::{FoldersRequest, FoldersResponse};
+use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
+use cetera_proto::etcdserverpb::request_op::Request as Op;
+use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
+use cetera_proto::services::MethodId;
+use prost::Message;
+use std::fmt;
+
+/// The request message of a unary RPC.
+pub(crate) trait Request: Message {
+    type Response: Message + Default;
+    const METHOD: MethodId;
+
+    /// Returns whether the request changes nothing, so that a retry is safe even if a server has processed it.
+    fn is_read_only(&self) -> bool;
+}
+
+macro_rules! requests {
+    ($($method:ident: $request:ty => $response:ty, $is_read_only:expr;)*) => {$(
+        impl Request for $request {
+            type Response = $response;
+            const METHOD: MethodId = MethodId::$method;
+
+            fn is_read_only(&self) -> bool {
+                $is_read_only(self)
+            }
+        }
+    )*};
+}
+
+requests! {
+    Range: pb::RangeRequest => pb::RangeResponse, read;
+    Put: pb::PutRequest => pb::PutResponse, write;
+    DeleteRange: pb::DeleteRangeRequest => pb::DeleteRangeResponse, write;
+    Txn: pb::TxnRequest => pb::TxnResponse, has_only_reads;
+    Compact: pb::CompactionRequest => pb::CompactionResponse, write;
+    Folders: FoldersRequest => FoldersResponse, read;
+
+    LeaseGrant: pb::LeaseGrantRequest => pb::LeaseGrantResponse, write;
+    LeaseRevoke: pb::LeaseRevokeRequest => pb::LeaseRevokeResponse, write;
+    LeaseTimeToLive: pb::LeaseTimeToLiveRequest => pb::LeaseTimeToLiveResponse, read;
+    LeaseLeases: pb::LeaseLeasesRequest => pb::LeaseLeasesResponse, read;
+
+    MemberList: pb::MemberListRequest => pb::MemberListResponse, read;
+    MemberAdd: pb::MemberAddRequest => pb::MemberAddResponse, write;
+    MemberRemove: pb::MemberRemoveRequest => pb::MemberRemoveResponse, write;
+    MemberUpdate: pb::MemberUpdateRequest => pb::MemberUpdateResponse, write;
+    MemberPromote: pb::MemberPromoteRequest => pb::MemberPromoteResponse, write;
+
+    Status: pb::StatusRequest => pb::StatusResponse, read;
+    HashKv: pb::HashKvRequest => pb::HashKvResponse, read;
+    Alarm: pb::AlarmRequest => pb::AlarmResponse, lists_alarms;
+    Defragment: pb::DefragmentRequest => pb::DefragmentResponse, write;
+    MoveLeader: pb::MoveLeaderRequest => pb::MoveLeaderResponse, write;
+    Downgrade: pb::DowngradeRequest => pb::DowngradeResponse, write;
+
+    AuthEnable: pb::AuthEnableRequest => pb::AuthEnableResponse, write;
+    AuthDisable: pb::AuthDisableRequest => pb::AuthDisableResponse, write;
+    AuthStatus: pb::AuthStatusRequest => pb::AuthStatusResponse, read;
+    UserAdd: pb::AuthUserAddRequest => pb::AuthUserAddResponse, write;
+    UserDelete: pb::AuthUserDeleteRequest => pb::AuthUserDeleteResponse, write;
+    UserGet: pb::AuthUserGetRequest => pb::AuthUserGetResponse, read;
+    UserList: pb::AuthUserListRequest => pb::AuthUserListResponse, read;
+    UserChangePassword: pb::AuthUserChangePasswordRequest => pb::AuthUserChangePasswordResponse, write;
+    UserGrantRole: pb::AuthUserGrantRoleRequest => pb::AuthUserGrantRoleResponse, write;
+    UserRevokeRole: pb::AuthUserRevokeRoleRequest => pb::AuthUserRevokeRoleResponse, write;
+    RoleAdd: pb::AuthRoleAddRequest => pb::AuthRoleAddResponse, write;
+    RoleDelete: pb::AuthRoleDeleteRequest => pb::AuthRoleDeleteResponse, write;
+    RoleGet: pb::AuthRoleGetRequest => pb::AuthRoleGetResponse, read;
+    RoleList: pb::AuthRoleListRequest => pb::AuthRoleListResponse, read;
+    RoleGrantPermission: pb::AuthRoleGrantPermissionRequest => pb::AuthRoleGrantPermissionResponse, write;
+    RoleRevokePermission: pb::AuthRoleRevokePermissionRequest => pb::AuthRoleRevokePermissionResponse, write;
+}
+
+fn read<R>(_: &R) -> bool {
+    true
+}
+
+fn write<R>(_: &R) -> bool {
+    false
+}
+
+fn has_only_reads(txn: &pb::TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).all(|op| match &op.request {
+        Some(Op::RequestRange(_)) => true,
+        Some(Op::RequestTxn(txn)) => has_only_reads(txn),
+        _ => false,
+    })
+}
+
+fn lists_alarms(request: &pb::AlarmRequest) -> bool {
+    request.action() == AlarmAction::Get
+}
+
+/// Sends a request. Retries a read on transient errors, and a write only if no server has processed it.
+pub(crate) async fn call<R: Request>(client: &Client, request: &R) -> Result<R::Response, Error> {
+    let retry = if request.is_read_only() { Repeat::Yes } else { Repeat::No };
+    Ok(client.call_raw(R::METHOD, retry, request).await?)
+}
+
+/// Reads a single key.
+pub(crate) async fn get(client: &Client, key: impl Into<Bytes>) -> Result<pb::RangeResponse, Error> {
+    call(client, &pb::RangeRequest { key: key.into(), ..Default::default() }).await
+}
+
+/// The smallest possible key. As a range end, it means "no upper bound".
+const ZERO: Bytes = Bytes::from_static(b"\0");
+
+/// Returns the `key` and `range_end` that select all keys with a prefix.
+pub(crate) fn prefix_range(prefix: &[u8]) -> (Bytes, Bytes) {
+    (open_range(prefix).0, prefix_end(prefix))
+}
+
+/// Returns the `key` and `range_end` that select `start` and all keys after it.
+pub(crate) fn open_range(start: &[u8]) -> (Bytes, Bytes) {
+    (if start.is_empty() { ZERO } else { Bytes::copy_from_slice(start) }, ZERO)
+}
+
+/// Returns the next response of a watch, or `None` once the watch has ended. Cancel safe.
+pub(crate) async fn next_response(watcher: &mut RawWatcher) -> Result<Option<WatchResponse>, Error> {
+    Ok(std::future::poll_fn(|cx| watcher.poll_next(cx)).await?)
+}
+
+/// Returns the reason if this response ends its watch (clientv3 `WatchResponse.Err`).
+pub(crate) fn watch_error(response: &WatchResponse) -> Option<String> {
+    if response.compact_revision != 0 {
+        return Some("etcdserver: mvcc: required revision has been compacted".to_string());
+    }
+    response.canceled.then(|| match response.cancel_reason.as_str() {
+        "" => "etcdserver: mvcc: required revision is a future revision".to_string(),
+        reason if response.created => reason.to_string(),
+        reason => Error(Status::new(Code::FailedPrecondition, reason)).to_string(),
+    })
+}
+
+/// A failed RPC, displayed as Go's clientv3 displays it.
+#[derive(Debug)]
+pub(crate) struct Error(pub(crate) Status);
+
+impl Error {
+    pub(crate) fn deadline_exceeded() -> Error {
+        cetera_etcd::Error::DeadlineExceeded.into()
+    }
+
+    /// Returns the status as grpc-go prints it: `rpc error: code = NotFound desc = ...`.
+    pub(crate) fn status_text(&self) -> String {
+        format!("rpc error: code = {} desc = {}", self.0.code, self.0.message)
+    }
+}
+
+/// Follows clientv3's `toErr`: etcd's own errors, timeouts and cancellations omit the status code.
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = &self.0;
+        match status.code {
+            _ if status.local || status.is_etcd() => f.write_str(&status.message),
+            Code::DeadlineExceeded => f.write_str("context deadline exceeded"),
+            Code::Canceled => f.write_str("context canceled"),
+            _ => f.write_str(&self.status_text()),
+        }
+    }
+}
+
+impl From<Status> for Error {
+    fn from(status: Status) -> Error {
+        Error(status)
+    }
+}
+
+impl From<cetera_etcd::Error> for Error {
+    fn from(error: cetera_etcd::Error) -> Error {
+        Error(error.into())
+    }
+}
+
+impl From<Error> for Exit {
+    fn from(error: Error) -> Exit {
+        Exit::error(error)
+    }
+}
+
+/// Converts the error of a lock or an election, using the texts of Go's `concurrency` package.
+pub(crate) fn concurrency_error(error: cetera_etcd::Error) -> Exit {
+    match error {
+        cetera_etcd::Error::LeaseLost => Exit::error("mutex: session is expired"),
+        cetera_etcd::Error::NotElected => Exit::error("election: not leader"),
+        error => Error::from(error).into(),
+    }
+}
+
+/// Logs an attempt that the client reports as failed. Like clientv3, reports a connection failure as a timeout.
+pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
+    let mut status = failed.status.clone();
+    if status.unreachable {
+        let cause = format!("latest balancer error: connection error: desc = \"{}\"", status.message);
+        status = Status::new(Code::DeadlineExceeded, cause);
+    }
+    log_failed_attempt(failed.endpoint, failed.method, failed.attempt, &Error(status));
+}
+
+/// Logs the warning that clientv3 logs for every failed attempt.
+pub(super) fn log_failed_attempt(endpoint: &str, method: &str, attempt: u32, error: &Error) {
+    let text = |s: &str| go::json_string(s.as_bytes());
+    let fields = [
+        ("target", text(&format!("etcd-endpoints:///{endpoint}"))),
+        ("method", text(method)),
+        ("attempt", attempt.to_string()),
+        ("error", text(&error.status_text())),
+    ];
+    log::line("warn", Some("etcd-client"), "retrying of unary invoker failed", &fields);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_match_clientv3() {
+        let shown = |code, text: &str| Error(Status::new(code, text)).to_string();
+        assert_eq!(shown(Code::Canceled, "etcdserver: request canceled"), "etcdserver: request canceled");
+        assert_eq!(shown(Code::Unavailable, "reset"), "rpc error: code = Unavailable desc = reset");
+        assert_eq!(shown(Code::DeadlineExceeded, "other"), "context deadline exceeded");
+        assert_eq!(shown(Code::Canceled, "other"), "context canceled");
+    }
+
+    #[test]
+    fn only_reads_are_retried() {
+        let txn = |op| pb::TxnRequest { failure: vec![pb::RequestOp { request: Some(op) }], ..Default::default() };
+        assert!(txn(Op::RequestRange(Default::default())).is_read_only());
+        assert!(!txn(Op::RequestTxn(txn(Op::RequestPut(Default::default())))).is_read_only());
+        assert!(pb::AlarmRequest::default().is_read_only());
+        assert!(!pb::AlarmRequest { action: AlarmAction::Deactivate as i32, ..Default::default() }.is_read_only());
+    }
+
+    #[test]
+    fn an_empty_prefix_selects_every_key() {
+        assert_eq!(prefix_range(b""), (ZERO, ZERO));
+        assert_eq!(prefix_range(b"a/"), ("a/".into(), "a0".into()));
+    }
+}
