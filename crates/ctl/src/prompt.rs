@@ -1,27 +1,69 @@
 //! Reads passwords from standard input, in the same way for setting one and for logging in.
 
 use crate::exit::Exit;
-use std::io::{BufRead, Write};
-use std::process::{Command, Stdio};
+use rustix::process::{Signal, getpid, kill_process, kill_process_group};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+use std::io::{self, BufRead, Read, Write, stderr, stdin};
 
-/// Prompts for a password with the terminal's echo off. Without a terminal it just reads a line.
-pub(crate) fn password(question: &str) -> Result<String, Exit> {
-    let mut err = std::io::stderr();
-    write!(err, "{question}")?;
-    err.flush()?;
-    let silent = echo(false);
-    let password = read_password();
-    if silent {
-        echo(true);
-    }
-    writeln!(err)?;
+/// The exit code that a shell reports for a program killed by SIGINT.
+const SIGINT_EXIT_CODE: i32 = 130;
+
+/// Prompts for a password with terminal echo off. If standard input is not a terminal, reads one line from it.
+pub(crate) fn password(prompt: &str) -> Result<String, Exit> {
+    let password = match tcgetattr(stdin()) {
+        Ok(settings) => read_hidden(prompt, &settings)?.map_or_else(|| Err(interrupt()), decode),
+        Err(_not_a_terminal) => {
+            write!(stderr(), "{prompt}")?;
+            read_password()
+        }
+    };
+    writeln!(stderr())?;
     password
 }
 
-/// Reads one line as a password, without prompting. Spaces are part of it; a byte order mark and the line ending are not.
+/// Reads one line as a password, without prompting.
 pub(crate) fn read_password() -> Result<String, Exit> {
     let mut line = Vec::new();
-    std::io::stdin().lock().read_until(b'\n', &mut line)?;
+    stdin().lock().read_until(b'\n', &mut line)?;
+    decode(line)
+}
+
+/// Reads a line from the terminal without echo, then restores `settings`. Returns `None` on Ctrl-C.
+fn read_hidden(prompt: &str, settings: &Termios) -> io::Result<Option<Vec<u8>>> {
+    let ctrl_c = settings.special_codes[SpecialCodeIndex::VINTR];
+    let mut hidden = settings.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    // SIGINT would kill the process with echo off. Swapping these two makes Ctrl-C end the line instead.
+    hidden.special_codes[SpecialCodeIndex::VINTR] = settings.special_codes[SpecialCodeIndex::VEOL];
+    hidden.special_codes[SpecialCodeIndex::VEOL] = ctrl_c;
+    tcsetattr(stdin(), OptionalActions::Now, &hidden)?;
+    let line = write!(stderr(), "{prompt}").and_then(|()| {
+        let mut line = Vec::new();
+        for byte in stdin().lock().bytes() {
+            match byte? {
+                b'\n' => break,
+                byte if byte == ctrl_c => return Ok(None),
+                byte => line.push(byte),
+            }
+        }
+        Ok(Some(line))
+    });
+    tcsetattr(stdin(), OptionalActions::Now, settings)?;
+    line
+}
+
+/// Sends the SIGINT that the terminal would have sent, so that a calling script stops too. Returns only if the signal
+/// is ignored.
+fn interrupt() -> Exit {
+    let _ = match tcgetpgrp(stdin()) {
+        Ok(foreground) => kill_process_group(foreground, Signal::INT),
+        Err(_not_the_controlling_terminal) => kill_process(getpid(), Signal::INT),
+    };
+    Exit::silent(SIGINT_EXIT_CODE)
+}
+
+/// Strips a byte order mark and the line ending. Spaces are part of the password.
+fn decode(line: Vec<u8>) -> Result<String, Exit> {
     // UTF-16 without a byte order mark is valid UTF-8 with NUL bytes.
     let Some(line) = String::from_utf8(line).ok().filter(|line| !line.contains('\0')) else {
         return Err(Exit::bad_args("the password on standard input is not UTF-8 text; convert it to UTF-8"));
@@ -30,11 +72,4 @@ pub(crate) fn read_password() -> Result<String, Exit> {
         "" => Err(Exit::bad_args("empty password: expected it on the next line of standard input")),
         password => Ok(password.to_string()),
     }
-}
-
-/// Turns the terminal's echo on or off; false if stdin is no terminal.
-fn echo(on: bool) -> bool {
-    let mode = if on { "echo" } else { "-echo" };
-    let stty = Command::new("stty").arg(mode).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    stty.is_ok_and(|status| status.success())
 }

@@ -1,5 +1,8 @@
 //! What scripts rely on: exit codes that tell the truth, and output that can be cut short.
 
+#[path = "scripts/prompt.rs"]
+mod prompt;
+
 use std::io::Write as _;
 use std::process::{Command, Output, Stdio};
 

@@ -1,47 +1,84 @@
-//! How much memory a member uses, by its metrics.
+//! Reads a member's resident memory from its `/metrics` page.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty};
+use hyper::Request;
+use hyper::header::HOST;
+use hyper_util::rt::TokioIo;
+use std::error::Error;
 use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 const METRIC: &str = "process_resident_memory_bytes ";
-/// Silence after which a member is given up.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Metrics longer than this are cut off.
-const MAX_BYTES: u64 = 16 << 20;
+/// How long to wait for the response head, and for each chunk of the body.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// A longer body is truncated.
+const MAX_BYTES: usize = 16 << 20;
 
-/// Bytes of memory of the member at this endpoint. Metrics are read in clear text alone.
-pub(super) fn resident(endpoint: &str) -> Result<f64, String> {
+/// Returns the resident memory of the member at `endpoint`, in bytes. Supports only plain HTTP.
+pub(super) async fn resident(endpoint: &str) -> Result<f64, String> {
     let host = endpoint.strip_prefix("http://").unwrap_or(endpoint).trim_end_matches('/');
     if host.contains("://") {
-        return Err(format!("the memory of {endpoint} is not known: its metrics can be read over http only"));
+        return Err(format!("cannot read the metrics of {endpoint}: only http:// endpoints are supported"));
     }
-    let text = fetch(host).map_err(|e| format!("the metrics of {endpoint} cannot be read: {e}"))?;
-    value(&text).ok_or_else(|| format!("{endpoint} does not tell {}", METRIC.trim_end()))
+    let body = fetch(host).await.map_err(|e| format!("cannot read the metrics of {endpoint}: {e}"))?;
+    value(&String::from_utf8_lossy(&body)).ok_or_else(|| format!("{endpoint} does not report {}", METRIC.trim_end()))
 }
 
-fn fetch(host: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(host)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    // 1.0, so that the answer is not in chunks and ends with the connection.
-    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes())?;
-    let mut answer = Vec::new();
-    stream.take(MAX_BYTES).read_to_end(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+async fn fetch(host: &str) -> Result<Vec<u8>, Box<dyn Error>> {
+    let stream = TcpStream::connect(host).await?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    // The task ends once the sender and the response are dropped.
+    tokio::spawn(connection);
+    let request = Request::get("/metrics").header(HOST, host).body(Empty::<Bytes>::new())?;
+    let mut response = timeout(READ_TIMEOUT, sender.send_request(request)).await??;
+    let mut body = Vec::new();
+    while body.len() < MAX_BYTES
+        && let Some(frame) = timeout(READ_TIMEOUT, response.frame()).await?
+    {
+        body.extend_from_slice(&frame?.into_data().unwrap_or_default());
+    }
+    body.truncate(MAX_BYTES);
+    Ok(body)
 }
 
-fn value(text: &str) -> Option<f64> {
-    text.lines().find_map(|line| line.strip_prefix(METRIC))?.trim().parse().ok()
+fn value(metrics: &str) -> Option<f64> {
+    metrics.lines().find_map(|line| line.strip_prefix(METRIC))?.trim().parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
 
-    #[test]
-    fn the_metric_is_found() {
-        let text = "HTTP/1.0 200 OK\r\n\r\n# TYPE process_resident_memory_bytes gauge\nprocess_resident_memory_bytes 2.5e+07\n";
-        assert_eq!(value(text), Some(25_000_000.0));
-        assert_eq!(value("HTTP/1.0 404 Not Found\r\n\r\n"), None);
+    /// Serves one request with `response`, followed by `filler` until the client disconnects. Returns the endpoint.
+    async fn serve(response: &'static str, filler: Vec<u8>) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            stream.write_all(response.as_bytes()).await.unwrap();
+            while !filler.is_empty() && stream.write_all(&filler).await.is_ok() {}
+        });
+        endpoint
+    }
+
+    #[tokio::test]
+    async fn reads_a_chunked_response() {
+        let response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n\
+                        c\r\n# x\nprocess_\r\n1e\r\nresident_memory_bytes 2.5e+07\n\r\n0\r\n\r\n";
+        assert_eq!(resident(&serve(response, Vec::new()).await).await, Ok(25_000_000.0));
+    }
+
+    #[tokio::test]
+    async fn stops_reading_an_endless_response() {
+        let endpoint = serve("HTTP/1.0 200 OK\r\n\r\n", vec![b'#'; 1 << 16]).await;
+        assert_eq!(resident(&endpoint).await, Err(format!("{endpoint} does not report process_resident_memory_bytes")));
     }
 }
