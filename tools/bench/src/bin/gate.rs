@@ -1,10 +1,10 @@
-//! `gate [--gib 20] [--server PATH] [--dir DIR] [--page FILE]`: the store under much live data.
+//! Checks that the store stays within its limits while it holds a large amount of live data.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cetera_bench::gate::run::{Options, run};
-use cetera_testbed::args::Args;
+use cetera_testbed::cli::{self, Command, option, value};
 
 fn main() -> ExitCode {
     match options().and_then(|options| run(&options)) {
@@ -21,11 +21,16 @@ fn main() -> ExitCode {
 }
 
 fn options() -> Result<Options, String> {
-    let args = Args::read(&["gib", "server", "dir", "page"])?;
+    let args = cli::parse(Command::new("gate").args([
+        option::<u64>("gib", "Live data in GiB").default_value("20"),
+        cli::server_option(),
+        cli::dir_option(),
+        option::<PathBuf>("page", "Report to write").default_value("docs/internals/store-gate.md"),
+    ]));
     Ok(Options {
-        gib: args.get("gib", 20)?,
-        server: args.server()?,
-        dir: args.dir(),
-        page: args.get("page", PathBuf::from("docs/internals/store-gate.md"))?,
+        gib: value::<u64>(&args, "gib"),
+        server: cli::program(&args, "server", "cetera")?,
+        dir: cli::dir(&args),
+        page: value(&args, "page"),
     })
 }

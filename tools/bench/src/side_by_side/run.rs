@@ -9,7 +9,7 @@ use tokio::task::LocalSet;
 
 use super::page::replace;
 use super::record::{Figures, Record, Side};
-use cetera_testbed::args::Args;
+use cetera_testbed::cli::{self, Arg, ArgMatches, option, value};
 
 /// Most memory of a store here, with what a peer's quota counts.
 const QUOTA_BYTES: u64 = 8 << 30;
@@ -79,28 +79,38 @@ pub struct Options {
 }
 
 impl Options {
-    /// Names of the arguments that [`Options::read`] reads.
-    pub const NAMES: [&str; 9] = ["peer", "runs", "long-runs", "seconds", "only", "server", "dir", "out", "page"];
+    /// Declares the options that [`Options::read`] reads.
+    pub fn args() -> [Arg; 9] {
+        [
+            option::<PathBuf>("peer", "Server to compare with").required(true),
+            option::<usize>("runs", "Runs per benchmark and server").default_value("5"),
+            option::<usize>("long-runs", "Runs per long benchmark and server [default: --runs, at most 3]"),
+            option::<f64>("seconds", "Measured time per run of a short benchmark").default_value("3"),
+            option::<String>("only", "Run only these benchmarks (comma-separated), and write no files"),
+            cli::server_option(),
+            cli::dir_option(),
+            option::<PathBuf>("out", "Directory for the raw data").default_value("docs/reference/benchmarks"),
+            option::<PathBuf>("page", "Page whose table is replaced").default_value("docs/reference/benchmarks.md"),
+        ]
+    }
 
-    /// From the arguments given.
+    /// Reads the options from parsed arguments.
     ///
     /// # Errors
-    /// One that does not fit, or none that says which server to compare with.
-    pub fn read(args: &Args) -> Result<Options, String> {
-        let runs = args.get("runs", 5)?;
+    /// If the server binary does not exist.
+    pub fn read(args: &ArgMatches) -> Result<Options, String> {
+        let runs: usize = value(args, "runs");
+        let only = args.get_one::<String>("only");
         Ok(Options {
-            server: args.server()?,
-            peer: args
-                .text("peer")
-                .map(PathBuf::from)
-                .ok_or("--peer PATH is needed: another server to compare with")?,
+            server: cli::program(args, "server", "cetera")?,
+            peer: value(args, "peer"),
             runs,
-            long_runs: args.get("long-runs", runs.min(3))?,
-            window: Duration::from_secs_f64(args.get("seconds", 3.0)?),
-            only: args.text("only").map_or_else(Vec::new, |only| only.split(',').map(str::to_owned).collect()),
-            dir: args.dir(),
-            out: args.get("out", PathBuf::from("docs/reference/benchmarks"))?,
-            page: args.get("page", PathBuf::from("docs/reference/benchmarks.md"))?,
+            long_runs: args.get_one("long-runs").copied().unwrap_or(runs.min(3)),
+            window: Duration::from_secs_f64(value(args, "seconds")),
+            only: only.map_or_else(Vec::new, |only| only.split(',').map(str::to_owned).collect()),
+            dir: cli::dir(args),
+            out: value(args, "out"),
+            page: value(args, "page"),
         })
     }
 }

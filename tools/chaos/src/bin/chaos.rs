@@ -1,29 +1,38 @@
-//! `chaos [--minutes 10 | --seconds N] [--round SECONDS] [--seed S] [--members 1] [--binary PATH] [--dir DIR]
-//! [--faults NAME,NAME]`: servers under load and faults.
+//! Runs servers under load while injecting faults.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use cetera_chaos::kind::Kind;
 use cetera_chaos::run::{Options, Until, run};
-use cetera_testbed::args::{Args, told};
+use cetera_testbed::cli::{self, Command, option, value};
 
 fn main() -> ExitCode {
-    told(options().and_then(|options| run(&options)))
+    cli::report(options().and_then(|options| run(&options)))
 }
 
 fn options() -> Result<Options, String> {
-    let args = Args::read(&["minutes", "seconds", "round", "seed", "members", "binary", "dir", "faults"])?;
-    let seconds = args.get("seconds", args.get("minutes", 10)? * 60)?;
-    let round = args.get("round", 0)?;
-    let names: Vec<&str> = args.text("faults").map(|names| names.split(',').collect()).unwrap_or_default();
+    let args = cli::parse(Command::new("chaos").args([
+        option::<u64>("minutes", "How long to run").default_value("10"),
+        option::<u64>("seconds", "How long to run, instead of --minutes"),
+        option::<u64>("round", "Length of a round in seconds; 0 chooses it automatically").default_value("0"),
+        option::<u64>("seed", "Random seed").default_value("1"),
+        option::<usize>("members", "Cluster size").default_value("1"),
+        option::<PathBuf>("binary", "Server to run [default: cetera-faults, next to this program]"),
+        cli::dir_option(),
+        option::<String>("faults", "Inject only these faults (comma-separated)"),
+    ]));
+    let seconds = args.get_one("seconds").copied().unwrap_or(value::<u64>(&args, "minutes") * 60);
+    let round: u64 = value(&args, "round");
+    let names: Vec<&str> = args.get_one::<String>("faults").map(|names| names.split(',').collect()).unwrap_or_default();
     Ok(Options {
         until: Until::Time(Duration::from_secs(seconds)),
         round: (round > 0).then(|| Duration::from_secs(round)),
-        seed: args.get("seed", 1)?,
-        members: args.get("members", 1)?,
-        binary: args.program("binary", "cetera-faults")?,
-        dir: args.dir(),
+        seed: value::<u64>(&args, "seed"),
+        members: value::<usize>(&args, "members"),
+        binary: cli::program(&args, "binary", "cetera-faults")?,
+        dir: cli::dir(&args),
         faults: Kind::named(&names)?,
         gap: None,
     })

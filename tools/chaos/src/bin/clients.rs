@@ -1,19 +1,28 @@
-//! `clients [--minutes 1 | --seconds N] [--seed S] [--server PATH] [--dir DIR]`: clients made with `cetera-etcd`, whose
-//! servers are killed, paused and cut off.
+//! Runs `cetera-etcd` clients while their servers are killed, paused and partitioned.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use cetera_chaos::clients::{Options, run};
-use cetera_testbed::args::{Args, told};
+use cetera_testbed::cli::{self, Command, option, value};
 
 fn main() -> ExitCode {
-    told(options().and_then(|options| run(&options)))
+    cli::report(options().and_then(|options| run(&options)))
 }
 
 fn options() -> Result<Options, String> {
-    let args = Args::read(&["minutes", "seconds", "seed", "server", "dir"])?;
-    let seconds = args.get("seconds", args.get("minutes", 1)? * 60)?;
-    let duration = Duration::from_secs(seconds);
-    Ok(Options { duration, seed: args.get("seed", 1)?, server: args.server()?, dir: args.dir() })
+    let args = cli::parse(Command::new("clients").args([
+        option::<u64>("minutes", "How long to run").default_value("1"),
+        option::<u64>("seconds", "How long to run, instead of --minutes"),
+        option::<u64>("seed", "Random seed").default_value("1"),
+        cli::server_option(),
+        cli::dir_option(),
+    ]));
+    let seconds = args.get_one("seconds").copied().unwrap_or(value::<u64>(&args, "minutes") * 60);
+    Ok(Options {
+        duration: Duration::from_secs(seconds),
+        seed: value::<u64>(&args, "seed"),
+        server: cli::program(&args, "server", "cetera")?,
+        dir: cli::dir(&args),
+    })
 }

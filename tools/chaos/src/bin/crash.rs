@@ -1,12 +1,11 @@
-//! `crash [--rounds 200] [--server PATH] [--seed S] [--dir DIR]`: a server is killed under load so many times, some of them
-//! while it starts, and must bring back all that it acknowledged. A chaos run with one kind of fault.
+//! Kills a server repeatedly, under load and during startup, and checks that it recovers every acknowledged write.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use cetera_chaos::kind::Kind;
 use cetera_chaos::run::{Options, Until, run};
-use cetera_testbed::args::{Args, told};
+use cetera_testbed::cli::{self, Command, option, value};
 
 /// Longest pause between two kills.
 const GAP: Duration = Duration::from_millis(300);
@@ -14,20 +13,25 @@ const GAP: Duration = Duration::from_millis(300);
 const KILLS_PER_ROUND: u64 = 40;
 
 fn main() -> ExitCode {
-    told(options().and_then(|options| run(&options)))
+    cli::report(options().and_then(|options| run(&options)))
 }
 
 fn options() -> Result<Options, String> {
-    let args = Args::read(&["rounds", "server", "seed", "dir"])?;
-    let kills: u64 = args.get("rounds", 200)?;
+    let args = cli::parse(Command::new("crash").args([
+        option::<u64>("rounds", "Number of kills").default_value("200"),
+        option::<u64>("seed", "Random seed").default_value("1"),
+        cli::server_option(),
+        cli::dir_option(),
+    ]));
+    let kills: u64 = value(&args, "rounds");
     Ok(Options {
         until: Until::Faults(kills),
-        // A kill takes up to a second and a half, with the start behind it.
+        // A kill and the restart after it take up to 1.5 seconds.
         round: Some(Duration::from_secs((kills.min(KILLS_PER_ROUND) * 3 / 2).max(3))),
-        seed: args.get("seed", 1)?,
+        seed: value::<u64>(&args, "seed"),
         members: 1,
-        binary: args.server()?,
-        dir: args.dir(),
+        binary: cli::program(&args, "server", "cetera")?,
+        dir: cli::dir(&args),
         faults: vec![Kind::Kill, Kind::KillInStart],
         gap: Some(GAP),
     })
