@@ -1,8 +1,8 @@
-//! `cetera dev`: a cluster on this machine, for trying things out.
+//! Implements `cetera dev`, which runs a local cluster for experiments.
 //!
-//! Holds the members as child processes and a console of commands for them. Promises that no member outlives it, however
-//! it ends, and that what a member prints is kept in a file. Never looks into a member: it speaks etcd's flags and
-//! etcd's API, so that the members may be any program of that kind.
+//! The members are child processes, controlled through commands on standard input. No member outlives this process,
+//! however it exits, and each member's output goes to a log file. Only etcd's flags and API are used, so the members
+//! can be any etcd-compatible server.
 
 mod cluster;
 mod console;
@@ -38,14 +38,13 @@ pub(crate) fn main(args: Vec<OsString>) -> i32 {
     }
 }
 
-/// To standard output; a reader that went away is no error.
+/// Writes to standard output, ignoring a closed pipe.
 fn say(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
-/// A line to standard error.
+/// Writes an error line to standard error.
 fn complain(text: &str) {
-    // Nothing is left to do about a closed stderr.
     let _ = writeln!(std::io::stderr(), "cetera dev: {}", cetera_ctl::redact_keys(text));
 }

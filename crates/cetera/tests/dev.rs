@@ -158,10 +158,10 @@ fn a_member_that_ends_by_itself_is_told() {
     await_that("the member goes", || !runs(dev.pids[0]));
     // The system may have more to clear away before it tells the parent.
     let last = format!("m{MEMBERS} ");
-    await_that("it is seen", || dev.told("status", &last).iter().any(|line| line.contains("ended (signal 9)")));
+    await_that("it is seen", || dev.told("status", &last).iter().any(|line| line.contains("exited (signal 9)")));
     dev.told("quit", "");
     let errors = dev.errors();
-    assert!(errors.contains("m1 ended by itself: ended (signal 9)"), "{errors}");
+    assert!(errors.contains("m1 unexpectedly exited (signal 9)"), "{errors}");
     assert_eq!(dev.ended().code(), Some(1));
 }
 
@@ -175,12 +175,12 @@ fn what_is_not_understood_is_told_and_changes_nothing() {
     dev.told("quit", "");
     let errors = dev.errors();
     for part in [
-        "kill wants one member: its number, `leader` or `all`",
-        "stop wants one member",
-        "logs wants one member",
+        "kill takes one member: a number, `leader` or `all`",
+        "stop takes one member",
+        "logs takes one member",
         "\"few\" is not a number of lines",
-        "no member is called \"nobody\"",
-        "no such command: \"dance\"; `help` lists them",
+        "unknown member \"nobody\"",
+        "unknown command \"dance\"; type `help` for a list",
     ] {
         assert!(errors.contains(part), "{part} is not in: {errors}");
     }
@@ -198,7 +198,7 @@ fn a_directory_is_kept_and_found_again() {
     // The directory is in use.
     let second = command(&args).stdin(Stdio::null()).output().expect("the binary runs");
     assert_eq!(second.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&second.stderr).contains("is taken"), "{second:?}");
+    assert!(String::from_utf8_lossy(&second.stderr).contains("is in use"), "{second:?}");
     let endpoints = dev.endpoints.clone();
     signal(dev.child.id(), "-TERM");
     assert_eq!(dev.ended().code(), Some(0));
@@ -224,7 +224,7 @@ fn what_cannot_start_is_told() {
     let out = command(&["--binary", "/bin/false"]).stdin(Stdio::null()).output().expect("the binary runs");
     let errors = String::from_utf8_lossy(&out.stderr);
     assert_eq!(out.status.code(), Some(1), "{errors}");
-    assert!(errors.contains("ended by itself: ended (1)"), "{errors}");
+    assert!(errors.contains("unexpectedly exited (1)"), "{errors}");
     let out = command(&["--members", "none"]).output().expect("the binary runs");
     assert_eq!(out.status.code(), Some(2));
     let out = command(&["--help"]).output().expect("the binary runs");

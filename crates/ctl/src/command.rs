@@ -1,4 +1,4 @@
-//! The commands, one file each.
+//! Defines the command tree. Each top-level command has its own module.
 
 mod alarm;
 mod auth;
@@ -41,7 +41,7 @@ const CONCURRENCY: &str = "Concurrency commands";
 const AUTHENTICATION: &str = "Authentication commands";
 const UTILITY: &str = "Utility commands";
 
-/// `etcdctl` itself.
+/// The root command.
 pub(crate) static ROOT: Command = Command {
     usage: "etcdctl",
     short: "A simple command line client for etcd3.",

@@ -1,4 +1,4 @@
-//! From the global flags to a client, and what a command needs around it.
+//! Builds a client from the global flags and provides the session that each command runs in.
 
 mod discover;
 pub(crate) mod rpc;
@@ -8,7 +8,7 @@ use crate::cli::{Flag, Invocation, print};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::go;
 use crate::log;
-use crate::printer::{Answer, Format, Text};
+use crate::printer::{Format, Output, Text};
 use crate::prompt;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
 use cetera_proto::etcdserverpb::MemberListRequest;
@@ -20,7 +20,7 @@ use std::time::Duration;
 pub(crate) use tls::tls;
 use tokio::runtime::{Builder, Runtime};
 
-/// The flags of the root (contract T-1).
+/// The global flags (contract T-1).
 pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
     Flag::texts("endpoints", "127.0.0.1:2379", "gRPC endpoints").hidden(),
     Flag::bool("debug", "enable client-side debug logging").hidden(),
@@ -75,7 +75,7 @@ pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
     Flag::text("discovery-srv-name", "", "service name to query when using DNS discovery").hidden(),
 ];
 
-/// Variables that are no flag's but known all the same: the API version of old, and the words of `watch`.
+/// Recognized environment variables that have no flag: the obsolete API version and the key range of `watch`.
 const OTHER_VARIABLES: [&str; 3] = ["ETCDCTL_API", "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
 
 /// The client, output format and runtime of one command.
@@ -137,14 +137,14 @@ impl Config {
 }
 
 impl Session {
-    /// Reads the global flags, with the environment behind them (contract T-2).
+    /// Opens a session from the global flags, which fall back to environment variables (contract T-2).
     pub(crate) fn open(invocation: &Invocation) -> Result<Session, Exit> {
         let mut flags = invocation.flags.clone();
         read_environment(&mut flags);
         if flags.bool("debug") {
             print_environment(&flags);
         }
-        let tls = tls::of_session(&flags)?;
+        let tls = tls::from_flags(&flags)?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let found = runtime.block_on(discover::endpoints(&flags))?;
         let endpoints: Vec<String> = match found.is_empty() {
@@ -241,15 +241,15 @@ impl Session {
         self.runtime.block_on(future)
     }
 
-    /// Prints an answer in the format that was asked for.
-    pub(crate) fn show(&self, answer: &Answer<'_>) -> Result<(), Exit> {
-        show(self.format, answer)
+    /// Prints output in the `--write-out` format.
+    pub(crate) fn show(&self, output: &Output<'_>) -> Result<(), Exit> {
+        show(self.format, output)
     }
 }
 
-/// Prints an answer.
-pub(crate) fn show(format: Format, answer: &Answer<'_>) -> Result<(), Exit> {
-    let Text { out, err } = format.text(answer)?;
+/// Prints output in the given format.
+pub(crate) fn show(format: Format, output: &Output<'_>) -> Result<(), Exit> {
+    let Text { out, err } = format.text(output)?;
     std::io::stderr().write_all(&err)?;
     print(&out)
 }
@@ -258,7 +258,7 @@ fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Flags that were not given take their value from the environment.
+/// Fills in unset flags from `ETCDCTL_*` variables, and warns about unrecognized variables.
 fn read_environment(flags: &mut crate::cli::Values) {
     let mut known = Vec::new();
     for flag in GLOBAL_FLAGS {
@@ -268,7 +268,7 @@ fn read_environment(flags: &mut crate::cli::Values) {
         } else if let Ok(value) = std::env::var(&name)
             && !value.is_empty()
         {
-            // As in etcdctl a value that makes no sense is passed over.
+            // etcdctl ignores invalid values.
             let _ = flags.set(flag.name, &value);
             known.push(name);
         }
@@ -276,14 +276,14 @@ fn read_environment(flags: &mut crate::cli::Values) {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         if name.starts_with("ETCDCTL_") && !known.contains(&name) && !OTHER_VARIABLES.contains(&name.as_str()) {
-            let both = format!("{name}={}", value.to_string_lossy());
-            let quoted = go::json_string(both.as_bytes());
+            let assignment = format!("{name}={}", value.to_string_lossy());
+            let quoted = go::json_string(assignment.as_bytes());
             log::line("warn", None, "unrecognized environment variable", &[("environment-variable", quoted)]);
         }
     }
 }
 
-/// `--debug`: what is in force, without the password.
+/// Prints the effective settings for `--debug`, with secrets masked.
 fn print_environment(flags: &crate::cli::Values) {
     let mut names: Vec<&Flag> = GLOBAL_FLAGS.iter().collect();
     names.sort_by_key(|f| f.name);
@@ -295,14 +295,14 @@ fn print_environment(flags: &crate::cli::Values) {
             "user" => text.split(':').next().unwrap_or_default().to_string(),
             _ => crate::redact_keys(text).into_owned(),
         };
-        // Nothing is left to do about a closed stderr.
         let _ = writeln!(std::io::stderr(), "{}={shown}", variable(flag.name));
     }
 }
 
 type Credentials = (Option<(String, String)>, Option<String>);
 
-/// `--auth-jwt-token`, or `--user name:password`, or `--user name` with `--password` or a prompt (contract T-7).
+/// Reads the credentials from `--auth-jwt-token`, `--user name:password`, or `--user name` with `--password` or a
+/// prompt (contract T-7).
 fn credentials(flags: &crate::cli::Values) -> Result<Credentials, Exit> {
     let (user, password, token) = (flags.text("user"), flags.text("password"), flags.text("auth-jwt-token"));
     if !token.is_empty() {

@@ -8,7 +8,7 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::etcdserverpb::{Compare, RequestOp as Op};
 use prost::{DecodeError, Message};
 
-use crate::printer::{Answer, Format};
+use crate::printer::{Format, Output as Answer};
 
 /// A line of a typed transaction, read as a condition and as an operation.
 pub fn txn_line(line: &[u8]) -> (Option<Compare>, Option<Op>) {

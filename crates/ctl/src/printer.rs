@@ -1,4 +1,4 @@
-//! How answers look: one file per output format.
+//! Renders command output. Each output format has its own module.
 
 mod fields;
 mod humanize;
@@ -21,8 +21,8 @@ use cetera_proto::etcdserverpb::{
     PutResponse, RangeResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
 };
 
-/// What a command has to tell.
-pub(crate) enum Answer<'a> {
+/// The result of a command, ready to be formatted.
+pub(crate) enum Output<'a> {
     Get(&'a RangeResponse),
     /// `get --print-value-only`.
     Values(&'a RangeResponse),
@@ -33,7 +33,7 @@ pub(crate) enum Answer<'a> {
     Grant(&'a LeaseGrantResponse),
     Revoke(i64, &'a LeaseRevokeResponse),
     KeepAlive(&'a LeaseKeepAliveResponse),
-    /// With the keys, if they were asked for.
+    /// The flag is set if the keys were requested.
     TimeToLive(&'a LeaseTimeToLiveResponse, bool),
     Leases(&'a LeaseLeasesResponse),
     MemberAdd(&'a MemberAddResponse),
@@ -52,24 +52,24 @@ pub(crate) enum Answer<'a> {
     Alarm(&'a AlarmResponse),
     /// `du`.
     Space(&'a FoldersResponse),
-    /// A change of users or roles, which has nothing to tell but that it is made.
+    /// The confirmation message for a change to users or roles.
     Changed(String, &'a Option<ResponseHeader>),
     AuthStatus(&'a AuthStatusResponse),
     User(&'a str, &'a AuthUserGetResponse),
     Users(&'a AuthUserListResponse),
     Role(&'a str, &'a AuthRoleGetResponse),
     Roles(&'a AuthRoleListResponse),
-    /// With what was asked for: `validate`, `enable` or `cancel`.
+    /// The string is the action: `validate`, `enable` or `cancel`.
     Downgrade(&'static str, &'a DowngradeResponse),
 }
 
-/// How one endpoint is.
+/// The result of a health check on one endpoint.
 pub(crate) struct Health {
     pub(crate) endpoint: String,
     pub(crate) healthy: bool,
-    /// How long the read took, as Go prints durations.
+    /// The latency of the read, formatted as a Go duration.
     pub(crate) took: String,
-    /// Why it is not healthy.
+    /// Empty if the endpoint is healthy.
     pub(crate) error: String,
 }
 
@@ -83,7 +83,7 @@ pub(crate) enum Format {
     Table,
 }
 
-/// What goes where.
+/// The bytes to write to stdout and stderr.
 #[derive(Debug, Default)]
 pub(crate) struct Text {
     pub(crate) out: Vec<u8>,
@@ -110,14 +110,14 @@ impl Format {
         matches!(self, Format::Fields { .. })
     }
 
-    /// The answer in this format, or that there is none.
-    pub(crate) fn text(self, answer: &Answer<'_>) -> Result<Text, Exit> {
+    /// Renders the output, or fails if this format does not support it.
+    pub(crate) fn text(self, output: &Output<'_>) -> Result<Text, Exit> {
         let (name, out) = match self {
-            Format::Simple { hex } => return Ok(simple::text(answer, hex)),
-            Format::Fields { hex } => ("fields", fields::text(answer, hex)),
-            Format::Json { hex } => ("json", json::text(answer, hex)),
-            Format::Protobuf => ("protobuf", protobuf::bytes(answer)),
-            Format::Table => ("table", table::text(answer)),
+            Format::Simple { hex } => return Ok(simple::text(output, hex)),
+            Format::Fields { hex } => ("fields", fields::text(output, hex)),
+            Format::Json { hex } => ("json", json::text(output, hex)),
+            Format::Protobuf => ("protobuf", protobuf::bytes(output)),
+            Format::Table => ("table", table::text(output)),
         };
         match out {
             Some(out) => Ok(Text { out, err: Vec::new() }),
@@ -126,7 +126,7 @@ impl Format {
     }
 }
 
-/// Header and rows of a list of members.
+/// Returns the column titles and rows of a member list.
 fn member_rows(list: &MemberListResponse) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let rows = list.members.iter().map(|m| {
         vec![

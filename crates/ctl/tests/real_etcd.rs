@@ -1,4 +1,4 @@
-//! The commands as a user types them, against a real etcd; what this server can do as well, against that too.
+//! Runs the commands against real etcd and, where it applies, against Cetera.
 
 #[path = "../../etcd/tests/common/mod.rs"]
 mod common;
@@ -10,7 +10,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// Runs a command: its exit code, and what it printed.
+/// Runs a command and returns its exit code, stdout and stderr.
 fn run(endpoint: &str, args: &[&str]) -> (i32, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcdctl"));
     let output = command.arg(format!("--endpoints={endpoint}")).args(args).output().expect("it runs");
@@ -18,14 +18,14 @@ fn run(endpoint: &str, args: &[&str]) -> (i32, String, String) {
     (output.status.code().expect("a code"), text(output.stdout), text(output.stderr))
 }
 
-/// What a command that succeeds prints.
+/// Runs a command that must succeed and returns its stdout.
 fn ok(endpoint: &str, args: &[&str]) -> String {
     let (code, out, err) = run(endpoint, args);
     assert_eq!(code, 0, "{args:?}: {err}");
     out
 }
 
-/// Ends with users `root:secret` and `ann:hers` turned on.
+/// Exercises users and roles. Leaves auth enabled, with the users `root:secret` and `ann:hers`.
 fn users_and_roles(at: &str) {
     assert_eq!(ok(at, &["user", "add", "root:secret"]), "User root created\n");
     assert_eq!(ok(at, &["user", "add", "ann:hers"]), "User ann created\n");
@@ -66,22 +66,22 @@ async fn users_roles_and_a_snapshot() {
     assert!(status.status.success(), "{status:?}");
 }
 
-/// An authority and a certificate for 127.0.0.1, in files.
+/// Writes a CA certificate, and a certificate and key for 127.0.0.1.
 fn certificates(folder: &Path) -> [String; 3] {
     let mut params = CertificateParams::new(Vec::new()).expect("no hosts");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("an authority");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("an authority");
     let params = CertificateParams::new(vec!["127.0.0.1".to_string()]).expect("an address");
     let key = KeyPair::generate().expect("a key");
-    let certificate = params.signed_by(&key, &authority).expect("a certificate");
-    [("ca.crt", authority.pem()), ("me.crt", certificate.pem()), ("me.key", key.serialize_pem())].map(|(name, text)| {
+    let certificate = params.signed_by(&key, &ca).expect("a certificate");
+    [("ca.crt", ca.pem()), ("me.crt", certificate.pem()), ("me.key", key.serialize_pem())].map(|(name, text)| {
         let path = folder.join(name);
         std::fs::write(&path, text).expect("written");
         path.to_str().expect("text").to_string()
     })
 }
 
-/// A real etcd that wants a certificate of its clients. Ends with this value.
+/// A real etcd that requires client certificates. Dropping it kills the process.
 struct Guarded(Child);
 
 impl Guarded {
@@ -112,14 +112,14 @@ fn tls_on_both_sides() {
     let files = certificates(folder.path());
     let at = format!("https://127.0.0.1:{}", free_ports(1)[0]);
     let Some(_etcd) = Guarded::start(folder.path(), &at, &files) else {
-        // Past the test harness, which keeps the output of tests that pass.
+        // Bypass the test harness, which captures the output of passing tests.
         let _ = writeln!(std::io::stderr(), "LEFT OUT, because REAL_ETCD is not set: a test against a real etcd");
         return;
     };
     let [ca, cert, key] = &files;
     let given = [format!("--cacert={ca}"), format!("--cert={cert}"), format!("--key={key}")];
     let [ca, cert, key] = given.each_ref().map(String::as_str);
-    // The first call waits until etcd serves.
+    // The first request waits until etcd is ready.
     assert_eq!(ok(&at, &["--command-timeout=30s", ca, cert, key, "put", "a", "1"]), "OK\n");
     assert_eq!(ok(&at, &["--insecure-skip-tls-verify", cert, key, "get", "a"]), "a\n1\n");
     assert_eq!(run(&at, &["--command-timeout=1s", ca, "get", "a"]).0, 1, "etcd wants a certificate");
@@ -139,16 +139,16 @@ fn what_is_kept_where() {
     ok(at, &["del", "/d/1"]);
     let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     let lines = |args: &[&str]| ok(at, args).lines().map(words).collect::<Vec<_>>();
-    // Keys, old revisions, and the folder.
-    let told = |args: &[&str]| -> Vec<String> {
+    // Extracts the key count, history revisions and prefix of each row.
+    let summary = |args: &[&str]| -> Vec<String> {
         let rows = lines(args).into_iter().skip(1);
         rows.map(|row| format!("{} {} {}", row[1], row[3], row.last().expect("a folder"))).collect()
     };
     assert_eq!(lines(&["du"])[0], ["SIZE", "KEYS", "LIVE", "REVISIONS", "HISTORY", "PREFIX"]);
-    assert_eq!(told(&["du"]), ["3 3 /", "3 1 /a/", "0 2 /d/"]);
-    assert_eq!(told(&["du", "--depth=2", "--sort-by=prefix"]), ["3 3 /", "3 1 /a/", "2 1 /a/b/", "0 2 /d/"]);
-    assert_eq!(told(&["du", "--sort-by=REVISIONS"]), ["3 3 /", "0 2 /d/", "3 1 /a/"]);
-    assert_eq!(told(&["du", "/a/"]), ["3 1 /a/", "2 1 /a/b/"]);
+    assert_eq!(summary(&["du"]), ["3 3 /", "3 1 /a/", "0 2 /d/"]);
+    assert_eq!(summary(&["du", "--depth=2", "--sort-by=prefix"]), ["3 3 /", "3 1 /a/", "2 1 /a/b/", "0 2 /d/"]);
+    assert_eq!(summary(&["du", "--sort-by=REVISIONS"]), ["3 3 /", "0 2 /d/", "3 1 /a/"]);
+    assert_eq!(summary(&["du", "/a/"]), ["3 1 /a/", "2 1 /a/b/"]);
     let json = ok(at, &["du", "/d", "-w", "json"]);
     assert!(json.contains(r#""total":{"name":"L2Qv","keys":0,"bytes":0,"history_revisions":2,"#), "{json}");
     assert!(ok(at, &["du", "-w", "table"]).contains("│ PREFIX │"));
@@ -167,5 +167,5 @@ async fn an_etcd_cannot_tell_what_is_kept_where() {
     let Some(etcd) = Etcd::start(1).await else { return };
     let (code, out, err) = run(&etcd.endpoints[0], &["du"]);
     assert_eq!((code, out.as_str()), (1, ""), "{err}");
-    assert!(err.contains("Error: this server cannot tell"), "{err}");
+    assert!(err.contains("Error: this server does not support du"), "{err}");
 }

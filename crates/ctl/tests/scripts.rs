@@ -1,4 +1,4 @@
-//! What scripts rely on: exit codes that tell the truth, and output that can be cut short.
+//! Tests the behavior that scripts rely on: exit codes, piped input and closed pipes.
 
 #[path = "scripts/prompt.rs"]
 mod prompt;
@@ -59,7 +59,7 @@ fn a_flag_beats_its_variable() {
     assert_eq!((text(&got.stdout), text(&got.stderr)), ("1\n".into(), String::new()));
 }
 
-/// etcd's has the term twice, and who reads fields into a map may not like that.
+/// etcdctl prints the term twice, which breaks scripts that read the fields into a map.
 #[test]
 fn each_field_of_a_status_stands_there_once() {
     let server = Server::start().expect("a server");
@@ -77,7 +77,7 @@ fn who_has_read_enough_may_leave() {
     for key in 0..4 {
         assert!(run(&server, &["put", &format!("k{key}"), &"x".repeat(100_000)]).status.success());
     }
-    // More than a pipe holds, and nobody reads it.
+    // The output exceeds the pipe's buffer, and the test never reads it.
     let mut child = etcdctl(&server, &["get", "k", "--prefix"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -94,13 +94,16 @@ fn who_has_read_enough_may_leave() {
 fn a_transaction_may_lack_its_last_newline() {
     let server = Server::start().expect("a server");
     for input in ["\n\nput a 1\n\n", "\n\nput a 1\n", "\n\nput a 1", "\u{feff}\r\n\r\nput a 1\r\n"] {
-        // No conditions hold, so what would be done otherwise is not.
+        // An empty list of comparisons succeeds, so the failure requests do not run.
         let output = run_with_input(&server, &["txn"], input);
         assert_eq!((text(&output.stdout), text(&output.stderr)), ("SUCCESS\n".into(), String::new()), "{input:?}");
     }
     for (input, missing) in [
-        ("value(\"a\") = \"1\"", "the input ends in the compares: the success and the failure requests are missing"),
-        ("\nput a 1\n", "the input ends in the success requests: the failure requests are missing"),
+        (
+            "value(\"a\") = \"1\"",
+            "unexpected end of input in the compares: the success and failure requests are missing",
+        ),
+        ("\nput a 1\n", "unexpected end of input in the success requests: the failure requests are missing"),
     ] {
         let output = run_with_input(&server, &["txn"], input);
         assert_eq!(output.status.code(), Some(3));

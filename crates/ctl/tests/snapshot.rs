@@ -1,4 +1,4 @@
-//! `snapshot save` that is interrupted: etcd's exit code, and nothing under the name that was asked for (T-17).
+//! Tests that an interrupted `snapshot save` exits with etcd's code and does not write the target file (T-17).
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use cetera_testing::Server;
 
-/// What comes back on a connection before it is interrupted: less than the snapshot.
+/// The number of response bytes forwarded before the interruption. Less than the snapshot size.
 const BYTES: usize = 1 << 20;
 
-/// What happens then.
+/// How the connection is interrupted.
 #[derive(Copy, Clone)]
 enum Then {
     Closed,
-    /// Nothing comes any more; the test is told.
+    /// The proxy stops forwarding and notifies the test.
     Silent,
 }
 
-/// A server of some megabytes, and a way to it on which only the beginning of a snapshot comes back.
+/// Starts a server with a few megabytes of data, and a proxy that forwards only the start of a snapshot.
 fn interrupted(then: Then) -> (Server, String, mpsc::Receiver<()>) {
     let server = Server::start().expect("a server");
     for number in 0..4 {
@@ -32,26 +32,26 @@ fn interrupted(then: Then) -> (Server, String, mpsc::Receiver<()>) {
     }
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let here = listener.local_addr().expect("an address").to_string();
-    let (tell, told) = mpsc::channel();
+    let (notify, notified) = mpsc::channel();
     let to = server.endpoint().to_owned();
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let (client, server) = (client.expect("a connection"), TcpStream::connect(&to).expect("the server is up"));
             let (mut from, mut into) = (client.try_clone().expect("a socket"), server.try_clone().expect("a socket"));
             std::thread::spawn(move || std::io::copy(&mut from, &mut into));
-            let tell = tell.clone();
-            std::thread::spawn(move || forward(server, client, then, &tell));
+            let notify = notify.clone();
+            std::thread::spawn(move || forward(server, client, then, &notify));
         }
     });
-    (server, here, told)
+    (server, here, notified)
 }
 
-fn forward(mut server: TcpStream, mut client: TcpStream, then: Then, tell: &mpsc::Sender<()>) {
+fn forward(mut server: TcpStream, mut client: TcpStream, then: Then, notify: &mpsc::Sender<()>) {
     let (mut left, mut bytes) = (BYTES, [0; 4096]);
     while left > 0 {
         match server.read(&mut bytes[..left.min(4096)]) {
             Ok(count @ 1..) if client.write_all(&bytes[..count]).is_ok() => left -= count,
-            // One of them has left.
+            // One side disconnected.
             _ => return,
         }
     }
@@ -59,8 +59,8 @@ fn forward(mut server: TcpStream, mut client: TcpStream, then: Then, tell: &mpsc
         Then::Closed => drop(client.shutdown(Shutdown::Both)),
         Then::Silent => {
             // The test may have ended.
-            let _ = tell.send(());
-            // Holds both until the client leaves.
+            let _ = notify.send(());
+            // Keep both connections open until the client disconnects.
             let _ = client.read(&mut bytes);
         }
     }
@@ -77,7 +77,7 @@ fn names(folder: &Path) -> Vec<String> {
     names.map(|name| name.to_string_lossy().into_owned()).collect()
 }
 
-/// Exit code and last line.
+/// Returns the exit code and the last line of stderr.
 fn ending(output: &Output) -> (Option<i32>, String) {
     let text = String::from_utf8_lossy(&output.stderr);
     (output.status.code(), text.lines().last().unwrap_or_default().to_owned())
@@ -123,7 +123,7 @@ fn a_killed_download_has_no_name() {
     saving.wait().expect("it ends");
     assert_eq!(names(folder.path()), ["backup.db.part"]);
 
-    // The next one takes the place of what is left.
+    // The next download replaces the leftover file.
     let saved = etcdctl(server.endpoint(), &["snapshot", "save", name]).output().expect("it runs");
     assert!(saved.status.success(), "{saved:?}");
     assert_eq!(names(folder.path()), ["backup.db"]);

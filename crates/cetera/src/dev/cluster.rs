@@ -1,4 +1,4 @@
-//! The members together, and what can be asked of them.
+//! Manages the members as a group and executes console commands.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -12,61 +12,62 @@ use super::plan::Plan;
 use super::say;
 use super::status::StatusClient;
 
-/// Lines of a log that are shown unless told otherwise.
+/// The default line count of `logs`.
 const LOG_LINES: usize = 20;
 
-/// What the console offers.
+/// The output of `help`.
 pub(super) const COMMANDS: &str = "\
-  status          how every member is, and who leads
-  kill N          kill -9, at once
-  stop N          SIGTERM, an orderly end
-  start N         start it again, on its data
-  pause N         let it stand still (SIGSTOP)
-  resume N        let it go on
-  logs N [LINES]  the last lines that it printed
-  wait            until every running member serves under one leader
-  endpoints       the line for --endpoints
-  ctl ARGS...     `cetera ctl` on this cluster; words are split at spaces
-  help            this
-  quit            end the cluster
+  status          show each member's state and role
+  kill N          kill a member (SIGKILL)
+  stop N          stop a member gracefully (SIGTERM)
+  start N         restart a member with its existing data
+  pause N         suspend a member (SIGSTOP)
+  resume N        resume a paused member (SIGCONT)
+  logs N [LINES]  show the end of a member's log
+  wait            wait until the running members agree on a leader
+  endpoints       print the --endpoints flag for this cluster
+  ctl ARGS...     run `cetera ctl` on this cluster; arguments are split at spaces, without quoting
+  help            show this list
+  quit            stop the cluster and exit
 
-N is a member's number, `leader`, or `all` (those that it makes sense for).
+N is a member number, `leader`, or `all` (every member that the command applies to).
 ";
 
-/// What comes after a command.
+/// What the console does after a command.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Flow {
-    /// The next.
-    On,
-    /// The next, once the cluster serves.
-    Await,
-    /// The end.
-    End,
+    /// Read the next command.
+    Continue,
+    /// Wait until the cluster is ready, then read the next command.
+    WaitUntilReady,
+    /// Shut down.
+    Quit,
 }
 
-/// The cluster. Members are ended before the directory goes: fields are dropped in this order.
+/// The cluster. `members` precedes `plan` so that the processes are killed before their directory is removed.
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub(super) members: Vec<Member>,
     pub(super) plan: Plan,
     client: StatusClient,
-    own: PathBuf,
+    current_exe: PathBuf,
 }
 
 impl Cluster {
-    /// Starts every member. They may not serve yet.
+    /// Starts every member, without waiting until it is ready.
     pub(super) fn start(options: &Options) -> Result<Cluster, String> {
-        let own = std::env::current_exe().map_err(|error| format!("where this program is: {error}"))?;
-        let program = options.binary.clone().unwrap_or_else(|| own.clone());
+        let current_exe =
+            std::env::current_exe().map_err(|error| format!("cannot find the path of this program: {error}"))?;
+        let program = options.binary.clone().unwrap_or_else(|| current_exe.clone());
         let client = StatusClient::new()?;
         let plan = Plan::make(options)?;
         let members = plan.places.iter().map(|place| Member::new(&plan, place, &program, &options.flags)).collect();
-        let mut cluster = Cluster { members, plan, client, own };
+        let mut cluster = Cluster { members, plan, client, current_exe };
         cluster.members.iter_mut().try_for_each(Member::start)?;
         Ok(cluster)
     }
 
-    /// Whether all running members know the same leader, and it is one of them.
+    /// Returns whether all running members agree on a leader that is also running.
     pub(super) fn is_ready(&self) -> bool {
         let statuses = self.statuses();
         let running: Vec<Option<&MemberStatus>> = self
@@ -86,7 +87,7 @@ impl Cluster {
         self.client.query(&endpoints.collect::<Vec<_>>())
     }
 
-    /// The table of `status`.
+    /// Returns the table that `status` prints.
     pub(super) fn status(&self) -> String {
         let mut table = format!(
             "{:<8}{:<18}{:<14}{:<11}{:<6}{:<10}{:<9}{:<8}version\n",
@@ -95,7 +96,7 @@ impl Cluster {
         for (member, status) in self.members.iter().zip(self.statuses()) {
             let pid = member.pid().map_or_else(|| "-".to_owned(), |pid| pid.to_string());
             let state = match (&status, member.is_running()) {
-                (None, true) => "no answer".to_owned(),
+                (None, true) => "no response".to_owned(),
                 _ => member.state(),
             };
             let role = status.as_ref().map_or("-", role);
@@ -116,7 +117,7 @@ impl Cluster {
         table
     }
 
-    /// Does what a line says. An error is for the user; the cluster goes on.
+    /// Executes a command line. An error is a message for the user and leaves the cluster running.
     pub(super) fn execute(&mut self, line: &str) -> Result<Flow, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
@@ -124,41 +125,41 @@ impl Cluster {
             ["status"] => say(&self.status()),
             ["endpoints"] => say(&format!("--endpoints {}\n", self.plan.endpoints())),
             ["help"] => say(COMMANDS),
-            ["wait"] => return Ok(Flow::Await),
-            ["quit" | "exit"] => return Ok(Flow::End),
+            ["wait"] => return Ok(Flow::WaitUntilReady),
+            ["quit" | "exit"] => return Ok(Flow::Quit),
             ["ctl", ref words @ ..] => self.ctl(words)?,
-            ["logs", which] => self.logs(which, LOG_LINES)?,
-            ["logs", which, lines] => {
-                self.logs(which, lines.parse().map_err(|_| format!("{lines:?} is not a number of lines"))?)?;
+            ["logs", target] => self.logs(target, LOG_LINES)?,
+            ["logs", target, lines] => {
+                self.logs(target, lines.parse().map_err(|_| format!("{lines:?} is not a number of lines"))?)?;
             }
-            [verb @ ("kill" | "stop" | "start" | "pause" | "resume"), which] => self.act(verb, which)?,
+            [verb @ ("kill" | "stop" | "start" | "pause" | "resume"), target] => self.act(verb, target)?,
             [verb @ ("kill" | "stop" | "start" | "pause" | "resume" | "logs"), ..] => {
-                return Err(format!("{verb} wants one member: its number, `leader` or `all`"));
+                return Err(format!("{verb} takes one member: a number, `leader` or `all`"));
             }
-            _ => return Err(format!("no such command: {line:?}; `help` lists them")),
+            _ => return Err(format!("unknown command {line:?}; type `help` for a list")),
         }
-        Ok(Flow::On)
+        Ok(Flow::Continue)
     }
 
-    /// A verb for one member or all. Every one of them is tried; the first error is told.
-    fn act(&mut self, verb: &str, which: &str) -> Result<(), String> {
-        let mut chosen = self.which(which)?;
-        if which == "all" {
-            chosen.retain(|n| self.members[*n].can(verb));
+    /// Applies a command to the selected members. Tries all of them and returns the first error.
+    fn act(&mut self, verb: &str, target: &str) -> Result<(), String> {
+        let mut selected = self.select(target)?;
+        if target == "all" {
+            selected.retain(|n| self.members[*n].can(verb));
         }
-        let (act, done): (Act, &str) = match verb {
+        let (act, done): (Action, &str) = match verb {
             "kill" => (Member::kill, "killed"),
-            "stop" => (Member::stopped, "stopped"),
+            "stop" => (Member::wait_stopped, "stopped"),
             "start" => (Member::start, "started"),
             "pause" => (Member::pause, "paused"),
             _ => (Member::resume, "resumed"),
         };
         let mut outcome = Ok(());
         if verb == "stop" {
-            // All are asked before any is waited for.
-            chosen.iter().for_each(|n| outcome = outcome.clone().and(self.members[*n].terminate()));
+            // Signal all members before waiting for any of them.
+            selected.iter().for_each(|n| outcome = outcome.clone().and(self.members[*n].terminate()));
         }
-        for n in chosen {
+        for n in selected {
             let member = &mut self.members[n];
             match act(member) {
                 Ok(()) => say(&format!("{} {done}\n", member.name())),
@@ -168,26 +169,26 @@ impl Cluster {
         outcome
     }
 
-    /// Which members a word means.
-    fn which(&self, word: &str) -> Result<Vec<usize>, String> {
+    /// Resolves a member number, `leader` or `all` to member indexes.
+    fn select(&self, word: &str) -> Result<Vec<usize>, String> {
         if word == "all" {
             return Ok((0..self.members.len()).collect());
         }
         if word == "leader" {
-            let leads = |status: &Option<MemberStatus>| status.as_ref().is_some_and(MemberStatus::is_leader);
+            let is_leader = |status: &Option<MemberStatus>| status.as_ref().is_some_and(MemberStatus::is_leader);
             let statuses = self.statuses();
-            let leaders = statuses.iter().enumerate().filter(|(_, status)| leads(status));
-            // One that was cut off may not know yet that another leads.
+            let leaders = statuses.iter().enumerate().filter(|(_, status)| is_leader(status));
+            // A partitioned leader may not know yet that it was replaced.
             let leader = leaders.max_by_key(|(_, status)| status.as_ref().map_or(0, |status| status.header.raft_term));
-            return leader.map(|(n, _)| vec![n]).ok_or_else(|| "no member leads".to_owned());
+            return leader.map(|(n, _)| vec![n]).ok_or_else(|| "the cluster has no leader".to_owned());
         }
         let number = word.strip_prefix('m').unwrap_or(word).parse::<usize>().ok();
         let found = number.filter(|number| (1..=self.members.len()).contains(number));
-        found.map(|number| vec![number - 1]).ok_or_else(|| format!("no member is called {word:?}"))
+        found.map(|number| vec![number - 1]).ok_or_else(|| format!("unknown member {word:?}"))
     }
 
-    fn logs(&self, which: &str, lines: usize) -> Result<(), String> {
-        for n in self.which(which)? {
+    fn logs(&self, target: &str, lines: usize) -> Result<(), String> {
+        for n in self.select(target)? {
             let member = &self.members[n];
             say(&format!("{}:\n{}", member.log.display(), member.last_lines(lines)));
         }
@@ -195,21 +196,21 @@ impl Cluster {
     }
 
     fn ctl(&self, words: &[&str]) -> Result<(), String> {
-        let mut command = Command::new(&self.own);
+        let mut command = Command::new(&self.current_exe);
         command.args(["ctl", "--endpoints", &self.plan.endpoints()]).args(words);
         command.env_remove("ETCDCTL_ENDPOINTS").stdin(Stdio::null());
-        let status = member::tied(&mut command).status().map_err(|error| format!("{}: {error}", self.own.display()))?;
+        let status =
+            member::tied(&mut command).status().map_err(|error| format!("{}: {error}", self.current_exe.display()))?;
         if status.success() { Ok(()) } else { Err(format!("ctl: {status}")) }
     }
 
-    /// The names of those that ended of their own accord since the last look.
-    pub(super) fn look(&mut self) -> Vec<usize> {
-        (0..self.members.len()).filter(|n| self.members[*n].look()).collect()
+    /// Returns the indexes of the members that have exited since the last call.
+    pub(super) fn reap(&mut self) -> Vec<usize> {
+        (0..self.members.len()).filter(|n| self.members[*n].reap()).collect()
     }
 }
 
-/// What is done to a member.
-type Act = fn(&mut Member) -> Result<(), String>;
+type Action = fn(&mut Member) -> Result<(), String>;
 
 fn role(status: &MemberStatus) -> &'static str {
     match status {

@@ -1,6 +1,6 @@
-//! From lines and signals to what the cluster does, until the end.
+//! Runs the event loop that handles input lines and signals.
 //!
-//! Lines are read one at a time, when the one before is done; so a script may be piped in and never runs ahead.
+//! The next line is read only after the previous command completes, so a piped script never runs ahead.
 
 use std::io::{BufRead as _, IsTerminal as _};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -10,51 +10,50 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use super::cluster::{Cluster, Flow};
-use super::member::{Member, STOP_PATIENCE};
+use super::member::{Member, STOP_TIMEOUT};
 use super::options::Options;
 use super::{complain, say};
 
-/// How long the cluster may take until it serves.
-const START_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks at whether it does.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
-/// Events that wait: one line, and signals that all mean the same.
-const EVENTS: usize = 8;
-/// Lines shown of a member that ended by itself.
+/// How long the cluster may take to become ready.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The capacity of the event queue, which holds at most one line plus pending signals.
+const EVENT_QUEUE: usize = 8;
+/// The number of log lines shown when a member exits unexpectedly.
 const LAST_LINES: usize = 5;
 
 enum Event {
     Line(String),
-    InputEnded,
+    Eof,
     Signal(i32),
 }
 
 struct Console {
     events: Receiver<Event>,
-    /// Asks for the next line.
-    more: SyncSender<()>,
-    /// A line was asked for and has not come.
-    asked: bool,
-    /// Somebody sits there.
+    /// Requests the next line from the reader thread.
+    request_line: SyncSender<()>,
+    /// A line was requested and has not arrived yet.
+    line_pending: bool,
+    /// Standard input is a terminal.
     interactive: bool,
     deadline: Option<Instant>,
-    /// A command failed, or a member ended by itself.
+    /// A command failed, or a member exited unexpectedly.
     failed: bool,
 }
 
-/// Runs a cluster from start to end. The process's exit code.
+/// Runs the cluster until shutdown and returns the process exit code.
 pub(super) fn run(options: &Options) -> Result<i32, String> {
     let mut console = Console::open()?;
     let mut cluster = Cluster::start(options)?;
-    let mut flow = console.until_it_serves(&mut cluster, true)?;
-    if flow == Flow::On {
+    let mut flow = console.wait_until_ready(&mut cluster, true)?;
+    if flow == Flow::Continue {
         say(&banner(&cluster));
         console.deadline = options.lifetime.map(|lifetime| Instant::now() + lifetime);
-        while flow != Flow::End {
+        while flow != Flow::Quit {
             flow = console.step(&mut cluster);
         }
     }
-    console.end(&mut cluster);
+    console.shut_down(&mut cluster);
     Ok(i32::from(console.failed && !console.interactive))
 }
 
@@ -75,62 +74,62 @@ fn banner(cluster: &Cluster) -> String {
 }
 
 impl Console {
-    /// Signals and lines come from here on.
+    /// Starts the threads that forward signals and input lines.
     fn open() -> Result<Console, String> {
-        let (send, events) = sync_channel(EVENTS);
-        let (more, wanted) = sync_channel(1);
-        let mut signals =
-            Signals::new([SIGINT, SIGTERM, SIGHUP, SIGCHLD]).map_err(|error| format!("signals: {error}"))?;
+        let (send, events) = sync_channel(EVENT_QUEUE);
+        let (request_line, requests) = sync_channel(1);
+        let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP, SIGCHLD])
+            .map_err(|error| format!("cannot install signal handlers: {error}"))?;
         let lines = send.clone();
         std::thread::spawn(move || signals.forever().try_for_each(|signal| send.send(Event::Signal(signal))));
-        std::thread::spawn(move || read_lines(&wanted, &lines));
+        std::thread::spawn(move || read_lines(&requests, &lines));
         let interactive = std::io::stdin().is_terminal();
-        Ok(Console { events, more, asked: false, interactive, deadline: None, failed: false })
+        Ok(Console { events, request_line, line_pending: false, interactive, deadline: None, failed: false })
     }
 
-    /// One event: a line, a signal, or the time that was set.
+    /// Handles one input line or signal, or the `--for` deadline.
     fn step(&mut self, cluster: &mut Cluster) -> Flow {
-        if !self.asked {
-            self.asked = true;
-            // It fails when the input has ended; then only signals come.
-            let _ = self.more.send(());
+        if !self.line_pending {
+            self.line_pending = true;
+            // The send fails after EOF. Only signals arrive from then on.
+            let _ = self.request_line.send(());
             self.prompt();
         }
         match self.next(None) {
             Ok(Event::Line(line)) => {
-                self.asked = false;
-                // A member that ended before the line was given is told of first.
-                self.tell_of_ends(cluster);
+                self.line_pending = false;
+                // Report earlier exits before running the command.
+                self.report_exits(cluster);
                 let done = cluster.execute(&line).and_then(|flow| match flow {
-                    Flow::Await => self.until_it_serves(cluster, false),
+                    Flow::WaitUntilReady => self.wait_until_ready(cluster, false),
                     flow => Ok(flow),
                 });
                 done.unwrap_or_else(|error| {
                     complain(&error);
                     self.failed = true;
-                    Flow::On
+                    Flow::Continue
                 })
             }
-            Ok(Event::InputEnded) if self.interactive => {
+            Ok(Event::Eof) if self.interactive => {
                 say("\n");
-                Flow::End
+                Flow::Quit
             }
-            Ok(Event::InputEnded) => Flow::On,
+            Ok(Event::Eof) => Flow::Continue,
             Ok(Event::Signal(SIGCHLD)) => {
-                if self.tell_of_ends(cluster) {
+                if self.report_exits(cluster) {
                     self.prompt();
                 }
-                Flow::On
+                Flow::Continue
             }
-            // Nothing can come any more only if both threads are gone.
-            Ok(Event::Signal(_)) | Err(_) => Flow::End,
+            // An error means that the deadline has passed or both threads have exited.
+            Ok(Event::Signal(_)) | Err(_) => Flow::Quit,
         }
     }
 
-    /// The next event; Timeout: the deadline, or `pause`, is over.
-    fn next(&self, pause: Option<Duration>) -> Result<Event, RecvTimeoutError> {
+    /// Waits for the next event, until the deadline or for at most `timeout`.
+    fn next(&self, timeout: Option<Duration>) -> Result<Event, RecvTimeoutError> {
         let left = self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-        match pause.into_iter().chain(left).min() {
+        match timeout.into_iter().chain(left).min() {
             Some(wait) => self.events.recv_timeout(wait),
             None => self.events.recv().map_err(|_| RecvTimeoutError::Disconnected),
         }
@@ -142,60 +141,60 @@ impl Console {
         }
     }
 
-    /// Waits until every running member knows the same leader. `starting`: all of them have to.
-    fn until_it_serves(&mut self, cluster: &mut Cluster, starting: bool) -> Result<Flow, String> {
-        let begun = Instant::now();
+    /// Waits until the running members agree on a leader. If `starting`, fails as soon as any member exits.
+    fn wait_until_ready(&mut self, cluster: &mut Cluster, starting: bool) -> Result<Flow, String> {
+        let start = Instant::now();
         let running = cluster.members.iter().filter(|member| member.is_running()).count();
         if !starting && running * 2 <= cluster.members.len() {
-            return Err(format!("{running} of {} members run: too few to have a leader", cluster.members.len()));
+            return Err(format!("no quorum: only {running} of {} members are running", cluster.members.len()));
         }
         while !cluster.is_ready() {
-            let ended = cluster.look();
-            if let Some(n) = ended.first().filter(|_| starting) {
-                return Err(told(&cluster.members[*n]));
+            let exited = cluster.reap();
+            if let Some(n) = exited.first().filter(|_| starting) {
+                return Err(exit_message(&cluster.members[*n]));
             }
-            ended.iter().for_each(|n| self.member_ended(&cluster.members[*n]));
-            if begun.elapsed() > START_PATIENCE {
-                return Err(format!("the cluster does not serve after {START_PATIENCE:?}"));
+            exited.iter().for_each(|n| self.report_exit(&cluster.members[*n]));
+            if start.elapsed() > START_TIMEOUT {
+                return Err(format!("the cluster is not ready after {START_TIMEOUT:?}"));
             }
-            match self.next(Some(LOOK_PAUSE)) {
-                Ok(Event::Signal(signal)) if signal != SIGCHLD => return Ok(Flow::End),
-                Err(_) if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) => return Ok(Flow::End),
-                // No line comes while none is asked for.
+            match self.next(Some(POLL_INTERVAL)) {
+                Ok(Event::Signal(signal)) if signal != SIGCHLD => return Ok(Flow::Quit),
+                Err(_) if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) => return Ok(Flow::Quit),
+                // No line can arrive, because none was requested.
                 _ => {}
             }
         }
-        Ok(Flow::On)
+        Ok(Flow::Continue)
     }
 
-    fn tell_of_ends(&mut self, cluster: &mut Cluster) -> bool {
-        let ended = cluster.look();
-        ended.iter().for_each(|n| self.member_ended(&cluster.members[*n]));
-        !ended.is_empty()
+    fn report_exits(&mut self, cluster: &mut Cluster) -> bool {
+        let exited = cluster.reap();
+        exited.iter().for_each(|n| self.report_exit(&cluster.members[*n]));
+        !exited.is_empty()
     }
 
-    fn member_ended(&mut self, member: &Member) {
-        complain(&told(member));
+    fn report_exit(&mut self, member: &Member) {
+        complain(&exit_message(member));
         self.failed = true;
     }
 
-    /// Ends all members: asked first, killed if they do not listen or another signal comes.
-    fn end(&mut self, cluster: &mut Cluster) {
+    /// Stops all members with SIGTERM, and kills them after a timeout or on another signal.
+    fn shut_down(&mut self, cluster: &mut Cluster) {
         self.deadline = None;
         for member in &mut cluster.members {
-            // One that is down has nothing to be told.
+            // Fails only if the member is already down.
             let _ = member.terminate();
         }
-        let begun = Instant::now();
+        let start = Instant::now();
         loop {
-            cluster.look();
+            cluster.reap();
             if cluster.members.iter().all(|member| member.pid().is_none()) {
                 return;
             }
-            let hurry = matches!(self.next(Some(LOOK_PAUSE)), Ok(Event::Signal(signal)) if signal != SIGCHLD);
-            if hurry || begun.elapsed() > STOP_PATIENCE {
+            let interrupted = matches!(self.next(Some(POLL_INTERVAL)), Ok(Event::Signal(signal)) if signal != SIGCHLD);
+            if interrupted || start.elapsed() > STOP_TIMEOUT {
                 cluster.members.iter_mut().filter(|member| member.pid().is_some()).for_each(|member| {
-                    // Dropping it kills again.
+                    // If this fails, dropping the member tries again.
                     let _ = member.kill();
                 });
                 return;
@@ -204,22 +203,22 @@ impl Console {
     }
 }
 
-fn told(member: &Member) -> String {
+fn exit_message(member: &Member) -> String {
     let lines = member.last_lines(LAST_LINES);
-    format!("{} ended by itself: {}; the end of {}:\n{lines}", member.name(), member.state(), member.log.display())
+    format!("{} unexpectedly {}; last lines of {}:\n{lines}", member.name(), member.state(), member.log.display())
 }
 
-/// One line for each time one is wanted.
-fn read_lines(wanted: &Receiver<()>, lines: &SyncSender<Event>) {
+/// Reads one line of standard input per request.
+fn read_lines(requests: &Receiver<()>, lines: &SyncSender<Event>) {
     let mut input = std::io::stdin().lock();
-    while wanted.recv().is_ok() {
+    while requests.recv().is_ok() {
         let mut line = String::new();
         let event = match input.read_line(&mut line) {
-            Ok(0) | Err(_) => Event::InputEnded,
+            Ok(0) | Err(_) => Event::Eof,
             Ok(_) => Event::Line(line.trim().to_owned()),
         };
-        let over = matches!(event, Event::InputEnded);
-        if lines.send(event).is_err() || over {
+        let is_eof = matches!(event, Event::Eof);
+        if lines.send(event).is_err() || is_eof {
             return;
         }
     }

@@ -1,4 +1,4 @@
-//! One member: a process, its state as far as it is known here, and signals to it.
+//! Starts, signals and tracks the process of one member.
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -12,23 +12,21 @@ use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_pro
 
 use super::plan::{self, Place, Plan};
 
-/// How long a member may take to end when it is asked to.
-pub(super) const STOP_PATIENCE: Duration = Duration::from_secs(10);
-/// Pause between two looks at whether it has ended.
-const STOP_PAUSE: Duration = Duration::from_millis(5);
+/// How long a member may take to exit after a signal.
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What is known of the process.
+/// The last observed state of a member's process.
 #[derive(Debug)]
 pub(super) enum Process {
     Running(Child),
     Paused(Child),
-    /// It was never started, or ended because it was told to.
+    /// Never started, or stopped by a command.
     Down(&'static str),
-    /// It ended of its own accord.
-    Ended(ExitStatus),
+    /// Exited unexpectedly.
+    Exited(ExitStatus),
 }
 
-/// A member.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) place: Place,
@@ -39,10 +37,10 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Not started yet.
+    /// Prepares a member without starting it.
     pub(super) fn new(plan: &Plan, place: &Place, program: &Path, flags: &[OsString]) -> Member {
         let [client, peer] = [&place.client, &place.peer].map(|address| OsString::from(format!("http://{address}")));
-        let given: [(&str, OsString); 9] = [
+        let defaults: [(&str, OsString); 9] = [
             ("--name", place.name.clone().into()),
             ("--data-dir", plan::data_dir(&plan.dir, place).into()),
             ("--listen-client-urls", client.clone()),
@@ -53,7 +51,7 @@ impl Member {
             ("--initial-cluster-state", "new".into()),
             ("--initial-cluster-token", "cetera-dev".into()),
         ];
-        let args = given.into_iter().flat_map(|(name, value)| [name.into(), value]).chain(flags.iter().cloned());
+        let args = defaults.into_iter().flat_map(|(name, value)| [name.into(), value]).chain(flags.iter().cloned());
         Member {
             place: place.clone(),
             log: plan::log_file(&plan.dir, place),
@@ -63,61 +61,60 @@ impl Member {
         }
     }
 
-    /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.place.name
     }
 
-    /// Its process id, if it has a process.
+    /// Returns the process ID if the member is running or paused.
     pub(super) fn pid(&self) -> Option<u32> {
         match &self.process {
             Process::Running(child) | Process::Paused(child) => Some(child.id()),
-            Process::Down(_) | Process::Ended(_) => None,
+            Process::Down(_) | Process::Exited(_) => None,
         }
     }
 
-    /// Whether it can answer.
+    /// Returns whether the member is running and not paused.
     pub(super) fn is_running(&self) -> bool {
         matches!(self.process, Process::Running(_))
     }
 
-    /// Whether a command makes sense for it now.
+    /// Returns whether a console command applies in the current state.
     pub(super) fn can(&self, verb: &str) -> bool {
         match (verb, &self.process) {
-            ("start", process) => matches!(process, Process::Down(_) | Process::Ended(_)),
+            ("start", process) => matches!(process, Process::Down(_) | Process::Exited(_)),
             ("pause", process) => matches!(process, Process::Running(_)),
             ("resume", process) => matches!(process, Process::Paused(_)),
             (_, process) => matches!(process, Process::Running(_) | Process::Paused(_)),
         }
     }
 
-    /// Its state in a word or two.
+    /// Describes the state for the `status` table.
     pub(super) fn state(&self) -> String {
         match &self.process {
             Process::Running(_) => "running".to_owned(),
             Process::Paused(_) => "paused".to_owned(),
             Process::Down(how) => (*how).to_owned(),
-            Process::Ended(status) => match (status.code(), status.signal()) {
-                (Some(code), _) => format!("ended ({code})"),
-                (None, Some(signal)) => format!("ended (signal {signal})"),
-                (None, None) => "ended".to_owned(),
+            Process::Exited(status) => match (status.code(), status.signal()) {
+                (Some(code), _) => format!("exited ({code})"),
+                (None, Some(signal)) => format!("exited (signal {signal})"),
+                (None, None) => "exited".to_owned(),
             },
         }
     }
 
-    /// Starts it; on the main thread, see [`tied`].
+    /// Starts the process. Must be called on the main thread; see [`tied`].
     pub(super) fn start(&mut self) -> Result<(), String> {
         if self.pid().is_some() {
-            return Err(format!("{} is {} already", self.name(), self.state()));
+            return Err(format!("{} is already {}", self.name(), self.state()));
         }
         let log = OpenOptions::new().create(true).append(true).open(&self.log);
-        let told = |error: io::Error| format!("{}: {error}", self.log.display());
-        let log = log.map_err(told)?;
+        let log_error = |error: io::Error| format!("{}: {error}", self.log.display());
+        let log = log.map_err(log_error)?;
         let mut command = Command::new(&self.program);
-        command.args(&self.args).stdin(Stdio::null()).stdout(log.try_clone().map_err(told)?).stderr(log);
-        // Ctrl-C reaches this process alone, which then ends its members in its own way.
+        command.args(&self.args).stdin(Stdio::null()).stdout(log.try_clone().map_err(log_error)?).stderr(log);
+        // Use a separate process group so that Ctrl-C reaches only `cetera dev`, which then stops the members.
         command.process_group(0);
-        // A flag and a variable at once would stop the start.
+        // The server rejects a setting that is given both as a flag and as a variable.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("ETCD_") {
                 command.env_remove(name);
@@ -128,39 +125,39 @@ impl Member {
         Ok(())
     }
 
-    /// SIGKILL, also to a paused one.
+    /// Sends SIGKILL, which also works on a paused member, and waits for the exit.
     pub(super) fn kill(&mut self) -> Result<(), String> {
         self.signal(Signal::KILL)?;
-        self.ends(STOP_PATIENCE, "killed")
+        self.wait_for_exit(STOP_TIMEOUT, "killed")
     }
 
-    /// Asks it to end, and does not wait.
+    /// Sends SIGTERM without waiting for the exit.
     pub(super) fn terminate(&mut self) -> Result<(), String> {
         self.signal(Signal::TERM)?;
-        // One that stands still would not hear it.
+        // A paused process cannot handle SIGTERM.
         self.signal(Signal::CONT)
     }
 
-    /// Waits for the end that [`Member::terminate`] asked for.
-    pub(super) fn stopped(&mut self) -> Result<(), String> {
-        self.ends(STOP_PATIENCE, "stopped")
+    /// Waits for the exit after [`Member::terminate`].
+    pub(super) fn wait_stopped(&mut self) -> Result<(), String> {
+        self.wait_for_exit(STOP_TIMEOUT, "stopped")
     }
 
-    /// Lets it stand still.
+    /// Sends SIGSTOP.
     pub(super) fn pause(&mut self) -> Result<(), String> {
         self.signal(Signal::STOP)?;
-        self.become_(Process::Paused);
+        self.set_state(Process::Paused);
         Ok(())
     }
 
-    /// Lets it go on.
+    /// Sends SIGCONT.
     pub(super) fn resume(&mut self) -> Result<(), String> {
         self.signal(Signal::CONT)?;
-        self.become_(Process::Running);
+        self.set_state(Process::Running);
         Ok(())
     }
 
-    fn become_(&mut self, state: impl FnOnce(Child) -> Process) {
+    fn set_state(&mut self, state: impl FnOnce(Child) -> Process) {
         self.process = match std::mem::replace(&mut self.process, Process::Down("")) {
             Process::Running(child) | Process::Paused(child) => state(child),
             other => other,
@@ -168,35 +165,36 @@ impl Member {
     }
 
     fn signal(&mut self, signal: Signal) -> Result<(), String> {
-        self.look();
+        self.reap();
         let pid = self.pid().and_then(|pid| Pid::from_raw(pid as i32));
         let pid = pid.ok_or_else(|| format!("{} is not running: {}", self.name(), self.state()))?;
-        // It was not waited for, so the id is still its own.
+        // The child has not been reaped, so its PID cannot have been reused.
         kill_process(pid, signal).map_err(|error| format!("{}: {error}", self.name()))
     }
 
-    /// Waits for the end that it was told to come to.
-    fn ends(&mut self, patience: Duration, how: &'static str) -> Result<(), String> {
-        let begun = Instant::now();
-        while !self.look() && self.pid().is_some() {
-            if begun.elapsed() > patience {
-                return Err(format!("{} has not ended after {patience:?}", self.name()));
+    /// Waits for an expected exit and records `how` as the new state.
+    fn wait_for_exit(&mut self, timeout: Duration, how: &'static str) -> Result<(), String> {
+        let start = Instant::now();
+        while !self.reap() && self.pid().is_some() {
+            if start.elapsed() > timeout {
+                return Err(format!("{} did not exit within {timeout:?}", self.name()));
             }
-            std::thread::sleep(STOP_PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.process = Process::Down(how);
         Ok(())
     }
 
-    /// Whether it has ended since the last look; then of its own accord, unless the caller knows better.
-    pub(super) fn look(&mut self) -> bool {
+    /// Returns whether the process has exited since the last call. Records the exit as unexpected; a caller that
+    /// expected it overwrites the state.
+    pub(super) fn reap(&mut self) -> bool {
         let (Process::Running(child) | Process::Paused(child)) = &mut self.process else { return false };
         let Ok(Some(status)) = child.try_wait() else { return false };
-        self.process = Process::Ended(status);
+        self.process = Process::Exited(status);
         true
     }
 
-    /// The last lines that it printed.
+    /// Returns the last `count` lines of the member's log.
     pub(super) fn last_lines(&self, count: usize) -> String {
         let text = std::fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -205,15 +203,15 @@ impl Member {
     }
 }
 
-/// Makes the system end a command's process when this one ends, however it does. The command must be started on the
-/// main thread: it goes with the thread.
+/// Makes the kernel kill the command's process when this process exits for any reason. Spawn the command on the main
+/// thread, because the signal is sent when the spawning thread exits.
 pub(super) fn tied(command: &mut Command) -> &mut Command {
     let parent = getpid();
-    // SAFETY: what runs between fork and exec are two system calls; both are async-signal-safe.
+    // SAFETY: the closure runs between fork and exec and only makes two system calls, both async-signal-safe.
     unsafe {
         command.pre_exec(move || {
             set_parent_process_death_signal(Some(Signal::KILL))?;
-            // The parent may have ended before that call.
+            // The parent may have exited before that call.
             if getppid() == Some(parent) { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
         })
     }
@@ -222,7 +220,7 @@ pub(super) fn tied(command: &mut Command) -> &mut Command {
 impl Drop for Member {
     fn drop(&mut self) {
         if let Process::Running(child) | Process::Paused(child) = &mut self.process {
-            // Fails only if it has ended, which is what is wanted.
+            // Fails only if the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }

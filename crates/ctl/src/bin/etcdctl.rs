@@ -1,4 +1,4 @@
-//! `etcdctl` without the server, for the tests of this crate. What people install is `cetera`.
+//! Builds a standalone `etcdctl` for this crate's tests. Users install the `cetera` binary instead.
 
 fn main() {
     std::process::exit(cetera_ctl::main(std::env::args_os().skip(1).collect()));

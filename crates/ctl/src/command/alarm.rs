@@ -1,10 +1,10 @@
-//! `alarm list`, `alarm disarm`.
+//! Implements `alarm list` and `alarm disarm`.
 
 use super::MAINTENANCE;
 use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
 use cetera_proto::etcdserverpb::{AlarmMember, AlarmRequest};
 
@@ -33,7 +33,7 @@ fn disarm(invocation: &Invocation) -> Result<(), Exit> {
         let disarmed = session.call(&AlarmRequest { action: AlarmAction::Deactivate as i32, member_id, alarm })?;
         response.alarms.extend(disarmed.alarms);
     }
-    session.show(&Answer::Alarm(&response))
+    session.show(&Output::Alarm(&response))
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
@@ -42,5 +42,5 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     }
     let session = Session::open(invocation)?;
     let response = session.call(&LIST)?;
-    session.show(&Answer::Alarm(&response))
+    session.show(&Output::Alarm(&response))
 }

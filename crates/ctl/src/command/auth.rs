@@ -1,10 +1,10 @@
-//! `auth enable`, `disable`, `status`.
+//! Implements `auth enable`, `auth disable` and `auth status`.
 
 use super::AUTHENTICATION;
 use crate::cli::{Command, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::{
     AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
 };
@@ -22,7 +22,7 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// Why authentication cannot be enabled yet, if that can be helped.
+/// On this error, `auth enable` creates and grants the root role, then retries.
 const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
 
 fn enable(invocation: &Invocation) -> Result<(), Exit> {
@@ -37,7 +37,7 @@ fn enable(invocation: &Invocation) -> Result<(), Exit> {
             session.call(&grant)?;
             enable()?
         }
-        answer => answer?,
+        response => response?,
     };
     print(b"Authentication Enabled\n")
 }
@@ -50,8 +50,8 @@ fn disable(invocation: &Invocation) -> Result<(), Exit> {
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
     let session = open(invocation, "status")?;
-    let answer = session.call(&AuthStatusRequest {})?;
-    session.show(&Answer::AuthStatus(&answer))
+    let response = session.call(&AuthStatusRequest {})?;
+    session.show(&Output::AuthStatus(&response))
 }
 
 fn open(invocation: &Invocation, name: &str) -> Result<Session, Exit> {

@@ -1,4 +1,4 @@
-//! `check perf`, `check datascale`: what a cluster can take, by writing to it.
+//! Implements `check perf` and `check datascale`, which measure a cluster under a write load.
 
 mod load;
 mod memory;
@@ -65,13 +65,13 @@ pub(super) const COMMAND: Command = Command {
 
 /// How long `check perf` writes.
 const DURATION: Duration = Duration::from_secs(60);
-/// How long it may take to clean up.
-const CLEANUP: Duration = Duration::from_secs(30);
-/// Clients that write at once, by the size of the load.
+/// The timeout of each cleanup request.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of concurrent clients for each `--load`.
 const CLIENTS: [usize; 4] = [50, 200, 500, 1000];
-/// Writes a second that a cluster of each size should take.
+/// The target writes per second for each `--load`.
 const RATES: [u32; 4] = [150, 1_000, 8_000, 15_000];
-/// Keys that `check datascale` writes.
+/// The number of keys that `check datascale` writes for each `--load`.
 const KEYS: [u64; 4] = [10_000, 100_000, 1_000_000, 3_000_000];
 
 fn performance(invocation: &Invocation) -> Result<(), Exit> {
@@ -85,29 +85,29 @@ fn performance(invocation: &Invocation) -> Result<(), Exit> {
     if interrupted {
         return Err(Exit::error("context canceled"));
     }
-    judge(&outcome, f64::from(RATES[size]))
+    evaluate(&outcome, f64::from(RATES[size]))
 }
 
-/// Tells whether the cluster has done well.
-fn judge(outcome: &Outcome, rate: f64) -> Result<(), Exit> {
+/// Prints whether throughput and latency meet the targets, and fails if they do not.
+fn evaluate(outcome: &Outcome, rate: f64) -> Result<(), Exit> {
     let mut text = errors(outcome);
-    let mut well = text.is_empty();
-    let mut verdict = |good: bool, pass: String, fail: String| {
-        well &= good;
-        text += &if good { format!("PASS: {pass}\n") } else { format!("{fail}\n") };
+    let mut passed = text.is_empty();
+    let mut verdict = |ok: bool, pass: String, fail: String| {
+        passed &= ok;
+        text += &if ok { format!("PASS: {pass}\n") } else { format!("{fail}\n") };
     };
     let writes = outcome.rate();
-    let whole = writes as u64 + 1;
-    let too_low = format!("FAIL: Throughput too low: {whole} writes/s");
-    verdict(writes / rate > 0.9, format!("Throughput is {whole} writes/s"), too_low);
+    let rounded = writes as u64 + 1;
+    let too_low = format!("FAIL: Throughput too low: {rounded} writes/s");
+    verdict(writes / rate > 0.9, format!("Throughput is {rounded} writes/s"), too_low);
     let slowest = outcome.slowest;
     let too_long = format!("Slowest request took too long: {slowest:.6}s");
     verdict(slowest <= 0.5, format!("Slowest request took {slowest:.6}s"), too_long);
     let deviation = outcome.deviation();
     verdict(deviation <= 0.1, format!("Stddev is {deviation:.6}s"), format!("Stddev too high: {deviation:.6}s"));
-    text += if well { "PASS\n" } else { "FAIL\n" };
+    text += if passed { "PASS\n" } else { "FAIL\n" };
     print(text.as_bytes())?;
-    if well { Ok(()) } else { Err(Exit::silent(ERROR)) }
+    if passed { Ok(()) } else { Err(Exit::silent(ERROR)) }
 }
 
 fn data_scale(invocation: &Invocation) -> Result<(), Exit> {
@@ -124,7 +124,7 @@ fn data_scale(invocation: &Invocation) -> Result<(), Exit> {
     );
     print(start.as_bytes())?;
     let load = Load { prefix: prefix.clone(), key_bytes: 512, value_bytes: 512 };
-    let (outcome, interrupted) = session.block_on(load.so_many(clients, keys, Progress::new()))?;
+    let (outcome, interrupted) = session.block_on(load.with_count(clients, keys, Progress::new()))?;
     let after = session.block_on(memory::resident(endpoint));
     clean_up(&session, invocation, &prefix)?;
     if interrupted {
@@ -145,7 +145,7 @@ fn errors(outcome: &Outcome) -> String {
     if all.is_empty() { all } else { format!("FAIL: too many errors\n{all}") }
 }
 
-/// The place of `--load` in the lists of loads.
+/// Returns the index of `--load` in [`CLIENTS`], [`RATES`] and [`KEYS`].
 fn size(invocation: &Invocation) -> Result<usize, Exit> {
     match invocation.flags.text("load") {
         "s" | "small" => Ok(0),
@@ -156,12 +156,12 @@ fn size(invocation: &Invocation) -> Result<usize, Exit> {
     }
 }
 
-/// Clients with connections of their own.
+/// Returns clients that do not share connections.
 fn clients(session: &Session, count: usize) -> Result<Vec<Client>, Exit> {
     (0..count).map(|_| session.new_client()).collect()
 }
 
-/// `--prefix`, if no key begins so: all that do are deleted in the end.
+/// Returns `--prefix`. Fails if any key has that prefix, because the cleanup would delete it.
 fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, Exit> {
     let prefix = invocation.flags.text("prefix");
     let (key, range_end) = rpc::prefix_range(prefix.as_bytes());
@@ -175,7 +175,7 @@ fn unused_prefix(session: &Session, invocation: &Invocation) -> Result<String, E
 }
 
 fn clean_up(session: &Session, invocation: &Invocation, prefix: &str) -> Result<(), Exit> {
-    let client = session.client.with_timeout(Some(CLEANUP));
+    let client = session.client.with_timeout(Some(CLEANUP_TIMEOUT));
     let (key, range_end) = rpc::prefix_range(prefix.as_bytes());
     let deleted = match session.call_with(&client, &DeleteRangeRequest { key, range_end, prev_kv: false }) {
         Ok(deleted) => deleted,
@@ -189,7 +189,7 @@ fn clean_up(session: &Session, invocation: &Invocation, prefix: &str) -> Result<
     }
     if invocation.flags.bool("auto-defrag") {
         for endpoint in &session.endpoints {
-            defrag::one(session, endpoint, CLEANUP)?;
+            defrag::defragment(session, endpoint, CLEANUP_TIMEOUT)?;
         }
     }
     Ok(())
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_does_well_if_it_is_fast_and_even() {
+    fn passing_requires_high_throughput_and_low_latency() {
         let outcome = |count, slowest| Outcome {
             count,
             sum: 0.01 * count as f64,
@@ -209,8 +209,8 @@ mod tests {
             seconds: 60.0,
             errors: Default::default(),
         };
-        assert_eq!(judge(&outcome(9000, 0.1), 150.0), Ok(()));
-        assert_eq!(judge(&outcome(6000, 0.1), 150.0), Err(Exit::silent(ERROR)), "too few");
-        assert_eq!(judge(&outcome(9000, 0.6), 150.0), Err(Exit::silent(ERROR)), "too slow");
+        assert_eq!(evaluate(&outcome(9000, 0.1), 150.0), Ok(()));
+        assert_eq!(evaluate(&outcome(6000, 0.1), 150.0), Err(Exit::silent(ERROR)), "too few");
+        assert_eq!(evaluate(&outcome(9000, 0.6), 150.0), Err(Exit::silent(ERROR)), "too slow");
     }
 }

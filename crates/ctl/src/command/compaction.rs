@@ -1,4 +1,4 @@
-//! `compaction`.
+//! Implements `compaction`.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};

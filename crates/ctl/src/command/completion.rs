@@ -1,5 +1,5 @@
-//! `completion`: what a shell needs to complete command lines. The scripts ask `etcdctl __complete`, with the words typed
-//! so far, what may stand in the place of the last.
+//! Implements `completion`. The scripts run `etcdctl __complete` with the words typed so far to get candidates for the
+//! last word.
 
 use super::UTILITY;
 use crate::cli::{Command, Invocation, print};
@@ -8,16 +8,16 @@ use crate::exit::Exit;
 pub(super) const COMMAND: Command = Command {
     usage: "completion [bash|zsh|fish|powershell]",
     short: "Generate completion script",
-    long: "Prints a script that completes etcdctl's command lines with the Tab key.
+    long: "Prints a shell script that enables tab completion for etcdctl.
 
-For this session:
+To enable it in the current shell:
 
   bash         source <(etcdctl completion bash)
   zsh          source <(etcdctl completion zsh)
   fish         etcdctl completion fish | source
   PowerShell   etcdctl completion powershell | Out-String | Invoke-Expression
 
-For each session:
+To enable it in every new shell:
 
   bash         etcdctl completion bash > /etc/bash_completion.d/etcdctl
   zsh          etcdctl completion zsh > \"${fpath[1]}/_etcdctl\"
@@ -38,7 +38,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     print(script(&shell, "etcdctl").ok_or_else(unknown)?.as_bytes())
 }
 
-/// The completion script of a program made with this crate, for this shell.
+/// Returns the completion script of `program`, or `None` if the shell is not supported.
 pub fn script(shell: &str, program: &str) -> Option<String> {
     let script = match shell {
         "bash" => include_str!("completion/etcdctl.bash"),

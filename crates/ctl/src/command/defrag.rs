@@ -1,4 +1,4 @@
-//! `defrag`.
+//! Implements `defrag`.
 
 use super::MAINTENANCE;
 use crate::cli::{Command, Flag, Invocation, print};
@@ -17,11 +17,11 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// Defragments one member for `check`, in its words.
-pub(super) fn one(session: &Session, endpoint: &str, limit: Duration) -> Result<(), Exit> {
+/// Defragments one member, with the messages that `check` prints.
+pub(super) fn defragment(session: &Session, endpoint: &str, timeout: Duration) -> Result<(), Exit> {
     let name = quote(endpoint.as_bytes());
     print(format!("Defragmenting {name}\n").as_bytes())?;
-    let client = session.endpoint_client(endpoint)?.with_timeout(Some(limit));
+    let client = session.endpoint_client(endpoint)?.with_timeout(Some(timeout));
     session.call_with(&client, &DefragmentRequest {})?;
     print(format!("Defragmented {name}\n").as_bytes())
 }

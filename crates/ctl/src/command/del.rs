@@ -1,16 +1,16 @@
-//! `del`.
+//! Implements `del`.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::go;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::DeleteRangeRequest;
 use std::time::Duration;
 
-/// Time to think before a range is deleted without `--range`.
-const SECOND_THOUGHTS: Duration = Duration::from_secs(2);
+/// The delay that lets the user cancel a range deletion without `--range`.
+const RANGE_DELETE_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) const COMMAND: Command = Command {
     usage: "del [options] <key> [range_end]",
@@ -30,10 +30,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let delete = request(invocation)?;
     let session = Session::open(invocation)?;
     let response = session.call(&delete)?;
-    session.show(&Answer::Delete(&response))
+    session.show(&Output::Delete(&response))
 }
 
-/// What the flags and words of a `del` ask for.
+/// Builds the request from the flags and arguments of `del`.
 pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
@@ -56,7 +56,7 @@ pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exi
                 "Warning: Keys between {from} and {to} will be deleted. Please interrupt the command within next \
                  2 seconds to cancel. You can provide `--range` flag to avoid the delay."
             );
-            std::thread::sleep(SECOND_THOUGHTS);
+            std::thread::sleep(RANGE_DELETE_DELAY);
         }
     }
     if prefix {

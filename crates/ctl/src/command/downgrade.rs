@@ -1,10 +1,10 @@
-//! `downgrade validate`, `enable`, `cancel`.
+//! Implements `downgrade validate`, `downgrade enable` and `downgrade cancel`.
 
 use super::MAINTENANCE;
 use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::DowngradeRequest;
 use cetera_proto::etcdserverpb::downgrade_request::DowngradeAction;
 
@@ -37,22 +37,22 @@ pub(super) const COMMAND: Command = Command {
 };
 
 fn validate(invocation: &Invocation) -> Result<(), Exit> {
-    ask(invocation, "validate", DowngradeAction::Validate, version(invocation)?)
+    send(invocation, "validate", DowngradeAction::Validate, version(invocation)?)
 }
 
 fn enable(invocation: &Invocation) -> Result<(), Exit> {
-    ask(invocation, "enable", DowngradeAction::Enable, version(invocation)?)
+    send(invocation, "enable", DowngradeAction::Enable, version(invocation)?)
 }
 
 fn cancel(invocation: &Invocation) -> Result<(), Exit> {
-    ask(invocation, "cancel", DowngradeAction::Cancel, String::new())
+    send(invocation, "cancel", DowngradeAction::Cancel, String::new())
 }
 
-fn ask(invocation: &Invocation, name: &'static str, action: DowngradeAction, version: String) -> Result<(), Exit> {
+fn send(invocation: &Invocation, name: &'static str, action: DowngradeAction, version: String) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let request = DowngradeRequest { action: action as i32, version };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Downgrade(name, &answer))
+    let response = session.call(&request)?;
+    session.show(&Output::Downgrade(name, &response))
 }
 
 fn version(invocation: &Invocation) -> Result<String, Exit> {

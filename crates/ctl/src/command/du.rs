@@ -1,27 +1,28 @@
-//! `du`: what is kept where.
+//! Implements `du`, which reports storage usage by prefix.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
 use crate::exit::{BAD_FEATURE, Exit};
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_etcd::Code;
 use cetera_proto::ceterapb::{Folder, FoldersRequest};
 use std::cmp::Reverse;
 
 pub(super) const COMMAND: Command = Command {
     usage: "du [options] [prefix]",
-    short: "Tells how much is kept below a prefix, folder by folder",
+    short: "Shows storage usage by key prefix",
     long:
-        "Tells how much is kept below a prefix, or of all keys, folder by folder: live keys with their values, and the
-history that is there until it is compacted. The first line is the sum. Of a Cetera only: an etcd cannot tell.",
+        "Shows the storage used by each folder under a prefix, or under the root if no prefix is given. Usage includes
+live keys, their values, and history that has not been compacted. The first row is the total.
+Requires a Cetera server; etcd does not support this command.",
     example: "  etcdctl du
   etcdctl du /registry/ --depth=2 --sort-by=HISTORY",
     group: KEY_VALUE,
     flags: &[
-        Flag::int("depth", "1", "Levels of folders"),
-        Flag::text("delimiter", "/", "What separates folders"),
-        Flag::text("sort-by", "SIZE", "Largest first by SIZE, LIVE, HISTORY, KEYS or REVISIONS; or by PREFIX"),
+        Flag::int("depth", "1", "Number of folder levels to show"),
+        Flag::text("delimiter", "/", "Separator between folder names"),
+        Flag::text("sort-by", "SIZE", "Sort by SIZE, LIVE, HISTORY, KEYS or REVISIONS (descending), or by PREFIX"),
     ],
     run: Some(run),
     ..Command::EMPTY
@@ -30,7 +31,7 @@ history that is there until it is compacted. The first line is the sum. Of a Cet
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     if args.len() > 1 {
-        return Err(Exit::bad_args("du command accepts one prefix at most"));
+        return Err(Exit::bad_args("du command accepts at most one prefix"));
     }
     if flags.int("depth") < 1 {
         return Err(Exit::bad_args("--depth must be at least 1"));
@@ -43,32 +44,32 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         depth: flags.int("depth"),
         ..Default::default()
     };
-    let ask = |request: &FoldersRequest| {
+    let fetch = |request: &FoldersRequest| {
         session.call(request).map_err(|error| match error.0.code {
             Code::Unimplemented => {
-                Exit::error("this server cannot tell: etcd has no such call, nor had Cetera at first")
+                Exit::error("this server does not support du: it is etcd or an older Cetera release")
             }
             _ => error.into(),
         })
     };
-    let mut found = ask(&request)?;
+    let mut found = fetch(&request)?;
     while !found.after.is_empty() {
         request.after = std::mem::take(&mut found.after);
-        let more = ask(&request)?;
+        let more = fetch(&request)?;
         found.folders.extend(more.folders);
         found.after = more.after;
     }
-    // They came by prefix, and those that are alike stay so.
+    // The sort is stable, so ties stay in prefix order.
     if let Some(size) = sort {
         found.folders.sort_by_key(|folder| Reverse(size(folder)));
     }
-    session.show(&Answer::Space(&found))
+    session.show(&Output::Space(&found))
 }
 
-/// What of a folder is compared.
+/// Extracts the sort key of a folder.
 type Size = fn(&Folder) -> i64;
 
-/// What to sort by; `None`: by prefix.
+/// Parses `--sort-by`. `None` keeps the prefix order.
 fn order(name: &str) -> Result<Option<Size>, Exit> {
     Ok(Some(match name.to_uppercase().as_str() {
         "SIZE" => |folder| folder.bytes + folder.history_bytes,

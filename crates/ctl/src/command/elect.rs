@@ -1,11 +1,11 @@
-//! `elect`: leads an election until it is told to stop, or watches who leads.
+//! Implements `elect`, which campaigns and leads until interrupted, or observes an election.
 
 use super::CONCURRENCY;
 use super::signal::Stop;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc, show};
 use crate::exit::Exit;
-use crate::printer::{Answer, Format};
+use crate::printer::{Format, Output};
 use cetera_etcd::Client;
 use cetera_etcd::concurrency::{self, Election};
 use cetera_etcd::raw::RawWatcher;
@@ -70,7 +70,7 @@ async fn campaign(
             return Err(Exit::error("context canceled"));
         }
     };
-    show(format, &Answer::Get(&rpc::get(lease.client(), leadership.key().clone()).await?))?;
+    show(format, &Output::Get(&rpc::get(lease.client(), leadership.key().clone()).await?))?;
     tokio::select! {
         () = stop.wait() => leadership.resign().await.map_err(rpc::concurrency_error),
         _ = lease.lost() => Err(Exit::error("elect: session expired")),
@@ -81,7 +81,7 @@ async fn campaign(
 /// which the output formats print.
 async fn observe(client: &Client, format: Format, name: &[u8]) -> Result<(), Exit> {
     let lost = || Exit::error("elect: observer lost");
-    let print = |header, kv| show(format, &Answer::Get(&RangeResponse { header, kvs: vec![kv], ..Default::default() }));
+    let print = |header, kv| show(format, &Output::Get(&RangeResponse { header, kvs: vec![kv], ..Default::default() }));
     loop {
         let (header, leader) = wait_for_leader(client, name).await.ok_or_else(lost)?;
         let (key, start_revision) = (leader.key.clone(), header.map_or(0, |h| h.revision) + 1);

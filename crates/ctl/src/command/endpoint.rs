@@ -1,11 +1,11 @@
-//! `endpoint health`, `endpoint status`, `endpoint hashkv`.
+//! Implements `endpoint health`, `endpoint status` and `endpoint hashkv`.
 
 use super::{MAINTENANCE, alarm};
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::{ERROR, Exit};
 use crate::go::format_duration;
-use crate::printer::{Answer, Health};
+use crate::printer::{Health, Output};
 use cetera_etcd::{Client, Code};
 use cetera_proto::etcdserverpb::{AlarmType, HashKvRequest, StatusRequest};
 use std::time::Instant;
@@ -49,7 +49,7 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
     for endpoint in session.target_endpoints(invocation)? {
         checks.push((session.endpoint_client(&endpoint)?, endpoint));
     }
-    // All at once: a dead one takes the whole timeout.
+    // Check concurrently, because each unreachable endpoint takes the full timeout.
     let list = session.block_on(async {
         let mut tasks = tokio::task::JoinSet::new();
         for (client, endpoint) in checks {
@@ -57,27 +57,27 @@ fn health(invocation: &Invocation) -> Result<(), Exit> {
         }
         tasks.join_all().await
     });
-    session.show(&Answer::Health(&list))?;
+    session.show(&Output::Health(&list))?;
     if list.iter().any(|h| !h.error.is_empty()) {
         return Err(Exit::error("unhealthy cluster"));
     }
     Ok(())
 }
 
-/// Healthy means that a linearizable read is answered and no alarm is on.
+/// Checks that a linearizable read succeeds and that no alarm is active.
 async fn check(client: Client, endpoint: String) -> Health {
     let start = Instant::now();
     let read = rpc::get(&client, "health").await;
     let took = format_duration(start.elapsed());
     let error = match read {
-        // The read went through consensus to be refused.
+        // A read that is denied permission has still gone through consensus.
         Err(e) if e.0.code != Code::PermissionDenied => e.to_string(),
         _ => alarms(&client).await,
     };
     Health { endpoint, healthy: error.is_empty(), took, error }
 }
 
-/// What is wrong by the alarms: nothing if none is on.
+/// Describes the active alarms, or returns an empty string if there are none.
 async fn alarms(client: &Client) -> String {
     let Ok(response) = rpc::call(client, &alarm::LIST).await else {
         return "Unable to fetch the alarm list".to_string();
@@ -107,7 +107,7 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
             }
         }
     }
-    session.show(&Answer::Status(&list))?;
+    session.show(&Output::Status(&list))?;
     if failed { Err(Exit::silent(ERROR)) } else { Ok(()) }
 }
 
@@ -125,6 +125,6 @@ fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
             }
         }
     }
-    session.show(&Answer::HashKv(&list))?;
+    session.show(&Output::HashKv(&list))?;
     failed.map_or(Ok(()), |e| Err(e.into()))
 }

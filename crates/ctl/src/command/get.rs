@@ -1,10 +1,10 @@
-//! `get`.
+//! Implements `get`.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, Exit};
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_etcd::Client;
 use cetera_etcd::raw::Status;
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -51,12 +51,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("--count-only is only for `--write-out=fields`"));
     }
     if !flags.bool("print-value-only") {
-        return session.show(&Answer::Get(&response));
+        return session.show(&Output::Get(&response));
     }
     if !session.format.is_simple() {
         return Err(Exit::bad_args("print-value-only is only for `--write-out=simple`"));
     }
-    session.show(&Answer::Values(&response))
+    session.show(&Output::Values(&response))
 }
 
 /// Reads a range with the RangeStream RPC and merges the chunks. Starts over if the auth token had to be renewed.
@@ -84,7 +84,7 @@ async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse
     }
 }
 
-/// What the flags and words of a `get` ask for.
+/// Builds the request from the flags and arguments of `get`.
 pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
@@ -123,7 +123,7 @@ pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
     Ok(get)
 }
 
-/// `--consistency`.
+/// Parses `--consistency`.
 pub(super) fn is_serializable(consistency: &str) -> Result<bool, Exit> {
     match consistency {
         "s" => Ok(true),
@@ -155,7 +155,7 @@ fn sort_target(target: &str) -> Result<SortTarget, Exit> {
     }
 }
 
-/// `--min-X-rev` and `--max-X-rev`; what is not above 0 is no bound.
+/// Parses `--min-X-rev` and `--max-X-rev`. Zero or less means no bound.
 fn revisions(invocation: &Invocation, title: &str, name: &str) -> Result<(i64, i64), Exit> {
     let min = invocation.flags.int(&format!("min-{name}-rev"));
     let max = invocation.flags.int(&format!("max-{name}-rev"));

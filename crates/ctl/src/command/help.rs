@@ -1,4 +1,4 @@
-//! `help`.
+//! Implements `help`.
 
 use super::UTILITY;
 use crate::cli::{Command, run_help};

@@ -1,11 +1,11 @@
-//! `lease grant`, `revoke`, `timetolive`, `list`, `keep-alive`.
+//! Implements the `lease` subcommands.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_CONNECTION, ERROR, Exit};
 use crate::go;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_etcd::{Error, Header, LeaseLost, Renewal};
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
@@ -55,7 +55,7 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
     let response = session
         .call(&LeaseGrantRequest { ttl, id: 0 })
         .map_err(|e| Exit::error(format!("failed to grant lease ({e})")))?;
-    session.show(&Answer::Grant(&response))
+    session.show(&Output::Grant(&response))
 }
 
 fn revoke(invocation: &Invocation) -> Result<(), Exit> {
@@ -63,7 +63,7 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let response =
         session.call(&LeaseRevokeRequest { id }).map_err(|e| Exit::error(format!("failed to revoke lease ({e})")))?;
-    session.show(&Answer::Revoke(id, &response))
+    session.show(&Output::Revoke(id, &response))
 }
 
 fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
@@ -72,14 +72,14 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let request = LeaseTimeToLiveRequest { id, keys };
     let response = session.call_with(&session.without_timeout(), &request).map_err(bad_connection)?;
-    session.show(&Answer::TimeToLive(&response, keys))?;
-    told_of_lease(response.ttl >= 0)
+    session.show(&Output::TimeToLive(&response, keys))?;
+    require_lease(response.ttl >= 0)
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let response = session.call_with(&session.without_timeout(), &LeaseLeasesRequest {}).map_err(bad_connection)?;
-    session.show(&Answer::Leases(&response))
+    session.show(&Output::Leases(&response))
 }
 
 fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
@@ -88,13 +88,13 @@ fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     if invocation.flags.bool("once") {
         let renewal = session.block_on(session.client.renew_lease(id)).map_err(bad_connection)?;
         show_renewal(&session, &renewal)?;
-        return told_of_lease(renewal.ttl.as_secs() > 0);
+        return require_lease(renewal.ttl.as_secs() > 0);
     }
     session.block_on(renew_until_lost(&session, id))?;
     if session.format.is_simple() {
         print(format!("lease {id:016x} expired or revoked.\n").as_bytes())?;
     }
-    told_of_lease(false)
+    require_lease(false)
 }
 
 /// Prints each renewal until the lease expires, is revoked or cannot be renewed in time.
@@ -119,17 +119,17 @@ fn show_renewal(session: &Session, renewal: &Renewal) -> Result<(), Exit> {
     let Header { cluster_id, member_id, revision, raft_term } = renewal.header;
     let header = Some(ResponseHeader { cluster_id, member_id, revision, raft_term });
     let response = LeaseKeepAliveResponse { header, id: renewal.id.get(), ttl: renewal.ttl.as_secs() as i64 };
-    session.show(&Answer::KeepAlive(&response))
+    session.show(&Output::KeepAlive(&response))
 }
 
-/// A script that asks for a lease which is gone must not take that for success. All is said already.
-fn told_of_lease(is_there: bool) -> Result<(), Exit> {
-    if is_there { Ok(()) } else { Err(Exit::silent(ERROR)) }
+/// Fails if the lease no longer exists, so that scripts notice. The caller has already printed the details.
+fn require_lease(exists: bool) -> Result<(), Exit> {
+    if exists { Ok(()) } else { Err(Exit::silent(ERROR)) }
 }
 
-fn lease_id(invocation: &Invocation, needs: &str) -> Result<i64, Exit> {
+fn lease_id(invocation: &Invocation, usage_error: &str) -> Result<i64, Exit> {
     if invocation.args.len() != 1 {
-        return Err(Exit::bad_args(needs));
+        return Err(Exit::bad_args(usage_error));
     }
     go::parse_int(&invocation.arg(0), 16)
         .map_err(|e| Exit::bad_args(format!("bad lease ID arg ({e}), expecting ID in Hex")))

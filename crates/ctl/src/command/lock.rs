@@ -1,11 +1,11 @@
-//! `lock`: holds a lock while a command runs, or until it is told to stop.
+//! Implements `lock`, which holds a lock while a command runs or until interrupted.
 
 use super::CONCURRENCY;
 use super::signal::Stop;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit};
-use crate::printer::{Answer, Format};
+use crate::printer::{Format, Output};
 use cetera_etcd::concurrency::{self, Guard, Mutex};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -65,7 +65,7 @@ async fn hold(
     if held.kvs.is_empty() {
         return Err(Exit::error("lock lost on init"));
     }
-    show(format, &Answer::Get(&held))?;
+    show(format, &Output::Get(&held))?;
     tokio::select! {
         () = stop.wait() => guard.unlock().await.map_err(rpc::concurrency_error),
         _ = lease.lost() => Err(Exit::error("session expired")),
@@ -89,7 +89,7 @@ async fn execute(guard: &Guard, command: &[Vec<u8>]) -> Result<(), Exit> {
     }
 }
 
-/// As Go's `os/exec` says it.
+/// Formats a failure to start a program as Go's `os/exec` does.
 pub(super) fn cannot_run(program: &OsStr, error: &std::io::Error) -> String {
     let program = program.to_string_lossy();
     match error.kind() {

@@ -1,7 +1,7 @@
-//! `make-mirror`: copies keys into another cluster, then every change as it comes.
+//! Implements `make-mirror`, which copies keys to another cluster and then replicates every change.
 //!
-//! The copy of the keys is that of one revision, and the changes begin behind it. What one revision changed is one
-//! transaction at the destination, or several if it is too large for one there.
+//! The initial copy reads a single revision, and the watch starts at the next one. Each source revision becomes one
+//! transaction at the destination, or several if it exceeds `--max-txn-ops`.
 
 use super::UTILITY;
 use crate::cli::{Command, Flag, Invocation, Values, print};
@@ -58,10 +58,9 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// Keys of one page of the copy.
+/// The number of keys per page of the initial copy.
 const PAGE: i64 = 1_000;
-/// Between two words on how many keys were mirrored.
-const TELL_EVERY: Duration = Duration::from_secs(30);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let [destination] = &invocation.args[..] else {
@@ -77,7 +76,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.block_on(async {
         tokio::select! {
             ended = mirror.run() => ended,
-            told = mirror.tell() => told,
+            reported = mirror.report_progress() => reported,
         }
     })
 }
@@ -99,45 +98,45 @@ struct Mirror {
     source: Client,
     destination: Client,
     prefix: Vec<u8>,
-    /// What stands for the prefix at the destination.
+    /// Replaces `prefix` at the destination.
     new_prefix: Vec<u8>,
-    /// The copy is left out, and changes begin at this revision.
+    /// If set, the mirror skips the initial copy and starts watching at this revision.
     first_revision: Option<i64>,
-    ops_max: usize,
+    max_ops: usize,
     total: Cell<i64>,
 }
 
 impl Mirror {
     fn new(source: Client, destination: Client, flags: &Values) -> Result<Mirror, Exit> {
         let (prefix, new_prefix) = (flags.text("prefix"), flags.text("dest-prefix"));
-        let none = flags.bool("no-dest-prefix");
-        if none && !new_prefix.is_empty() {
+        let no_prefix = flags.bool("no-dest-prefix");
+        if no_prefix && !new_prefix.is_empty() {
             let text = "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one";
             return Err(Exit::bad_args(text));
         }
         let first_revision = Some(flags.int("rev")).filter(|revision| *revision > 1);
-        // As in etcdctl, which thinks of the source's prefix only when it copies.
-        let same = !none && new_prefix.is_empty() && first_revision.is_none();
+        // etcdctl defaults to the source prefix only when it makes an initial copy.
+        let keep_prefix = !no_prefix && new_prefix.is_empty() && first_revision.is_none();
         Ok(Mirror {
             source,
             destination,
             prefix: prefix.into(),
-            new_prefix: if same { prefix } else { new_prefix }.into(),
+            new_prefix: if keep_prefix { prefix } else { new_prefix }.into(),
             first_revision,
-            ops_max: usize::try_from(flags.int("max-txn-ops")).unwrap_or(0).max(1),
+            max_ops: usize::try_from(flags.int("max-txn-ops")).unwrap_or(0).max(1),
             total: Cell::new(0),
         })
     }
 
-    /// Says now and then how many keys were mirrored.
-    async fn tell(&self) -> Result<(), Exit> {
+    /// Periodically prints the number of mirrored keys.
+    async fn report_progress(&self) -> Result<(), Exit> {
         loop {
-            tokio::time::sleep(TELL_EVERY).await;
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
             print(format!("{}\n", self.total.get()).as_bytes())?;
         }
     }
 
-    /// Mirrors until the source ends it.
+    /// Mirrors until a request fails or the source ends the watch.
     async fn run(&self) -> Result<(), Exit> {
         let start_revision = match self.first_revision {
             Some(revision) => revision,
@@ -157,14 +156,14 @@ impl Mirror {
                 self.total.set(self.total.get() + count);
             }
         }
-        Err(Exit::error("the source ended the watch"))
+        Err(Exit::error("the source cluster closed the watch"))
     }
 
-    /// Copies all keys as of one revision, which it returns.
+    /// Copies all keys at the current revision, and returns that revision.
     async fn copy(&self) -> Result<i64, Exit> {
-        // Any key tells the present revision.
-        let asked = if self.prefix.is_empty() { b"foo".to_vec() } else { self.prefix.clone() };
-        let revision = rpc::get(&self.source, asked).await?.header.map_or(0, |header| header.revision);
+        // A read of any key returns the current revision.
+        let probe = if self.prefix.is_empty() { b"foo".to_vec() } else { self.prefix.clone() };
+        let revision = rpc::get(&self.source, probe).await?.header.map_or(0, |header| header.revision);
         let (key, range_end) = rpc::prefix_range(&self.prefix);
         let mut page = RangeRequest { key, range_end, limit: PAGE, revision, ..Default::default() };
         page.set_sort_target(SortTarget::Key);
@@ -184,12 +183,12 @@ impl Mirror {
         }
     }
 
-    /// The changes by revision, each as one transaction or, if it is too large, several.
+    /// Groups events into one transaction per revision, splitting those that are too large.
     fn transactions(&self, events: &[Event]) -> Vec<Vec<Op>> {
         let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         let by_revision = events.chunk_by(|a, b| revision(a) == revision(b));
-        let pieces = by_revision.flat_map(|events| events.chunks(self.ops_max));
-        pieces.map(|events| events.iter().map(|event| self.op(event)).collect()).collect()
+        let batches = by_revision.flat_map(|events| events.chunks(self.max_ops));
+        batches.map(|events| events.iter().map(|event| self.op(event)).collect()).collect()
     }
 
     fn op(&self, event: &Event) -> Op {

@@ -1,4 +1,4 @@
-//! `member add`, `remove`, `update`, `list`, `promote`.
+//! Implements the `member` subcommands.
 
 use super::MAINTENANCE;
 use super::get::is_serializable;
@@ -6,7 +6,7 @@ use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
@@ -77,7 +77,7 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     validate_urls(&peer_urls).map_err(Exit::error)?;
     let response = session.call(&MemberAddRequest { peer_urls, is_learner: invocation.flags.bool("learner") })?;
-    session.show(&Answer::MemberAdd(&response))?;
+    session.show(&Output::MemberAdd(&response))?;
     if !session.format.is_simple() {
         return Ok(());
     }
@@ -101,7 +101,7 @@ fn remove(invocation: &Invocation) -> Result<(), Exit> {
     let id = member_id(invocation)?;
     let session = Session::open(invocation)?;
     let response = session.call(&MemberRemoveRequest { id })?;
-    session.show(&Answer::MemberRemove(id, &response))
+    session.show(&Output::MemberRemove(id, &response))
 }
 
 fn update(invocation: &Invocation) -> Result<(), Exit> {
@@ -110,21 +110,21 @@ fn update(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     validate_urls(&peer_urls).map_err(Exit::error)?;
     let response = session.call(&MemberUpdateRequest { id, peer_urls })?;
-    session.show(&Answer::MemberUpdate(id, &response))
+    session.show(&Output::MemberUpdate(id, &response))
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
     let serializable = is_serializable(invocation.flags.text("consistency"))?;
     let session = Session::open(invocation)?;
     let response = session.call(&MemberListRequest { linearizable: !serializable })?;
-    session.show(&Answer::MemberList(&response))
+    session.show(&Output::MemberList(&response))
 }
 
 fn promote(invocation: &Invocation) -> Result<(), Exit> {
     let id = member_id(invocation)?;
     let session = Session::open(invocation)?;
     let response = session.call(&MemberPromoteRequest { id })?;
-    session.show(&Answer::MemberPromote(id, &response))
+    session.show(&Output::MemberPromote(id, &response))
 }
 
 fn member_id(invocation: &Invocation) -> Result<u64, Exit> {

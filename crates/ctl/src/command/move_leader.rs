@@ -1,11 +1,11 @@
-//! `move-leader`.
+//! Implements `move-leader`.
 
 use super::MAINTENANCE;
 use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 
 pub(super) const COMMAND: Command = Command {
@@ -22,13 +22,13 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let target = go::parse_uint(&invocation.arg(0), 16).map_err(Exit::bad_args)?;
     let session = Session::open(invocation)?;
-    // Only the leader hands its place on: find it among the endpoints.
+    // Only the leader can transfer leadership, so find it among the endpoints.
     for endpoint in &session.endpoints {
         let client = session.endpoint_client(endpoint)?;
         let status = session.call_with(&client, &StatusRequest {})?;
         if status.header.is_some_and(|h| h.member_id == status.leader) {
             let response = session.call_with(&client, &MoveLeaderRequest { target_id: target })?;
-            return session.show(&Answer::MoveLeader { from: status.leader, to: target, response: &response });
+            return session.show(&Output::MoveLeader { from: status.leader, to: target, response: &response });
         }
     }
     let all = session.endpoints.join(" ");

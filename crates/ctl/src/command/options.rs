@@ -1,4 +1,4 @@
-//! `options`.
+//! Implements `options`.
 
 use super::UTILITY;
 use crate::cli::{Command, Invocation, options, print};

@@ -1,11 +1,11 @@
-//! `put`.
+//! Implements `put`.
 
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::go;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::PutRequest;
 use std::io::Read;
 
@@ -42,20 +42,20 @@ will store the content of the file to <key>.
     ..Command::EMPTY
 };
 
-const NEEDS: &str = "put command needs 1 argument and input from stdin or 2 arguments";
+const USAGE_ERROR: &str = "put command needs 1 argument and input from stdin or 2 arguments";
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let put = request(invocation)?;
     let session = Session::open(invocation)?;
     let response = session.call(&put)?;
-    session.show(&Answer::Put(&response))
+    session.show(&Output::Put(&response))
 }
 
-/// What the flags and words of a `put` ask for.
+/// Builds the request from the flags and arguments of `put`.
 pub(super) fn request(invocation: &Invocation) -> Result<PutRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let ignore_value = flags.bool("ignore-value");
-    let key = args.first().ok_or_else(|| Exit::bad_args(NEEDS))?;
+    let key = args.first().ok_or_else(|| Exit::bad_args(USAGE_ERROR))?;
     if ignore_value && args.len() > 1 {
         return Err(Exit::bad_args("put command needs only 1 argument when 'ignore-value' is set"));
     }
@@ -74,7 +74,7 @@ fn from_stdin() -> Result<Vec<u8>, Exit> {
     let mut value = Vec::new();
     let read = std::io::stdin().lock().read_to_end(&mut value);
     if read.is_err() || value.is_empty() {
-        return Err(Exit::bad_args(NEEDS));
+        return Err(Exit::bad_args(USAGE_ERROR));
     }
     Ok(value)
 }

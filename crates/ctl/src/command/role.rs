@@ -1,10 +1,10 @@
-//! `role add`, `delete`, `get`, `list`, `grant-permission`, `revoke-permission`.
+//! Implements the `role` subcommands.
 
 use super::AUTHENTICATION;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_etcd::prefix_end;
 use cetera_proto::authpb::Permission;
 use cetera_proto::authpb::permission::Type;
@@ -58,31 +58,31 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// As a key: the first there is. As the end of a range: there is none.
+/// The smallest possible key. As a range end, it means "no upper bound".
 const ZERO: &[u8] = b"\0";
 
 fn add(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "add")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleAddRequest { name: name.clone() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(format!("Role {name} created"), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(format!("Role {name} created"), &response.header))
 }
 
 fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let role = name(invocation, "delete")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleDeleteRequest { role: role.clone() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(format!("Role {role} deleted"), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(format!("Role {role} deleted"), &response.header))
 }
 
 fn get(invocation: &Invocation) -> Result<(), Exit> {
     let role = name(invocation, "get")?;
     let session = Session::open(invocation)?;
     let request = AuthRoleGetRequest { role: role.clone() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Role(&role, &answer))
+    let response = session.call(&request)?;
+    session.show(&Output::Role(&role, &response))
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
@@ -90,8 +90,8 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("role list command requires no arguments"));
     }
     let session = Session::open(invocation)?;
-    let answer = session.call(&AuthRoleListRequest {})?;
-    session.show(&Answer::Roles(&answer))
+    let response = session.call(&AuthRoleListRequest {})?;
+    session.show(&Output::Roles(&response))
 }
 
 fn grant(invocation: &Invocation) -> Result<(), Exit> {
@@ -109,8 +109,8 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let perm = Some(Permission { perm_type: access as i32, key: key.into(), range_end: end.into() });
     let request = AuthRoleGrantPermissionRequest { name: invocation.arg(0), perm };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(format!("Role {} updated", request.name), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(format!("Role {} updated", request.name), &response.header))
 }
 
 fn revoke(invocation: &Invocation) -> Result<(), Exit> {
@@ -128,8 +128,8 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     let text = format!("Permission of {what} is revoked from role {role}");
     let session = Session::open(invocation)?;
     let request = AuthRoleRevokePermissionRequest { role, key: key.into(), range_end: end.into() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(text, &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(text, &response.header))
 }
 
 fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
@@ -139,14 +139,14 @@ fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
     Ok(invocation.arg(0))
 }
 
-/// The range that the words from `first` on and the flags mean; its end is empty for one key.
+/// Parses the key range from the flags and the arguments starting at `first`. The end is empty for a single key.
 fn range(invocation: &Invocation, first: usize) -> Result<(Vec<u8>, Vec<u8>), Exit> {
     let (prefix, from_key) = (invocation.flags.bool("prefix"), invocation.flags.bool("from-key"));
     let (key, end) = (invocation.args[first].clone(), invocation.args.get(first + 1));
     let both = || Exit::bad_args("--from-key and --prefix flags are mutually exclusive");
     match end {
         _ if key.is_empty() && prefix && from_key => Err(both()),
-        // No key is empty: the first there can be stands for it.
+        // Keys cannot be empty, so use the smallest key.
         _ if key.is_empty() => Ok((ZERO.to_vec(), if prefix || from_key { ZERO.to_vec() } else { Vec::new() })),
         Some(_) if prefix => Err(Exit::bad_args("unexpected endkey argument with --prefix flag")),
         Some(_) if from_key => Err(Exit::bad_args("unexpected endkey argument with --from-key flag")),

@@ -1,20 +1,20 @@
-//! Waiting for the user to end a command.
+//! Waits for the user to interrupt a command.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGINT and SIGTERM from when this is made.
+/// Catches SIGINT and SIGTERM from the moment it is created.
 pub(super) struct Stop {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Stop {
-    /// Must be made within a runtime.
+    /// Installs the signal handlers. Requires a Tokio runtime.
     pub(super) fn new() -> std::io::Result<Stop> {
         Ok(Stop { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
     }
 
-    /// Waits for either.
+    /// Waits for either signal.
     pub(super) async fn wait(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

@@ -1,4 +1,4 @@
-//! `snapshot save`.
+//! Implements `snapshot save`.
 
 use super::MAINTENANCE;
 use super::progress::Progress;
@@ -60,7 +60,7 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
         let text = format!("snapshot must be requested to one selected node, not multiple [{all}]");
         return Err(Exit::new(INTERRUPTED, text));
     };
-    let part = make_part(path)?;
+    let part = create_part_file(path)?;
     let saving = fetch(&session, endpoint, path);
     let version = match session.explicit_timeout {
         None => session.block_on(saving),
@@ -71,7 +71,7 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
         }),
     };
     let version = version.inspect_err(|_| {
-        // What it was for has failed: this cannot make it worse.
+        // Best effort: the download has already failed.
         let _ = std::fs::remove_file(&part);
     })?;
     let mut text = [&b"Snapshot saved at "[..], name, b"\n"].concat();
@@ -81,21 +81,21 @@ fn save(invocation: &Invocation) -> Result<(), Exit> {
     print(&text)
 }
 
-/// Makes the file that the snapshot grows in, so that a bad place is told before anything is fetched.
-fn make_part(path: &Path) -> Result<PathBuf, Exit> {
+/// Creates the `.part` file up front, so that an unwritable path fails before the download starts.
+fn create_part_file(path: &Path) -> Result<PathBuf, Exit> {
     let mut name = path.as_os_str().to_os_string();
     name.push(".part");
     let part = PathBuf::from(name);
-    let made = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part);
-    made.map_err(|e| Exit::new(INTERRUPTED, format!("could not open {} ({e})", part.display())))?;
+    let created = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part);
+    created.map_err(|e| Exit::new(INTERRUPTED, format!("could not open {} ({e})", part.display())))?;
     info("created temporary db file", &[("path", text(&part.display().to_string()))]);
     Ok(part)
 }
 
-/// Fetches the snapshot of this endpoint. Returns the version that it is of.
+/// Downloads the endpoint's snapshot and returns its etcd version.
 async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String, Exit> {
     let start = Instant::now();
-    // An endpoint that is not there is told as soon as connecting takes too long.
+    // Setting the dial timeout again undoes `wait_for_connection`, so an unreachable endpoint fails after that time.
     let client = session.config.builder(endpoint).dial_timeout(session.config.dial_timeout).build();
     let member = client.map_err(Exit::bad_args)?.with_timeout(None).member_at(endpoint).map_err(failed)?;
     let opened = member.snapshot().await;
@@ -127,7 +127,7 @@ async fn fetch(session: &Session, endpoint: &str, path: &Path) -> Result<String,
     Ok(version)
 }
 
-/// What the server says with its code, as etcdctl shows it here; everything else as it is.
+/// Converts a download error. As in etcdctl, server errors include their status code.
 fn failed(error: cetera_etcd::Error) -> Exit {
     let status = Status::from(error.clone());
     let text = if status.is_etcd() { rpc::Error(status).status_text() } else { error.to_string() };

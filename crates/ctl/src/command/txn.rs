@@ -1,4 +1,4 @@
-//! `txn`: a transaction typed in, line by line.
+//! Implements `txn`, which reads a transaction from standard input.
 
 mod compare;
 
@@ -7,7 +7,7 @@ use crate::cli::{Command, Flag, Invocation, parse_line, print};
 use crate::connect::Session;
 use crate::exit::{Exit, INVALID_INPUT};
 use crate::go::argify;
-use crate::printer::Answer;
+use crate::printer::Output;
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
 use std::io::BufRead;
@@ -44,7 +44,7 @@ Refer to https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#txn-options
     ..Command::EMPTY
 };
 
-/// What a line of a transaction may do.
+/// The commands allowed in a transaction.
 static OPERATIONS: [Command; 3] = [put::COMMAND, get::COMMAND, del::COMMAND];
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
@@ -57,25 +57,25 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         false => Ok(()),
     };
     prompt("compares:\n")?;
-    let compares = block(Some(("compares", "the success and the failure requests")))?
+    let compares = read_section(Some(("compares", "the success and failure requests")))?
         .iter()
         .map(|line| compare::parse(line))
         .collect::<Result<Vec<_>, _>>()?;
     prompt("success requests (get, put, del):\n")?;
-    let success = block(Some(("success requests", "the failure requests")))?
+    let success = read_section(Some(("success requests", "the failure requests")))?
         .iter()
         .map(|line| operation(line))
         .collect::<Result<Vec<_>, _>>()?;
     prompt("failure requests (get, put, del):\n")?;
-    let failure = block(None)?.iter().map(|line| operation(line)).collect::<Result<Vec<_>, _>>()?;
+    let failure = read_section(None)?.iter().map(|line| operation(line)).collect::<Result<Vec<_>, _>>()?;
     let txn = TxnRequest { compare: compares, success, failure };
     let response = session.call_with(&session.without_timeout(), &txn)?;
-    session.show(&Answer::Txn(&response))
+    session.show(&Output::Txn(&response))
 }
 
-/// Lines up to an empty one, or of the last part to the end of the input. `following`: which part this is, and what must
-/// come behind it.
-fn block(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
+/// Reads the lines of one section, up to an empty line. `following` names this section and the ones that must follow
+/// it. It is `None` for the last section, which may also end at EOF.
+fn read_section(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
     let mut stdin = std::io::stdin().lock();
     let mut lines = Vec::new();
     loop {
@@ -87,9 +87,10 @@ fn block(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
             lines.push(line.to_vec());
         }
         match following {
-            Some((part, missing)) if is_end => {
-                let text =
-                    format!("the input ends in the {part}: {missing} are missing (an empty line ends each part)");
+            Some((section, missing)) if is_end => {
+                let text = format!(
+                    "unexpected end of input in the {section}: {missing} are missing (end each section with an empty line)"
+                );
                 return Err(Exit::new(INVALID_INPUT, text));
             }
             _ if is_end || line.is_empty() => return Ok(lines),
@@ -116,7 +117,7 @@ fn operation(line: &[u8]) -> Result<RequestOp, Exit> {
     Ok(RequestOp { request: Some(request) })
 }
 
-/// A line as a condition and as an operation, for fuzz targets.
+/// Parses a line both as a comparison and as an operation, for the fuzz targets.
 #[cfg(feature = "fuzz")]
 pub(crate) fn read_line(line: &[u8]) -> (Option<cetera_proto::etcdserverpb::Compare>, Option<RequestOp>) {
     (compare::parse(line).ok(), operation(line).ok())

@@ -1,10 +1,10 @@
-//! `user add`, `delete`, `get`, `list`, `passwd`, `grant-role`, `revoke-role`.
+//! Implements the `user` subcommands.
 
 use super::AUTHENTICATION;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::printer::Answer;
+use crate::printer::Output;
 use crate::prompt;
 use cetera_proto::authpb::UserAddOptions;
 use cetera_proto::etcdserverpb::{
@@ -79,32 +79,32 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let options = Some(UserAddOptions { no_password });
     let request = AuthUserAddRequest { name: name.clone(), password, options, ..Default::default() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(format!("User {name} created"), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(format!("User {name} created"), &response.header))
 }
 
 fn delete(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "delete")?;
     let session = Session::open(invocation)?;
     let request = AuthUserDeleteRequest { name: name.clone() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(format!("User {name} deleted"), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(format!("User {name} deleted"), &response.header))
 }
 
 fn get(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "get")?;
     let session = Session::open(invocation)?;
     let request = AuthUserGetRequest { name: name.clone() };
-    let answer = session.call(&request)?;
+    let response = session.call(&request)?;
     if !invocation.flags.bool("detail") {
-        return session.show(&Answer::User(&name, &answer));
+        return session.show(&Output::User(&name, &response));
     }
     print(format!("User: {name}\n").as_bytes())?;
-    for role in &answer.roles {
+    for role in &response.roles {
         print(b"\n")?;
         let request = AuthRoleGetRequest { role: role.clone() };
-        let answer = session.call(&request)?;
-        session.show(&Answer::Role(role, &answer))?;
+        let response = session.call(&request)?;
+        session.show(&Output::Role(role, &response))?;
     }
     Ok(())
 }
@@ -114,27 +114,27 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
         return Err(Exit::bad_args("user list command requires no arguments"));
     }
     let session = Session::open(invocation)?;
-    let answer = session.call(&AuthUserListRequest {})?;
-    session.show(&Answer::Users(&answer))
+    let response = session.call(&AuthUserListRequest {})?;
+    session.show(&Output::Users(&response))
 }
 
 fn change_password(invocation: &Invocation) -> Result<(), Exit> {
     let name = name(invocation, "passwd")?;
     let password = match new_password(invocation, &name) {
         Ok(password) => password,
-        Err(unusable) if invocation.flags.bool("interactive") => return Err(unusable),
-        Err(unusable) => {
+        Err(error) if invocation.flags.bool("interactive") => return Err(error),
+        Err(error) => {
             // etcdctl reports "permission denied" to a script without the root role, whatever its input. Listing users
             // requires the same role and changes nothing.
             let session = Session::open(invocation)?;
             session.call(&AuthUserListRequest {})?;
-            return Err(unusable);
+            return Err(error);
         }
     };
     let session = Session::open(invocation)?;
     let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed("Password updated".to_string(), &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed("Password updated".to_string(), &response.header))
 }
 
 fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
@@ -145,8 +145,8 @@ fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is granted to user {user}");
     let request = AuthUserGrantRoleRequest { user, role };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(text, &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(text, &response.header))
 }
 
 fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
@@ -157,8 +157,8 @@ fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is revoked from user {name}");
     let request = AuthUserRevokeRoleRequest { name, role };
-    let answer = session.call(&request)?;
-    session.show(&Answer::Changed(text, &answer.header))
+    let response = session.call(&request)?;
+    session.show(&Output::Changed(text, &response.header))
 }
 
 fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {

@@ -1,12 +1,12 @@
-//! `version`.
+//! Implements `version`.
 
 use super::UTILITY;
 use crate::cli::{Command, Invocation, print};
 use crate::exit::Exit;
 
-/// The release of etcd whose contract this tool keeps.
+/// The etcd release that this tool is compatible with.
 pub const VERSION: &str = "3.7.4";
-/// Of its API.
+/// The API version of that release.
 pub const API_VERSION: &str = "3.7";
 
 pub(super) const COMMAND: Command = Command {

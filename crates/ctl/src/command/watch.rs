@@ -1,4 +1,4 @@
-//! `watch`: events as they come, by line or typed in.
+//! Implements `watch`, for a single watch or interactively.
 
 mod words;
 
@@ -8,7 +8,7 @@ use crate::cli::{Command, Flag, Invocation, Values, parse_line, print};
 use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
 use crate::go::{argify, quote};
-use crate::printer::{Answer, Format};
+use crate::printer::{Format, Output};
 use cetera_etcd::Client;
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest, WatchResponse};
@@ -39,7 +39,7 @@ pub(super) const COMMAND: Command = Command {
 
 static SELF: Command = COMMAND;
 
-/// Typed lines that wait to be acted on.
+/// The capacity of the queue of input lines.
 const LINE_QUEUE: usize = 16;
 /// Pending progress requests per watch. Further ones are dropped, because one response serves them all.
 const PROGRESS_QUEUE: usize = 4;
@@ -50,7 +50,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let session = Session::open(invocation)?;
         return session.block_on(interactive(session.without_timeout().require_leader(), session.format, &environment));
     }
-    let words = words::of_command_line(&invocation.args, invocation.dash, &environment).map_err(Exit::bad_args)?;
+    let words = words::from_command_line(&invocation.args, invocation.dash, &environment).map_err(Exit::bad_args)?;
     let session = Session::open(invocation)?;
     let watch = request(&words.watch, &invocation.flags).map_err(Exit::bad_args)?;
     session.block_on(async {
@@ -58,23 +58,23 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let (_, no_progress) = mpsc::channel(1);
         tokio::select! {
             ended = follow(watcher, no_progress, session.format, words.command) => ended,
-            never = say_if_unanswered(&session) => match never {},
+            never = warn_if_unreachable(&session) => match never {},
         }
     })?;
     Err(Exit::new(INTERRUPTED, "watch is canceled by the server"))
 }
 
-/// A watch goes on trying, in silence, and looks as if nothing changed: says it when nobody answers within
-/// `--dial-timeout`.
-async fn say_if_unanswered(session: &Session) -> Infallible {
+/// Warns if no endpoint responds within `--dial-timeout`. A watch retries silently, so an unreachable cluster would
+/// otherwise look like an idle one.
+async fn warn_if_unreachable(session: &Session) -> Infallible {
     let client = session.client.with_timeout(Some(session.config.dial_timeout));
     if let Err(error) = rpc::call(&client, &MemberListRequest { linearizable: false }).await {
-        eprintln!("no answer from {} yet: {error}; trying on", session.endpoints.join(", "));
+        eprintln!("no response from {} yet: {error}; still trying", session.endpoints.join(", "));
     }
     std::future::pending().await
 }
 
-/// What the flags and words of a watch ask for.
+/// Builds the request from the flags and key arguments of `watch`.
 fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, String> {
     let key = words.first().ok_or(words::BAD_NUMBER)?;
     let mut watch = WatchCreateRequest {
@@ -96,7 +96,8 @@ fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, Stri
     Ok(watch)
 }
 
-/// Prints what a watch brings until the server ends it.
+/// Prints the responses of a watch until the server ends it. Each message on `progress` requests a progress
+/// notification.
 async fn follow(
     mut watcher: RawWatcher,
     mut progress: mpsc::Receiver<()>,
@@ -117,7 +118,7 @@ async fn follow(
                 if let Some(reason) = rpc::watch_error(&response) {
                     eprintln!("watch was canceled ({reason})");
                 }
-                tell(&response, format)?;
+                print_response(&response, format)?;
                 if !command.is_empty() {
                     for event in &response.events {
                         execute(&command, &response, event).await?;
@@ -133,13 +134,13 @@ async fn follow(
     }
 }
 
-fn tell(response: &WatchResponse, format: Format) -> Result<(), Exit> {
+fn print_response(response: &WatchResponse, format: Format) -> Result<(), Exit> {
     let ended = response.canceled || response.compact_revision != 0;
     if response.events.is_empty() && !ended && !response.created {
         let revision = response.header.map_or(0, |h| h.revision);
         print(format!("progress notify: {revision}\n").as_bytes())?;
     }
-    show(format, &Answer::Watch(response))
+    show(format, &Output::Watch(response))
 }
 
 /// Runs the command for one event, with the event in its environment.
@@ -165,9 +166,9 @@ async fn execute(command: &[Vec<u8>], response: &WatchResponse, event: &Event) -
     Err(Exit::silent(ERROR))
 }
 
-/// `watch -i`: each line starts a watch, or asks all of them for progress.
+/// Runs `watch -i`: each input line starts a watch or requests progress from all watches.
 async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) -> Result<(), Exit> {
-    let mut lines = typed_lines();
+    let mut lines = stdin_lines();
     let mut watches: JoinSet<Result<(), Exit>> = JoinSet::new();
     let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
     loop {
@@ -176,7 +177,7 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
                 Exit::new(INVALID_INPUT, "error reading watch request line: EOF")
             })?,
             Some(ended) = watches.join_next() => {
-                // One that ended has said so; one whose command failed ends all.
+                // A canceled watch has already printed its reason. A failed command ends all watches.
                 ended.map_err(Exit::error)??;
                 continue;
             }
@@ -194,7 +195,7 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
             b"watch" => {
                 let call = parse_line(&SELF, args).map_err(Exit::bad_args)?;
                 let Words { watch, command } =
-                    words::of_typed_line(&call.args, call.dash, environment).map_err(Exit::bad_args)?;
+                    words::from_interactive_line(&call.args, call.dash, environment).map_err(Exit::bad_args)?;
                 match request(&watch, &call.flags) {
                     Err(e) => eprintln!("Invalid command {shown} ({e})"),
                     Ok(watch) => {
@@ -215,13 +216,13 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
     }
 }
 
-/// Lines of stdin, read on a thread of their own: reading blocks.
-fn typed_lines() -> mpsc::Receiver<Vec<u8>> {
+/// Reads lines from stdin on a separate thread, because the reads block.
+fn stdin_lines() -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel(LINE_QUEUE);
     std::thread::spawn(move || {
         let mut stdin = std::io::stdin().lock();
         let mut line = Vec::new();
-        // The last line may lack its end.
+        // The last line may have no newline.
         while stdin.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
             line.pop_if(|last| *last == b'\n');
             if sender.blocking_send(std::mem::take(&mut line)).is_err() {

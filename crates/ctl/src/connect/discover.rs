@@ -1,12 +1,12 @@
-//! Endpoints from DNS.
+//! Discovers endpoints through DNS SRV records.
 
 use cetera_discovery::srv::{Names, Service};
 
 use crate::cli::Values;
 use crate::exit::Exit;
 
-/// Those of `--discovery-srv`, without the ones in clear text if `--insecure-discovery=false`. None of them:
-/// `--endpoints` counts.
+/// Returns the endpoints of `--discovery-srv`, without plaintext ones if `--insecure-discovery=false`. If the result is
+/// empty, the caller uses `--endpoints`.
 pub(super) async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
     let domain = flags.text("discovery-srv");
     if domain.is_empty() {
@@ -14,10 +14,10 @@ pub(super) async fn endpoints(flags: &Values) -> Result<Vec<String>, Exit> {
     }
     let names = Names::of_system().map_err(Exit::error)?;
     let found = names.find(Service::Clients, domain, flags.text("discovery-srv-name")).await.map_err(Exit::error)?;
-    let (taken, insecure): (Vec<_>, Vec<_>) =
+    let (accepted, insecure): (Vec<_>, Vec<_>) =
         found.iter().partition(|target| target.is_secure || flags.bool("insecure-discovery"));
     for target in insecure {
         eprintln!("ignoring discovered insecure endpoint {:?}", target.url());
     }
-    Ok(taken.into_iter().map(|target| target.url()).collect())
+    Ok(accepted.into_iter().map(|target| target.url()).collect())
 }

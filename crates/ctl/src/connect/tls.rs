@@ -1,12 +1,12 @@
-//! The flags about TLS.
+//! Builds the TLS settings from the flags.
 
 use crate::cli::Values;
 use crate::exit::Exit;
 use cetera_etcd::Tls;
 
-/// `--cert`, `--key`, `--cacert`, `--insecure-transport` and `--insecure-skip-tls-verify`. Whoever distrusts what DNS says
-/// (`--insecure-discovery=false`) wants certificates for the domain that was asked for.
-pub(super) fn of_session(flags: &Values) -> Result<Option<Tls>, Exit> {
+/// Reads the global TLS flags. With `--insecure-discovery=false`, DNS is not trusted, so server certificates must be
+/// valid for the discovery domain.
+pub(super) fn from_flags(flags: &Values) -> Result<Option<Tls>, Exit> {
     for name in ["cert", "key", "cacert"] {
         if flags.changed(name) && flags.text(name).is_empty() {
             return Err(Exit::bad_args(format!("empty string is passed to --{name} option")));
@@ -22,8 +22,8 @@ pub(super) fn of_session(flags: &Values) -> Result<Option<Tls>, Exit> {
     })
 }
 
-/// How to speak TLS with endpoints that do not say whether to; with None they are spoken to in clear text. Those that say
-/// `https` get TLS in any case, those that say `http` never.
+/// Returns the TLS settings, or `None` if endpoints without a scheme use plaintext. `https` endpoints always use TLS
+/// and `http` endpoints never do.
 pub(crate) fn tls(
     cert: &str,
     key: &str,
@@ -57,14 +57,14 @@ mod tests {
 
     #[test]
     fn tls_is_spoken_if_any_flag_asks_for_it() {
-        let spoken =
+        let enabled =
             |cert, key, cacert, insecure, skip| tls(cert, key, cacert, insecure, skip).map(|tls| tls.is_some());
-        assert_eq!(spoken("", "", "", true, false), Ok(false));
-        assert_eq!(spoken("", "", "", false, false), Ok(true));
-        assert_eq!(spoken("", "", "", true, true), Ok(true));
-        assert_eq!(spoken("", "", "ca", true, false), Ok(true));
-        assert_eq!(spoken("c", "k", "", true, false), Ok(true));
+        assert_eq!(enabled("", "", "", true, false), Ok(false));
+        assert_eq!(enabled("", "", "", false, false), Ok(true));
+        assert_eq!(enabled("", "", "", true, true), Ok(true));
+        assert_eq!(enabled("", "", "ca", true, false), Ok(true));
+        assert_eq!(enabled("c", "k", "", true, false), Ok(true));
         let text = "KeyFile and CertFile must both be present[key: , cert: c]";
-        assert_eq!(spoken("c", "", "ca", true, false), Err(Exit::bad_args(text)));
+        assert_eq!(enabled("c", "", "ca", true, false), Err(Exit::bad_args(text)));
     }
 }

@@ -1,6 +1,6 @@
-//! `-w fields`: one `"Name" : value` a line.
+//! Renders `-w fields`: one `"Name" : value` per line.
 
-use super::{Answer, alarm_name, space};
+use super::{Output, alarm_name, space};
 use crate::go::quote;
 use cetera_proto::etcdserverpb::response_op::Response;
 use cetera_proto::etcdserverpb::{
@@ -11,10 +11,10 @@ use cetera_proto::mvccpb::event::EventType;
 use std::fmt::Display;
 use std::io::Write;
 
-/// None if etcdctl has no such output.
-pub(super) fn text(answer: &Answer<'_>, hex: bool) -> Option<Vec<u8>> {
+/// Returns `None` if etcdctl does not support this format for the command.
+pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
     let mut printer = Fields { hex, out: Vec::new() };
-    printer.answer(answer).then_some(printer.out)
+    printer.output(output).then_some(printer.out)
 }
 
 struct Fields {
@@ -23,36 +23,36 @@ struct Fields {
 }
 
 impl Fields {
-    fn answer(&mut self, answer: &Answer<'_>) -> bool {
-        match answer {
-            Answer::Get(r) | Answer::Values(r) => self.get(r),
-            Answer::Put(r) => self.put(r),
-            Answer::Delete(r) => self.delete(r),
-            Answer::Txn(r) => self.txn(r),
-            Answer::Watch(r) => self.watch(r),
-            Answer::Grant(r) => {
+    fn output(&mut self, output: &Output<'_>) -> bool {
+        match output {
+            Output::Get(r) | Output::Values(r) => self.get(r),
+            Output::Put(r) => self.put(r),
+            Output::Delete(r) => self.delete(r),
+            Output::Txn(r) => self.txn(r),
+            Output::Watch(r) => self.watch(r),
+            Output::Grant(r) => {
                 self.header(&r.header);
                 self.lease("ID", r.id);
                 self.field("TTL", r.ttl);
             }
-            Answer::Revoke(_, r) => self.header(&r.header),
-            Answer::KeepAlive(r) => {
+            Output::Revoke(_, r) => self.header(&r.header),
+            Output::KeepAlive(r) => {
                 self.header(&r.header);
                 self.lease("ID", r.id);
                 self.field("TTL", r.ttl);
             }
-            Answer::TimeToLive(r, _) => {
+            Output::TimeToLive(r, _) => {
                 self.header(&r.header);
                 self.lease("ID", r.id);
                 self.field("TTL", r.ttl);
                 self.field("GrantedTTL", r.granted_ttl);
                 r.keys.iter().for_each(|k| self.field("Key", quote(k)));
             }
-            Answer::Leases(r) => {
+            Output::Leases(r) => {
                 self.header(&r.header);
                 r.leases.iter().for_each(|l| self.lease("ID", l.id));
             }
-            Answer::MemberList(r) => {
+            Output::MemberList(r) => {
                 self.header(&r.header);
                 for m in &r.members {
                     self.id("ID", m.id);
@@ -63,7 +63,7 @@ impl Fields {
                     self.gap();
                 }
             }
-            Answer::Health(list) => {
+            Output::Health(list) => {
                 for h in *list {
                     self.field("Endpoint", quote(h.endpoint.as_bytes()));
                     self.field("Health", h.healthy);
@@ -72,8 +72,8 @@ impl Fields {
                     self.gap();
                 }
             }
-            Answer::Status(list) => list.iter().for_each(|(endpoint, status)| self.status(endpoint, status)),
-            Answer::HashKv(list) => {
+            Output::Status(list) => list.iter().for_each(|(endpoint, status)| self.status(endpoint, status)),
+            Output::HashKv(list) => {
                 for (endpoint, r) in *list {
                     self.header(&r.header);
                     self.field("Endpoint", quote(endpoint.as_bytes()));
@@ -82,7 +82,7 @@ impl Fields {
                     self.gap();
                 }
             }
-            Answer::Alarm(r) => {
+            Output::Alarm(r) => {
                 self.header(&r.header);
                 for a in &r.alarms {
                     self.id("MemberID", a.member_id);
@@ -90,7 +90,7 @@ impl Fields {
                     self.gap();
                 }
             }
-            Answer::Space(r) => {
+            Output::Space(r) => {
                 self.header(&r.header);
                 for folder in space::folders(r) {
                     self.field("Prefix", quote(&folder.name));
@@ -102,36 +102,36 @@ impl Fields {
                     self.gap();
                 }
             }
-            Answer::Changed(_, header) => self.header(header),
-            Answer::Role(_, r) => {
+            Output::Changed(_, header) => self.header(header),
+            Output::Role(_, r) => {
                 self.header(&r.header);
                 for permission in &r.perm {
-                    // Two spaces, as etcdctl has them.
+                    // etcdctl prints two spaces here.
                     self.field("PermType", format_args!(" {}", permission.perm_type().as_str_name()));
                     self.field("Key", quote(&permission.key));
                     self.field("RangeEnd", quote(&permission.range_end));
                 }
             }
-            Answer::Roles(r) => {
+            Output::Roles(r) => {
                 self.header(&r.header);
                 let roles: String = r.roles.iter().map(|role| format!(" {}", quote(role.as_bytes()))).collect();
-                writeln!(self.out, "\"Roles\" :{roles}").expect("a vector takes all");
+                writeln!(self.out, "\"Roles\" :{roles}").expect("writing to a Vec cannot fail");
             }
-            Answer::MemberAdd(_)
-            | Answer::MemberRemove(..)
-            | Answer::MemberUpdate(..)
-            | Answer::MemberPromote(..)
-            | Answer::MoveLeader { .. }
-            | Answer::AuthStatus(_)
-            | Answer::User(..)
-            | Answer::Users(_)
-            | Answer::Downgrade(..) => return false,
+            Output::MemberAdd(_)
+            | Output::MemberRemove(..)
+            | Output::MemberUpdate(..)
+            | Output::MemberPromote(..)
+            | Output::MoveLeader { .. }
+            | Output::AuthStatus(_)
+            | Output::User(..)
+            | Output::Users(_)
+            | Output::Downgrade(..) => return false,
         }
         true
     }
 
     fn field(&mut self, name: &str, value: impl Display) {
-        writeln!(self.out, "\"{name}\" : {value}").expect("a vector takes all");
+        writeln!(self.out, "\"{name}\" : {value}").expect("writing to a Vec cannot fail");
     }
 
     fn gap(&mut self) {
@@ -146,7 +146,7 @@ impl Fields {
         if self.hex { self.field(name, format_args!("{id:016x}")) } else { self.field(name, id) }
     }
 
-    /// The revision only where there is one: answers about members have none.
+    /// Prints the header. Omits a zero revision, which membership responses have.
     fn header(&mut self, header: &Option<ResponseHeader>) {
         let header = header.unwrap_or_default();
         self.id("ClusterID", header.cluster_id);

@@ -1,8 +1,8 @@
-//! Sizes for people: `4.1 kB`.
+//! Formats byte sizes for people, such as `4.1 kB`.
 
 const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
 
-/// A size in bytes, to two or three digits, in powers of 1000. A negative one counts as nothing.
+/// Formats a size with two or three digits, in powers of 1000. Treats a negative size as zero.
 pub fn bytes(size: i64) -> String {
     let size = u64::try_from(size).unwrap_or(0);
     if size < 10 {

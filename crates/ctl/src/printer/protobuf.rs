@@ -1,40 +1,40 @@
-//! `-w protobuf`: the answer's own bytes.
+//! Renders `-w protobuf`: the encoded response.
 
-use super::Answer;
+use super::Output;
 use cetera_proto::etcdserverpb::{AuthUserAddResponse, WatchResponse};
 use prost::Message;
 
-/// None if the answer is not one message.
-pub(super) fn bytes(answer: &Answer<'_>) -> Option<Vec<u8>> {
-    Some(match answer {
-        Answer::Get(r) | Answer::Values(r) => r.encode_to_vec(),
-        Answer::Put(r) => r.encode_to_vec(),
-        Answer::Delete(r) => r.encode_to_vec(),
-        Answer::Txn(r) => r.encode_to_vec(),
-        // Without what belongs to the stream, not to the watch.
-        Answer::Watch(r) => {
+/// Returns `None` if the output is not a single message.
+pub(super) fn bytes(output: &Output<'_>) -> Option<Vec<u8>> {
+    Some(match output {
+        Output::Get(r) | Output::Values(r) => r.encode_to_vec(),
+        Output::Put(r) => r.encode_to_vec(),
+        Output::Delete(r) => r.encode_to_vec(),
+        Output::Txn(r) => r.encode_to_vec(),
+        // Omit the fields that describe the stream rather than the watch.
+        Output::Watch(r) => {
             WatchResponse { watch_id: 0, cancel_reason: String::new(), fragment: false, ..(*r).clone() }.encode_to_vec()
         }
-        Answer::Grant(r) => r.encode_to_vec(),
-        Answer::Revoke(_, r) => r.encode_to_vec(),
-        Answer::KeepAlive(r) => r.encode_to_vec(),
-        Answer::TimeToLive(r, _) => r.encode_to_vec(),
-        Answer::Leases(r) => r.encode_to_vec(),
-        Answer::MemberAdd(r) => r.encode_to_vec(),
-        Answer::MemberRemove(_, r) => r.encode_to_vec(),
-        Answer::MemberUpdate(_, r) => r.encode_to_vec(),
-        Answer::MemberPromote(_, r) => r.encode_to_vec(),
-        Answer::MemberList(r) => r.encode_to_vec(),
-        Answer::MoveLeader { response, .. } => response.encode_to_vec(),
-        Answer::Alarm(r) => r.encode_to_vec(),
-        Answer::Space(r) => r.encode_to_vec(),
-        Answer::Changed(_, header) => AuthUserAddResponse { header: **header }.encode_to_vec(),
-        Answer::AuthStatus(r) => r.encode_to_vec(),
-        Answer::User(_, r) => r.encode_to_vec(),
-        Answer::Users(r) => r.encode_to_vec(),
-        Answer::Role(_, r) => r.encode_to_vec(),
-        Answer::Roles(r) => r.encode_to_vec(),
-        Answer::Downgrade(_, r) => r.encode_to_vec(),
-        Answer::Health(_) | Answer::Status(_) | Answer::HashKv(_) => return None,
+        Output::Grant(r) => r.encode_to_vec(),
+        Output::Revoke(_, r) => r.encode_to_vec(),
+        Output::KeepAlive(r) => r.encode_to_vec(),
+        Output::TimeToLive(r, _) => r.encode_to_vec(),
+        Output::Leases(r) => r.encode_to_vec(),
+        Output::MemberAdd(r) => r.encode_to_vec(),
+        Output::MemberRemove(_, r) => r.encode_to_vec(),
+        Output::MemberUpdate(_, r) => r.encode_to_vec(),
+        Output::MemberPromote(_, r) => r.encode_to_vec(),
+        Output::MemberList(r) => r.encode_to_vec(),
+        Output::MoveLeader { response, .. } => response.encode_to_vec(),
+        Output::Alarm(r) => r.encode_to_vec(),
+        Output::Space(r) => r.encode_to_vec(),
+        Output::Changed(_, header) => AuthUserAddResponse { header: **header }.encode_to_vec(),
+        Output::AuthStatus(r) => r.encode_to_vec(),
+        Output::User(_, r) => r.encode_to_vec(),
+        Output::Users(r) => r.encode_to_vec(),
+        Output::Role(_, r) => r.encode_to_vec(),
+        Output::Roles(r) => r.encode_to_vec(),
+        Output::Downgrade(_, r) => r.encode_to_vec(),
+        Output::Health(_) | Output::Status(_) | Output::HashKv(_) => return None,
     })
 }

@@ -1,8 +1,8 @@
-//! `-w simple`: for people, and for `cut` and `grep`.
+//! Renders `-w simple`, the default format, for people and for tools such as `cut` and `grep`.
 
 mod role;
 
-use super::{Answer, Text, alarm_name, hash_rows, member_rows, space, status_rows};
+use super::{Output, Text, alarm_name, hash_rows, member_rows, space, status_rows};
 use cetera_proto::etcdserverpb::response_op::Response;
 use cetera_proto::etcdserverpb::{
     DeleteRangeResponse, LeaseTimeToLiveResponse, PutResponse, RangeResponse, ResponseHeader, TxnResponse,
@@ -12,9 +12,9 @@ use cetera_proto::mvccpb::KeyValue;
 use cetera_proto::mvccpb::event::EventType;
 use std::io::Write;
 
-pub(super) fn text(answer: &Answer<'_>, hex: bool) -> Text {
+pub(super) fn text(output: &Output<'_>, hex: bool) -> Text {
     let mut printer = Simple { hex, out: Vec::new(), err: Vec::new() };
-    printer.answer(answer);
+    printer.output(output);
     Text { out: printer.out, err: printer.err }
 }
 
@@ -25,66 +25,66 @@ struct Simple {
 }
 
 impl Simple {
-    fn answer(&mut self, answer: &Answer<'_>) {
-        match answer {
-            Answer::Get(r) => self.get(r),
-            Answer::Values(r) => r.kvs.iter().for_each(|kv| self.bytes(&kv.value)),
-            Answer::Put(r) => self.put(r),
-            Answer::Delete(r) => self.delete(r),
-            Answer::Txn(r) => self.txn(r),
-            Answer::Watch(r) => self.watch(r),
-            Answer::Grant(r) => self.line(format_args!("lease {:016x} granted with TTL({}s)", r.id, r.ttl)),
-            Answer::Revoke(id, _) => self.line(format_args!("lease {id:016x} revoked")),
-            Answer::KeepAlive(r) => self.line(format_args!("lease {:016x} keepalived with TTL({})", r.id, r.ttl)),
-            Answer::TimeToLive(r, keys) => self.time_to_live(r, *keys),
-            Answer::Leases(r) => {
+    fn output(&mut self, output: &Output<'_>) {
+        match output {
+            Output::Get(r) => self.get(r),
+            Output::Values(r) => r.kvs.iter().for_each(|kv| self.bytes(&kv.value)),
+            Output::Put(r) => self.put(r),
+            Output::Delete(r) => self.delete(r),
+            Output::Txn(r) => self.txn(r),
+            Output::Watch(r) => self.watch(r),
+            Output::Grant(r) => self.line(format_args!("lease {:016x} granted with TTL({}s)", r.id, r.ttl)),
+            Output::Revoke(id, _) => self.line(format_args!("lease {id:016x} revoked")),
+            Output::KeepAlive(r) => self.line(format_args!("lease {:016x} keepalived with TTL({})", r.id, r.ttl)),
+            Output::TimeToLive(r, keys) => self.time_to_live(r, *keys),
+            Output::Leases(r) => {
                 self.line(format_args!("found {} leases", r.leases.len()));
                 r.leases.iter().for_each(|l| self.line(format_args!("{:016x}", l.id)));
             }
-            Answer::MemberAdd(r) => {
+            Output::MemberAdd(r) => {
                 let member = r.member.clone().unwrap_or_default();
                 let learner = if member.is_learner { " as learner" } else { "" };
                 let cluster = cluster_id(&r.header);
                 self.line(format_args!("Member {:16x} added{learner} to cluster {cluster:16x}", member.id));
             }
-            Answer::MemberRemove(id, r) => {
+            Output::MemberRemove(id, r) => {
                 self.line(format_args!("Member {id:16x} removed from cluster {:16x}", cluster_id(&r.header)));
             }
-            Answer::MemberUpdate(id, r) => {
+            Output::MemberUpdate(id, r) => {
                 self.line(format_args!("Member {id:16x} updated in cluster {:16x}", cluster_id(&r.header)));
             }
-            Answer::MemberPromote(id, r) => {
+            Output::MemberPromote(id, r) => {
                 self.line(format_args!("Member {id:16x} promoted in cluster {:16x}", cluster_id(&r.header)));
             }
-            Answer::MemberList(r) => self.rows(&member_rows(r).1),
-            Answer::MoveLeader { from, to, .. } => {
+            Output::MemberList(r) => self.rows(&member_rows(r).1),
+            Output::MoveLeader { from, to, .. } => {
                 self.line(format_args!("Leadership transferred from {from:x} to {to:x}"));
             }
-            Answer::Health(list) => self.health(list),
-            Answer::Status(list) => self.rows(&status_rows(list).1),
-            Answer::HashKv(list) => self.rows(&hash_rows(list).1),
-            Answer::Space(r) => {
+            Output::Health(list) => self.health(list),
+            Output::Status(list) => self.rows(&status_rows(list).1),
+            Output::HashKv(list) => self.rows(&hash_rows(list).1),
+            Output::Space(r) => {
                 for (sizes, name) in space::columns(r) {
                     self.out.extend_from_slice(sizes.as_bytes());
                     self.bytes(name);
                 }
             }
-            Answer::Changed(text, _) => self.line(text),
-            Answer::AuthStatus(r) => {
+            Output::Changed(text, _) => self.line(text),
+            Output::AuthStatus(r) => {
                 self.line(format_args!("Authentication Status: {}", r.enabled));
                 self.line(format_args!("AuthRevision: {}", r.auth_revision));
             }
-            Answer::User(name, r) => {
+            Output::User(name, r) => {
                 let roles: String = r.roles.iter().map(|role| format!(" {role}")).collect();
                 self.line(format_args!("User: {name}\nRoles:{roles}"));
             }
-            Answer::Users(r) => r.users.iter().for_each(|name| self.line(name)),
-            Answer::Role(name, r) => role::text(&mut self.out, name, &r.perm),
-            Answer::Roles(r) => r.roles.iter().for_each(|name| self.line(name)),
-            Answer::Downgrade(what, r) => {
+            Output::Users(r) => r.users.iter().for_each(|name| self.line(name)),
+            Output::Role(name, r) => role::text(&mut self.out, name, &r.perm),
+            Output::Roles(r) => r.roles.iter().for_each(|name| self.line(name)),
+            Output::Downgrade(what, r) => {
                 self.line(format_args!("Downgrade {what} success, cluster version {}", r.version));
             }
-            Answer::Alarm(r) => {
+            Output::Alarm(r) => {
                 for a in &r.alarms {
                     self.line(format_args!("memberID:{}  alarm:{}", a.member_id, alarm_name(a.alarm)));
                 }
@@ -93,7 +93,7 @@ impl Simple {
     }
 
     fn line(&mut self, text: impl std::fmt::Display) {
-        writeln!(self.out, "{text}").expect("a vector takes all");
+        writeln!(self.out, "{text}").expect("writing to a Vec cannot fail");
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
@@ -151,7 +151,7 @@ impl Simple {
         }
         let (id, granted, left) = (r.id, r.granted_ttl, r.ttl);
         write!(self.out, "lease {id:016x} granted with TTL({granted}s), remaining({left}s)")
-            .expect("a vector takes all");
+            .expect("writing to a Vec cannot fail");
         if keys {
             self.out.extend_from_slice(b", attached keys([");
             self.out.extend_from_slice(&r.keys.join(&b' '));
@@ -169,7 +169,7 @@ impl Simple {
             } else {
                 let error = &h.error;
                 writeln!(self.err, "{endpoint} is unhealthy: failed to commit proposal: {error}")
-                    .expect("a vector takes all");
+                    .expect("writing to a Vec cannot fail");
             }
         }
     }

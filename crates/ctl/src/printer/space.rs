@@ -1,26 +1,26 @@
-//! What `du` tells: a line for all, and one for each folder.
+//! Renders the output of `du`: a total, then one row per folder.
 
 use super::humanize;
 use crate::go::json_string;
 use cetera_proto::ceterapb::{Folder, FoldersResponse};
 
-/// Stands for the prefix that all keys have.
+/// The label of the empty prefix.
 const ALL: &str = "(all keys)";
 const TITLES: [&str; 6] = ["size", "keys", "live", "revisions", "history", "prefix"];
 
-/// All of them, the sum first.
+/// Returns the total, followed by the folders.
 pub(super) fn folders(found: &FoldersResponse) -> impl Iterator<Item = &Folder> {
     found.total.iter().chain(&found.folders)
 }
 
-/// All columns but the prefix.
+/// Returns every column except the prefix.
 fn sizes(folder: &Folder) -> [String; 5] {
     let size = humanize::bytes(folder.bytes + folder.history_bytes);
     let (live, history) = (humanize::bytes(folder.bytes), humanize::bytes(folder.history_bytes));
     [size, folder.keys.to_string(), live, folder.history_revisions.to_string(), history]
 }
 
-/// Titles and rows for a table.
+/// Returns the column titles and rows for `-w table`.
 pub(super) fn rows(found: &FoldersResponse) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let row = |folder: &Folder| {
         let name = String::from_utf8_lossy(&folder.name);
@@ -34,7 +34,7 @@ pub(super) fn rows(found: &FoldersResponse) -> (Vec<&'static str>, Vec<Vec<Strin
     (TITLES.to_vec(), folders(found).map(row).collect())
 }
 
-/// Columns for people and for `awk`: a size is one word, and the prefix is what is left of the line.
+/// Returns aligned columns that `awk` can split: sizes contain no spaces, and the prefix is the rest of the line.
 pub(super) fn columns(found: &FoldersResponse) -> Vec<(String, &[u8])> {
     let [titles @ .., prefix] = TITLES.map(str::to_uppercase);
     let rows = folders(found).map(|folder| {

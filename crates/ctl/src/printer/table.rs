@@ -1,21 +1,21 @@
-//! `-w table`: lists in boxes.
+//! Renders `-w table`.
 
-use super::{Answer, hash_rows, health_rows, member_rows, space, status_rows};
+use super::{Output, hash_rows, health_rows, member_rows, space, status_rows};
 
-/// None if the answer is not a list.
-pub(super) fn text(answer: &Answer<'_>) -> Option<Vec<u8>> {
-    let (titles, rows) = match answer {
-        Answer::MemberList(r) => member_rows(r),
-        Answer::Health(list) => health_rows(list),
-        Answer::Status(list) => status_rows(list),
-        Answer::HashKv(list) => hash_rows(list),
-        Answer::Space(r) => space::rows(r),
+/// Returns `None` if the output is not a list.
+pub(super) fn text(output: &Output<'_>) -> Option<Vec<u8>> {
+    let (titles, rows) = match output {
+        Output::MemberList(r) => member_rows(r),
+        Output::Health(list) => health_rows(list),
+        Output::Status(list) => status_rows(list),
+        Output::HashKv(list) => hash_rows(list),
+        Output::Space(r) => space::rows(r),
         _ => return None,
     };
     Some(draw(&titles, &rows).into_bytes())
 }
 
-/// Rows in a box: titles in capitals and centred, cells to the right.
+/// Draws a table with centered uppercase titles and right-aligned cells.
 pub fn draw(titles: &[&str], rows: &[Vec<String>]) -> String {
     let titles: Vec<String> = titles.iter().map(|t| t.to_uppercase().replace('_', " ")).collect();
     let width = |column: usize| {
@@ -45,7 +45,7 @@ mod tests {
     use super::draw;
 
     #[test]
-    fn a_box() {
+    fn draws_a_table() {
         let drawn = draw(&["id", "hash_revision"], &[vec!["abc".to_string(), "7".to_string()]]);
         assert_eq!(
             drawn,

@@ -1,4 +1,4 @@
-//! Many clients that write at once.
+//! Generates a write load from many concurrent clients.
 
 use crate::command::progress::Progress;
 use crate::command::signal::Stop;
@@ -13,54 +13,53 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
-/// How far behind its pace a load may be and still catch up. Timers are not finer than a millisecond.
+/// How far the load may fall behind schedule and still catch up. Timers have only millisecond resolution.
 const CATCH_UP: Duration = Duration::from_millis(10);
-/// Between two looks at how far it is.
-const TELL_EVERY: Duration = Duration::from_millis(250);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What is written.
+/// The keys and values to write.
 pub(super) struct Load {
     pub(super) prefix: String,
-    /// Of a key, behind the prefix.
+    /// The key length, excluding the prefix.
     pub(super) key_bytes: usize,
     pub(super) value_bytes: usize,
 }
 
-/// How the writes went. Times are in seconds.
+/// The statistics of a run. Times are in seconds.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    /// Writes that succeeded.
+    /// The number of successful writes.
     pub(super) count: u64,
-    /// Of the times they took.
+    /// The sum of their latencies.
     pub(super) sum: f64,
-    /// Of the squares of these times.
+    /// The sum of their squared latencies.
     pub(super) squares: f64,
     pub(super) slowest: f64,
-    /// From the first to the last.
+    /// The duration of the run.
     pub(super) seconds: f64,
-    /// How often each error was met.
+    /// The number of occurrences of each error.
     pub(super) errors: BTreeMap<String, u64>,
 }
 
 impl Outcome {
-    /// Writes a second.
+    /// Returns the throughput in writes per second.
     pub(super) fn rate(&self) -> f64 {
         self.count as f64 / self.seconds.max(f64::MIN_POSITIVE)
     }
 
-    /// The standard deviation of the times.
+    /// Returns the standard deviation of the latencies.
     pub(super) fn deviation(&self) -> f64 {
         let count = self.count.max(1) as f64;
         let mean = self.sum / count;
         (self.squares / count - mean * mean).max(0.0).sqrt()
     }
 
-    fn succeeded(&mut self, took: Duration) {
-        let took = took.as_secs_f64();
+    fn succeeded(&mut self, latency: Duration) {
+        let latency = latency.as_secs_f64();
         self.count += 1;
-        self.sum += took;
-        self.squares += took * took;
-        self.slowest = self.slowest.max(took);
+        self.sum += latency;
+        self.squares += latency * latency;
+        self.slowest = self.slowest.max(latency);
     }
 
     fn add(&mut self, other: Outcome) {
@@ -74,25 +73,25 @@ impl Outcome {
     }
 }
 
-/// When the next write is due, for all clients.
-struct Pace {
+/// The write schedule that all clients share.
+struct Schedule {
     start: Instant,
     next: Instant,
     period: Duration,
     end: Option<Instant>,
-    /// Writes begun, and how many there shall be.
-    begun: u64,
-    all: u64,
+    /// The number of writes started so far, which stops at `limit`.
+    started: u64,
+    limit: u64,
 }
 
-impl Pace {
-    /// The time of one more write; None if there are enough.
-    fn turn(&mut self, now: Instant) -> Option<Instant> {
+impl Schedule {
+    /// Reserves the next write and returns when it is due, or `None` if the run is over.
+    fn reserve(&mut self, now: Instant) -> Option<Instant> {
         let due = self.next.max(now.checked_sub(CATCH_UP).unwrap_or(now));
-        if self.begun >= self.all || self.end.is_some_and(|end| due >= end) {
+        if self.started >= self.limit || self.end.is_some_and(|end| due >= end) {
             return None;
         }
-        self.begun += 1;
+        self.started += 1;
         self.next = due + self.period;
         Some(due)
     }
@@ -100,16 +99,16 @@ impl Pace {
     fn show(&self, progress: &mut Progress) {
         match self.end {
             Some(end) => {
-                let (past, all) = (self.start.elapsed().as_secs(), (end - self.start).as_secs());
-                progress.show(past, all, &format!("{all} s"));
+                let (elapsed, total) = (self.start.elapsed().as_secs(), (end - self.start).as_secs());
+                progress.show(elapsed, total, &format!("{total} s"));
             }
-            None => progress.show(self.begun, self.all, &format!("{} keys", self.all)),
+            None => progress.show(self.started, self.limit, &format!("{} keys", self.limit)),
         }
     }
 }
 
 impl Load {
-    /// So many writes a second for so long. Returns also whether the user has ended it.
+    /// Writes at `rate` per second for `duration`. Also returns whether the user interrupted the run.
     pub(super) async fn at_rate(
         &self,
         clients: Vec<Client>,
@@ -119,42 +118,47 @@ impl Load {
     ) -> Result<(Outcome, bool), Exit> {
         let start = Instant::now();
         let (period, end) = (Duration::from_secs(1) / rate, Some(start + duration));
-        self.run(clients, Pace { start, next: start, period, end, begun: 0, all: u64::MAX }, progress).await
+        self.run(clients, Schedule { start, next: start, period, end, started: 0, limit: u64::MAX }, progress).await
     }
 
-    /// So many writes, as fast as they go.
-    pub(super) async fn so_many(
+    /// Performs `limit` writes as fast as possible. Also returns whether the user interrupted the run.
+    pub(super) async fn with_count(
         &self,
         clients: Vec<Client>,
-        all: u64,
+        limit: u64,
         progress: Progress,
     ) -> Result<(Outcome, bool), Exit> {
         let start = Instant::now();
-        let pace = Pace { start, next: start, period: Duration::ZERO, end: None, begun: 0, all };
-        self.run(clients, pace, progress).await
+        let schedule = Schedule { start, next: start, period: Duration::ZERO, end: None, started: 0, limit };
+        self.run(clients, schedule, progress).await
     }
 
-    async fn run(&self, clients: Vec<Client>, pace: Pace, mut progress: Progress) -> Result<(Outcome, bool), Exit> {
-        let (start, mut stop) = (pace.start, Stop::new()?);
-        let pace = Arc::new(Mutex::new(pace));
+    async fn run(
+        &self,
+        clients: Vec<Client>,
+        schedule: Schedule,
+        mut progress: Progress,
+    ) -> Result<(Outcome, bool), Exit> {
+        let (start, mut stop) = (schedule.start, Stop::new()?);
+        let schedule = Arc::new(Mutex::new(schedule));
         let mut writers = JoinSet::new();
         for client in clients {
             let (prefix, sizes) = (self.prefix.clone(), (self.key_bytes, self.value_bytes));
-            writers.spawn(write(client.with_timeout(None), Arc::clone(&pace), prefix, sizes));
+            writers.spawn(write(client.with_timeout(None), Arc::clone(&schedule), prefix, sizes));
         }
         let (mut outcome, mut interrupted) = (Outcome::default(), false);
-        let mut look = interval(TELL_EVERY);
+        let mut ticker = interval(PROGRESS_INTERVAL);
         loop {
             tokio::select! {
                 writer = writers.join_next() => match writer {
-                    Some(ended) => outcome.add(ended.map_err(Exit::error)?),
+                    Some(finished) => outcome.add(finished.map_err(Exit::error)?),
                     None => break,
                 },
-                _ = look.tick() => lock(&pace).show(&mut progress),
+                _ = ticker.tick() => lock(&schedule).show(&mut progress),
                 () = stop.wait(), if !interrupted => {
-                    // Writes under way are waited for, so that none comes after the cleaning up.
+                    // Wait for the writes in flight, so that none arrives after the cleanup.
                     interrupted = true;
-                    lock(&pace).all = 0;
+                    lock(&schedule).limit = 0;
                 }
             }
         }
@@ -163,17 +167,17 @@ impl Load {
     }
 }
 
-/// One client's part.
+/// Runs the write loop of one client.
 async fn write(
     client: Client,
-    pace: Arc<Mutex<Pace>>,
+    schedule: Arc<Mutex<Schedule>>,
     prefix: String,
     (key_bytes, value_bytes): (usize, usize),
 ) -> Outcome {
     let mut outcome = Outcome::default();
     loop {
-        let turn = lock(&pace).turn(Instant::now());
-        let Some(due) = turn else { return outcome };
+        let reserve = lock(&schedule).reserve(Instant::now());
+        let Some(due) = reserve else { return outcome };
         sleep_until(due).await;
         let mut key = prefix.clone().into_bytes();
         key.extend(RandomState::new().build_hasher().finish().to_be_bytes());
@@ -187,9 +191,9 @@ async fn write(
     }
 }
 
-fn lock(pace: &Mutex<Pace>) -> MutexGuard<'_, Pace> {
-    // Each change is one assignment after the other: a panic leaves nothing that would be wrong.
-    pace.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(schedule: &Mutex<Schedule>) -> MutexGuard<'_, Schedule> {
+    // A panic cannot leave the schedule inconsistent.
+    schedule.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -197,17 +201,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pace_is_kept_and_ends() {
+    fn the_schedule_paces_writes_and_ends() {
         let start = Instant::now() + Duration::from_secs(1);
         let period = Duration::from_millis(100);
         let end = Some(start + 3 * period);
-        let mut pace = Pace { start, next: start, period, end, begun: 0, all: u64::MAX };
-        assert_eq!(pace.turn(start), Some(start));
-        assert_eq!(pace.turn(start), Some(start + period));
-        // What was missed is not made up for.
+        let mut schedule = Schedule { start, next: start, period, end, started: 0, limit: u64::MAX };
+        assert_eq!(schedule.reserve(start), Some(start));
+        assert_eq!(schedule.reserve(start), Some(start + period));
+        // Missed writes are skipped.
         let late = start + 2 * period + Duration::from_millis(50);
-        assert_eq!(pace.turn(late), Some(late - CATCH_UP));
-        assert_eq!(pace.turn(late), None);
+        assert_eq!(schedule.reserve(late), Some(late - CATCH_UP));
+        assert_eq!(schedule.reserve(late), None);
     }
 
     #[test]

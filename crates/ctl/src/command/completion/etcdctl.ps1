@@ -1,8 +1,8 @@
-# Completes etcdctl in PowerShell.
+# PowerShell completion for etcdctl.
 Register-ArgumentCompleter -Native -CommandName etcdctl -ScriptBlock {
     param($word, $line, $cursor)
     $words = @($line.CommandElements | ForEach-Object { "$_" })
-    # An empty word would get lost on the way to a program.
+    # PowerShell drops empty arguments when it runs a program.
     if ($word -eq '') { $words += '""' }
     $program = $words[0]
     $rest = @($words | Select-Object -Skip 1)

@@ -1,4 +1,4 @@
-//! A condition: `target("key") op "value"`.
+//! Parses a transaction comparison: `target("key") op "value"`.
 
 use crate::exit::{Exit, INVALID_INPUT};
 use crate::go::{parse_int, quote, scan_quoted};
@@ -50,7 +50,7 @@ struct Parts {
     value: Vec<u8>,
 }
 
-/// `"key") op "value"` as far as it goes, and whether it goes to the end.
+/// Parses as much of `"key") op "value"` as possible, and returns whether it was complete.
 fn parts(text: &[u8]) -> (Parts, bool) {
     let mut parts = Parts::default();
     let done = (|| {

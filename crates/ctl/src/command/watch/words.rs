@@ -1,4 +1,4 @@
-//! Which words of a watch are its keys, and which a command to run: those after `--`. The keys may stand in the
+//! Splits the arguments of `watch` into the key range and the command after `--`. The key range may come from the
 //! environment instead (contract T-2).
 
 use crate::exit::Exit;
@@ -15,7 +15,7 @@ pub(super) struct Words {
     pub(super) command: Vec<Vec<u8>>,
 }
 
-/// `ETCDCTL_WATCH_KEY` and, with it, `ETCDCTL_WATCH_RANGE_END`.
+/// Reads `ETCDCTL_WATCH_KEY` and the optional `ETCDCTL_WATCH_RANGE_END`.
 pub(super) fn environment() -> Result<Vec<Vec<u8>>, Exit> {
     let read = |name| std::env::var_os(name).map(OsStringExt::into_vec).filter(|v: &Vec<u8>| !v.is_empty());
     match (read("ETCDCTL_WATCH_KEY"), read("ETCDCTL_WATCH_RANGE_END")) {
@@ -27,8 +27,8 @@ pub(super) fn environment() -> Result<Vec<Vec<u8>>, Exit> {
     }
 }
 
-/// The words of the command line.
-pub(super) fn of_command_line(
+/// Splits the command-line arguments.
+pub(super) fn from_command_line(
     args: &[Vec<u8>],
     dash: Option<usize>,
     environment: &[Vec<u8>],
@@ -43,8 +43,8 @@ pub(super) fn of_command_line(
     Ok(Words { watch: [environment, watch].concat(), command: command.to_vec() })
 }
 
-/// The words of a typed line.
-pub(super) fn of_typed_line(
+/// Splits the arguments of a line in interactive mode.
+pub(super) fn from_interactive_line(
     args: &[Vec<u8>],
     dash: Option<usize>,
     environment: &[Vec<u8>],
@@ -52,7 +52,7 @@ pub(super) fn of_typed_line(
     if dash.is_none() && environment.is_empty() && args.is_empty() {
         return Err(BAD_NUMBER);
     }
-    of_command_line(args, dash, environment)
+    from_command_line(args, dash, environment)
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn keys_and_commands() {
-        let words = |args: &[&str], dash, env: &[&str]| of_command_line(&list(args), dash, &list(env));
+        let words = |args: &[&str], dash, env: &[&str]| from_command_line(&list(args), dash, &list(env));
         let split = |watch: &[&str], command: &[&str]| Words { watch: list(watch), command: list(command) };
         assert_eq!(words(&["a", "b"], None, &[]), Ok(split(&["a", "b"], &[])));
         assert_eq!(words(&["a", "echo", "x"], Some(1), &[]), Ok(split(&["a"], &["echo", "x"])));
@@ -73,6 +73,6 @@ mod tests {
         assert_eq!(words(&["a"], Some(1), &[]), Err(NO_COMMAND));
         assert_eq!(words(&["a"], None, &["k"]), Err(CONFLICT));
         assert_eq!(words(&["a", "echo"], Some(1), &["k"]), Err(CONFLICT));
-        assert_eq!(of_typed_line(&[], None, &[]), Err(BAD_NUMBER));
+        assert_eq!(from_interactive_line(&[], None, &[]), Err(BAD_NUMBER));
     }
 }

@@ -1,4 +1,4 @@
-//! The wire messages, as Go's struct tags name them.
+//! Renders protobuf messages as JSON, with the field names from Go's struct tags.
 
 use super::writer::{Object, object};
 use crate::go::json_string;
@@ -19,7 +19,7 @@ pub(super) fn header(h: &ResponseHeader) -> String {
     object(|o| header_fields(o, &Some(*h)))
 }
 
-/// The header's own fields, as those of the object.
+/// Writes the header's fields directly into the enclosing object.
 pub(super) fn header_fields(o: &mut Object, header: &Option<ResponseHeader>) {
     let h = header.unwrap_or_default();
     o.number_unless_zero("cluster_id", h.cluster_id);
@@ -95,7 +95,7 @@ pub(super) fn txn(r: &TxnResponse) -> String {
     })
 }
 
-/// Wrapped once more: Go's struct for a oneof has a field of its own.
+/// Adds a `Response` wrapper, because Go stores a oneof in a separate field.
 fn response_op(op: &ResponseOp) -> String {
     let inner = object(|o| match &op.response {
         Some(Response::ResponseRange(r)) => o.json("response_range", &range(r)),
@@ -114,7 +114,7 @@ pub(super) fn member(m: &Member) -> String {
     })
 }
 
-/// All but the id.
+/// Writes every field except the ID.
 pub(super) fn member_fields(o: &mut Object, m: &Member) {
     let text = |s: &String| json_string(s.as_bytes());
     o.text_unless_empty("name", &m.name);
@@ -147,7 +147,7 @@ pub(super) fn status(r: &StatusResponse) -> String {
     })
 }
 
-/// Named as in the JSON of the server's call, with numbers as `etcdctl` has them.
+/// Uses the field names of the HTTP API, but prints integers as JSON numbers, like the other commands.
 pub(super) fn folders(r: &FoldersResponse) -> String {
     let folder = |it: &Folder| {
         object(|o| {
@@ -177,7 +177,7 @@ pub(super) fn hash_kv(r: &HashKvResponse) -> String {
     })
 }
 
-/// A list of users or roles.
+/// Renders a list of users or roles.
 pub(super) fn names(header: &Option<ResponseHeader>, field: &str, names: &[String]) -> String {
     object(|o| {
         header_field(o, header);

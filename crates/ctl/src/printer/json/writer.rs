@@ -1,29 +1,29 @@
-//! Objects, one field after the other.
+//! Writes JSON objects field by field.
 
 use crate::go::json_string;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::fmt::Display;
 
-/// A field list in the making.
+/// A JSON object under construction.
 pub(super) struct Object {
     text: String,
 }
 
-/// `{` fields `}`.
+/// Returns the JSON object that `fill` writes.
 pub(super) fn object(fill: impl FnOnce(&mut Object)) -> String {
     let mut object = Object { text: String::from("{") };
     fill(&mut object);
     object.text + "}"
 }
 
-/// Bytes, as Go's JSON writes them.
+/// Encodes bytes as a base64 JSON string, as Go does.
 pub(super) fn base64(bytes: &[u8]) -> String {
     format!("\"{}\"", STANDARD.encode(bytes))
 }
 
 impl Object {
-    /// A value that is JSON already.
+    /// Adds a field whose value is already JSON.
     pub(super) fn json(&mut self, name: &str, value: &str) {
         if self.text.len() > 1 {
             self.text.push(',');

@@ -1,18 +1,18 @@
-//! What a role may do.
+//! Renders the permissions of a role.
 
 use cetera_etcd::prefix_end;
 use cetera_proto::authpb::Permission;
 use cetera_proto::authpb::permission::Type;
 
-/// The end of a range that has none.
+/// The range end that means "no upper bound".
 const OPEN: &[u8] = b"\0";
 
 pub(super) fn text(out: &mut Vec<u8>, name: &str, permissions: &[Permission]) {
     out.extend_from_slice(format!("Role {name}\n").as_bytes());
-    let may_do_all = name == "root" && permissions.is_empty();
+    let has_full_access = name == "root" && permissions.is_empty();
     for (title, access) in [("KV Read:\n", Type::Read), ("KV Write:\n", Type::Write)] {
         out.extend_from_slice(title.as_bytes());
-        if may_do_all {
+        if has_full_access {
             out.extend_from_slice(b"\t[, <open ended>\n");
         }
         let included = |p: &&Permission| p.perm_type() == access || p.perm_type() == Type::Readwrite;
@@ -20,7 +20,7 @@ pub(super) fn text(out: &mut Vec<u8>, name: &str, permissions: &[Permission]) {
     }
 }
 
-/// A key, or a range, and the prefix that it is.
+/// Formats a key or range, and names the prefix if the range is one.
 fn range(key: &[u8], end: &[u8]) -> Vec<u8> {
     let mut line: Vec<u8> = match end {
         b"" => [&b"\t"[..], key].concat(),
