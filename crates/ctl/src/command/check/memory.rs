@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reads_a_chunked_response() {
+    async fn the_metric_is_found() {
         let response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n\
                         c\r\n# x\nprocess_\r\n1e\r\nresident_memory_bytes 2.5e+07\n\r\n0\r\n\r\n";
         assert_eq!(resident(&serve(response, Vec::new()).await).await, Ok(25_000_000.0));
