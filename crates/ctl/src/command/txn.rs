@@ -89,7 +89,8 @@ fn read_section(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
         match following {
             Some((section, missing)) if is_end => {
                 let text = format!(
-                    "unexpected end of input in the {section}: {missing} are missing (end each section with an empty line)"
+                    "unexpected end of input in the {section}: {missing} are missing \
+                     (end each section with an empty line)"
                 );
                 return Err(Exit::new(INVALID_INPUT, text));
             }
