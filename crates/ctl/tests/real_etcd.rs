@@ -6,7 +6,6 @@ mod common;
 use cetera_testing::Server;
 use common::{Etcd, free_ports};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -51,8 +50,9 @@ fn users_and_roles_of_this_server() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn users_roles_and_a_snapshot() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let at = etcd.endpoints[0].as_str();
     users_and_roles(at);
     let folder = tempfile::tempdir().expect("a folder");
@@ -85,8 +85,8 @@ fn certificates(folder: &Path) -> [String; 3] {
 struct Guarded(Child);
 
 impl Guarded {
-    fn start(folder: &Path, endpoint: &str, [ca, cert, key]: &[String; 3]) -> Option<Guarded> {
-        let programs = std::env::var_os("REAL_ETCD")?;
+    fn start(folder: &Path, endpoint: &str, [ca, cert, key]: &[String; 3]) -> Guarded {
+        let programs = std::env::var_os("REAL_ETCD").expect("REAL_ETCD=$(./scripts/etcd)");
         let peer = format!("http://127.0.0.1:{}", free_ports(1)[0]);
         let mut command = Command::new(Path::new(&programs).join("etcd"));
         command.arg("--data-dir").arg(folder.join("data"));
@@ -95,7 +95,7 @@ impl Guarded {
         command.args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync", "--log-level=error"]);
         command.args(["--client-cert-auth", "--trusted-ca-file", ca, "--cert-file", cert, "--key-file", key]);
         command.stdout(Stdio::null()).stderr(Stdio::null());
-        Some(Guarded(command.spawn().expect("etcd runs")))
+        Guarded(command.spawn().expect("etcd runs"))
     }
 }
 
@@ -107,15 +107,12 @@ impl Drop for Guarded {
 }
 
 #[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 fn tls_on_both_sides() {
     let folder = tempfile::tempdir().expect("a folder");
     let files = certificates(folder.path());
     let at = format!("https://127.0.0.1:{}", free_ports(1)[0]);
-    let Some(_etcd) = Guarded::start(folder.path(), &at, &files) else {
-        // Bypass the test harness, which captures the output of passing tests.
-        let _ = writeln!(std::io::stderr(), "LEFT OUT, because REAL_ETCD is not set: a test against a real etcd");
-        return;
-    };
+    let _etcd = Guarded::start(folder.path(), &at, &files);
     let [ca, cert, key] = &files;
     let given = [format!("--cacert={ca}"), format!("--cert={cert}"), format!("--key={key}")];
     let [ca, cert, key] = given.each_ref().map(String::as_str);
@@ -163,8 +160,9 @@ fn what_is_kept_where() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
 async fn an_etcd_cannot_tell_what_is_kept_where() {
-    let Some(etcd) = Etcd::start(1).await else { return };
+    let etcd = Etcd::start(1).await;
     let (code, out, err) = run(&etcd.endpoints[0], &["du"]);
     assert_eq!((code, out.as_str()), (1, ""), "{err}");
     assert!(err.contains("Error: this server does not support du"), "{err}");

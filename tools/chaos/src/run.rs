@@ -41,6 +41,8 @@ pub struct Options {
     pub faults: Vec<Kind>,
     /// Longest pause before a fault; none: the seed picks.
     pub gap: Option<Duration>,
+    /// Makes it an error if some kind of fault cannot be injected on this machine.
+    pub require_all_faults: bool,
 }
 
 /// When a run has done enough. The round under way is ended in order.
@@ -106,7 +108,10 @@ pub fn run(options: &Options) -> Result<String, String> {
     }
     let summary = totals.summary(options, begun.elapsed());
     ended.map_err(|what| format!("{what}\n{summary}"))?;
-    if totals.violations.is_empty() { Ok(summary) } else { Err(totals.explain(&summary)) }
+    if !totals.violations.is_empty() {
+        return Err(totals.explain(&summary));
+    }
+    if options.require_all_faults && !totals.left_out.is_empty() { Err(summary) } else { Ok(summary) }
 }
 
 async fn rounds(options: &Options, world: &Rc<World>, dir: &Path, totals: &mut Totals) -> Result<(), String> {
@@ -252,7 +257,7 @@ impl Totals {
         if !self.left_out.is_empty() {
             let _ = writeln!(
                 text,
-                "NOT DONE, for want of rights, of `nft`, or of a server built with fault hooks: {}",
+                "NOT INJECTED (needs root, `nft` and a server built with fault hooks): {}",
                 self.left_out.join(", ")
             );
         }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-pub use clap::{Arg, ArgMatches, Command};
+pub use clap::{Arg, ArgAction, ArgMatches, Command};
 
 /// Declares the option `--name VALUE`, whose value is parsed as a `T`.
 pub fn option<T>(name: &'static str, help: &'static str) -> Arg

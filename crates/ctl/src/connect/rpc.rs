@@ -5,7 +5,7 @@
 use crate::exit::Exit;
 use crate::{go, log};
 use bytes::Bytes;
-use cetera_etcd::raw::{RawWatcher, Repeat, Status};
+use cetera_etcd::raw::{RawWatcher, RetryPolicy, Status};
 use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};
 use cetera_proto::ceterapb::{FoldersRequest, FoldersResponse};
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -103,7 +103,7 @@ fn lists_alarms(request: &pb::AlarmRequest) -> bool {
 
 /// Sends a request. Retries a read on transient errors, and a write only if no server has processed it.
 pub(crate) async fn call<R: Request>(client: &Client, request: &R) -> Result<R::Response, Error> {
-    let retry = if request.is_read_only() { Repeat::Yes } else { Repeat::No };
+    let retry = if request.is_read_only() { RetryPolicy::Yes } else { RetryPolicy::No };
     Ok(client.call_raw(R::METHOD, retry, request).await?)
 }
 

@@ -6,23 +6,29 @@ use std::time::Duration;
 
 use cetera_chaos::kind::Kind;
 use cetera_chaos::run::{Options, Until, run};
-use cetera_testbed::cli::{self, Command, option, value};
+use cetera_testbed::cli::{self, Arg, ArgAction, Command, option, value};
 
 fn main() -> ExitCode {
     cli::report(options().and_then(|options| run(&options)))
 }
 
 fn options() -> Result<Options, String> {
-    let args = cli::parse(Command::new("chaos").args([
-        option::<u64>("minutes", "How long to run").default_value("10"),
-        option::<u64>("seconds", "How long to run, instead of --minutes"),
-        option::<u64>("round", "Length of a round in seconds; 0 chooses it automatically").default_value("0"),
-        option::<u64>("seed", "Random seed").default_value("1"),
-        option::<usize>("members", "Cluster size").default_value("1"),
-        option::<PathBuf>("binary", "Server to run [default: cetera-faults, next to this program]"),
-        cli::dir_option(),
-        option::<String>("faults", "Inject only these faults (comma-separated)"),
-    ]));
+    let args = cli::parse(
+        Command::new("chaos").args([
+            option::<u64>("minutes", "How long to run").default_value("10"),
+            option::<u64>("seconds", "How long to run, instead of --minutes"),
+            option::<u64>("round", "Length of a round in seconds; 0 chooses it automatically").default_value("0"),
+            option::<u64>("seed", "Random seed").default_value("1"),
+            option::<usize>("members", "Cluster size").default_value("1"),
+            option::<PathBuf>("binary", "Server to run [default: cetera-faults, next to this program]"),
+            cli::dir_option(),
+            option::<String>("faults", "Inject only these faults (comma-separated)"),
+            Arg::new("all-faults")
+                .long("all-faults")
+                .help("Fail if this machine cannot inject every kind of fault")
+                .action(ArgAction::SetTrue),
+        ]),
+    );
     let seconds = args.get_one("seconds").copied().unwrap_or(value::<u64>(&args, "minutes") * 60);
     let round: u64 = value(&args, "round");
     let names: Vec<&str> = args.get_one::<String>("faults").map(|names| names.split(',').collect()).unwrap_or_default();
@@ -35,5 +41,6 @@ fn options() -> Result<Options, String> {
         dir: cli::dir(&args),
         faults: Kind::named(&names)?,
         gap: None,
+        require_all_faults: args.get_flag("all-faults"),
     })
 }

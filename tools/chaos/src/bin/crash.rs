@@ -34,5 +34,6 @@ fn options() -> Result<Options, String> {
         dir: cli::dir(&args),
         faults: vec![Kind::Kill, Kind::KillInStart],
         gap: Some(GAP),
+        require_all_faults: false,
     })
 }
