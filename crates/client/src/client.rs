@@ -1,4 +1,4 @@
-//! The client itself: the released face of [`cetera_etcd::Client`], which does the work.
+//! Defines [`Client`], which implements the legacy API on top of [`cetera_etcd::Client`].
 
 use crate::registering::Registering;
 use crate::{Config, Error, FailedAttempt};
@@ -10,26 +10,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A handle to a cluster. Clones share connections; each has its own [`Client::with_timeout`].
+/// A handle to an etcd cluster.
+///
+/// Clones share connections, but each can have its own [timeout](Client::with_timeout).
 #[derive(Clone)]
 pub struct Client {
     pub(crate) etcd: cetera_etcd::Client,
     config: Arc<Config>,
     timeout: Option<Duration>,
-    /// Watches that were begun and that the server has not registered yet.
+    /// Watches that have been started but not yet registered by the server.
     pub(crate) registering: Arc<Registering>,
 }
 
 impl Client {
-    /// A client for these endpoints. Connects when first used.
+    /// Creates a client. The client connects on first use.
     ///
     /// # Errors
-    /// No endpoint, or one that cannot be an address.
+    /// Fails if there are no endpoints or an endpoint is invalid.
     pub fn new(config: Config) -> Result<Client, Error> {
         Client::new_with(config, |builder| builder)
     }
 
-    /// The same, with what [`Config`] has no words for, such as TLS: `more` adds it.
+    /// Creates a client, passing the underlying builder through `more` to set options that [`Config`] lacks, such as
+    /// TLS.
     ///
     /// ```
     /// use cetera_client::{Client, Config};
@@ -40,7 +43,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// No endpoint, one that cannot be an address, or a certificate that cannot be read.
+    /// Fails if there are no endpoints, an endpoint is invalid, or a certificate cannot be read.
     pub fn new_with(config: Config, more: impl FnOnce(ClientBuilder) -> ClientBuilder) -> Result<Client, Error> {
         if config.endpoints.is_empty() {
             return Err(Error::refused("etcdclient: no available endpoints"));
@@ -50,17 +53,17 @@ impl Client {
         Ok(Client { etcd, config: Arc::new(config), timeout, registering: Arc::default() })
     }
 
-    /// The same client whose unary calls take at most this long. None: forever.
+    /// Returns a clone with a different timeout for unary RPCs. `None` disables the timeout.
     pub fn with_timeout(&self, timeout: Option<Duration>) -> Client {
         Client { etcd: self.etcd.with_timeout(timeout), timeout, ..self.clone() }
     }
 
-    /// The client that does the work, with all that this one lacks: users, snapshots, raw calls.
+    /// Returns the underlying client, which also supports user management, snapshots and raw RPCs.
     pub fn etcd(&self) -> &cetera_etcd::Client {
         &self.etcd
     }
 
-    /// The endpoints, as given.
+    /// Returns the configured endpoints.
     pub fn endpoints(&self) -> &[String] {
         &self.config.endpoints
     }
@@ -69,12 +72,12 @@ impl Client {
         self.timeout
     }
 
-    /// A call that changes nothing.
+    /// Sends a read-only request, which is safe to retry.
     pub(crate) async fn read<Q: Message, S: Message + Default>(&self, method: MethodId, q: Q) -> Result<S, Error> {
         Ok(self.etcd.call_raw(method, RetryPolicy::Yes, &q).await?)
     }
 
-    /// A call that may change something. The watches that were begun before it tell of it.
+    /// Sends a mutating request after pending watches are registered, so that they observe the change.
     pub(crate) async fn write<Q: Message, S: Message + Default>(&self, method: MethodId, q: Q) -> Result<S, Error> {
         self.registering.wait(self.timeout).await?;
         Ok(self.etcd.call_raw(method, RetryPolicy::No, &q).await?)
@@ -107,7 +110,7 @@ fn builder(config: &Config) -> ClientBuilder {
     builder
 }
 
-/// As clientv3 tells of an attempt for which there was no connection.
+/// Converts the status of a failed attempt, using clientv3's wording for connection failures.
 fn attempt_error(status: &Status) -> Error {
     if !status.unreachable {
         return status.clone().into();

@@ -1,4 +1,4 @@
-//! Calls on the membership.
+//! Implements the cluster membership RPCs.
 
 use crate::{Client, Error};
 use cetera_proto::etcdserverpb::{
@@ -8,35 +8,35 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::services::MethodId;
 
 impl Client {
-    /// The members. `linearizable`: confirmed by a majority, not just known to the member asked.
+    /// Lists the members. If `linearizable` is true, a quorum confirms the list; otherwise it may be stale.
     pub async fn member_list(&self, linearizable: bool) -> Result<MemberListResponse, Error> {
         self.read(MethodId::MemberList, MemberListRequest { linearizable }).await
     }
 
-    /// Adds a member that will be reached at these URLs.
+    /// Adds a member with the given peer URLs.
     pub async fn member_add(&self, peer_urls: Vec<String>, is_learner: bool) -> Result<MemberAddResponse, Error> {
         check_urls(&peer_urls)?;
         self.write(MethodId::MemberAdd, MemberAddRequest { peer_urls, is_learner }).await
     }
 
-    /// Removes a member for good.
+    /// Permanently removes a member.
     pub async fn member_remove(&self, id: u64) -> Result<MemberRemoveResponse, Error> {
         self.write(MethodId::MemberRemove, MemberRemoveRequest { id }).await
     }
 
-    /// Changes the URLs at which its peers reach a member.
+    /// Updates a member's peer URLs.
     pub async fn member_update(&self, id: u64, peer_urls: Vec<String>) -> Result<MemberUpdateResponse, Error> {
         check_urls(&peer_urls)?;
         self.write(MethodId::MemberUpdate, MemberUpdateRequest { id, peer_urls }).await
     }
 
-    /// Makes a learner a voter.
+    /// Promotes a learner to a voting member.
     pub async fn member_promote(&self, id: u64) -> Result<MemberPromoteResponse, Error> {
         self.write(MethodId::MemberPromote, MemberPromoteRequest { id }).await
     }
 }
 
-/// What clientv3 refuses to send (`types.NewURLs`): servers before 3.8 do not survive such a URL in their log.
+/// Validates peer URLs as clientv3's `types.NewURLs` does. An invalid URL in the log crashes etcd before 3.8.
 fn check_urls(urls: &[String]) -> Result<(), Error> {
     if urls.is_empty() {
         return Err(Error::refused("no valid URLs given"));

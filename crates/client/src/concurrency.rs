@@ -1,5 +1,7 @@
-//! Recipes on keys with leases: sessions, mutexes, elections. They keep the keys of Go's `client/v3/concurrency`, so
-//! clients of both kinds exclude each other.
+//! Provides sessions, distributed mutexes and leader elections.
+//!
+//! These recipes use the same keys as Go's `client/v3/concurrency` package, so Rust and Go clients can share a lock or
+//! an election.
 
 mod election;
 mod mutex;
@@ -12,22 +14,22 @@ pub use session::Session;
 use crate::Error;
 use std::fmt;
 
-/// Why a recipe failed.
+/// An error from a mutex or an election.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum RecipeError {
-    /// A call failed.
+    /// An RPC failed.
     Call(Error),
-    /// The session's lease is gone, and with it what it held.
+    /// The session's lease expired, releasing its locks and leaderships.
     SessionExpired,
     /// Another session holds the lock.
     Locked,
-    /// There is no lock of this session to release.
+    /// This session does not hold the lock.
     LockReleased,
-    /// This session does not lead.
+    /// This session is not the leader.
     NotLeader,
-    /// Nobody leads.
+    /// The election has no leader.
     NoLeader,
-    /// The watch for the key before ours ended, with this reason.
+    /// A watch that the recipe depends on ended for the given reason.
     WatchLost(String),
 }
 

@@ -1,58 +1,58 @@
-//! What a client is told when it is made.
+//! Defines the client configuration.
 
 use crate::Error;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Largest request sent unless told otherwise (clientv3 `defaultClientMaxCallSendMsgSize`).
+/// The default request size limit (clientv3's `defaultClientMaxCallSendMsgSize`).
 const MAX_SEND_BYTES: usize = 2 * 1024 * 1024;
-/// Largest response taken unless told otherwise (clientv3 `defaultClientMaxCallRecvMsgSize`).
+/// The default response size limit (clientv3's `defaultClientMaxCallRecvMsgSize`).
 const MAX_RECEIVE_BYTES: usize = i32::MAX as usize;
 
-/// Told of failed attempts.
+/// A callback that is invoked for each failed attempt.
 pub type Listener = Arc<dyn Fn(&FailedAttempt<'_>) + Send + Sync>;
 
-/// How to reach a cluster, and how to behave towards it.
+/// Configuration for a [`Client`](crate::Client).
 #[derive(Clone)]
 pub struct Config {
-    /// Addresses of members: `host:port`, `http://host:port`, `unix:///path`.
+    /// Member addresses, each in the form `host:port`, `http://host:port` or `unix:///path`.
     pub endpoints: Vec<String>,
-    /// How long one attempt to connect may take.
+    /// The timeout for one connection attempt.
     pub dial_timeout: Duration,
-    /// Pause between pings of an idle connection.
+    /// The interval between keepalive pings.
     pub keep_alive_time: Duration,
-    /// How long an unanswered ping may stand before the connection is given up.
+    /// How long to wait for a ping to be acknowledged before closing the connection.
     pub keep_alive_timeout: Duration,
-    /// How long a unary call may take, retries and connecting included. None: forever.
+    /// The timeout for a unary RPC, including connection setup and retries. `None` disables it.
     pub timeout: Option<Duration>,
-    /// Largest request, in encoded bytes.
+    /// The maximum size of an encoded request, in bytes.
     pub max_send_bytes: usize,
-    /// Largest response, in encoded bytes.
+    /// The maximum size of an encoded response, in bytes.
     pub max_receive_bytes: usize,
-    /// User name and password.
+    /// The username and password.
     pub user: Option<(String, String)>,
-    /// A token to send as it is, in place of one earned with a password.
+    /// An auth token to send instead of logging in with a password.
     pub token: Option<String>,
-    /// Told of every failed attempt of a unary call, before it is retried or given up.
+    /// Called after each failed attempt of a unary RPC, before the client retries or gives up.
     pub on_failed_attempt: Option<Listener>,
 }
 
-/// One attempt that failed.
+/// A failed attempt of an RPC.
 #[derive(Debug)]
 pub struct FailedAttempt<'a> {
-    /// The endpoint asked.
+    /// The endpoint that the attempt used.
     pub endpoint: &'a str,
-    /// The call, as `/service/method`.
+    /// The RPC, in the form `/service/method`.
     pub method: &'static str,
-    /// 0 for the first attempt.
+    /// The attempt number, starting at 0.
     pub attempt: u32,
-    /// Why.
+    /// The cause of the failure.
     pub error: &'a Error,
 }
 
 impl Config {
-    /// Defaults (those of clientv3 and etcdctl) for these endpoints.
+    /// Creates a configuration for the given endpoints, with the defaults of clientv3 and etcdctl.
     pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Config {
         Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
@@ -69,7 +69,7 @@ impl Config {
     }
 }
 
-/// Leaves out the secrets.
+/// Omits the credentials.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Config")

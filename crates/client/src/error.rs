@@ -1,20 +1,20 @@
-//! Why a call failed: a gRPC code and etcd's text.
+//! Defines the error type for RPCs.
 
 use cetera_etcd::raw::Status;
 use std::fmt;
 pub use tonic::Code;
 
-/// A failed call.
+/// An RPC error, consisting of a gRPC status code and a message.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Error {
     code: Code,
     message: String,
-    /// Made here, before anything was sent.
+    /// Whether the client produced the error before sending anything.
     local: bool,
 }
 
 impl Error {
-    /// An error with this code and text.
+    /// Creates an error with the given code and message.
     pub fn new(code: Code, message: impl Into<String>) -> Error {
         Error { code, message: message.into(), local: false }
     }
@@ -23,38 +23,38 @@ impl Error {
         Error::new(Code::DeadlineExceeded, "context deadline exceeded")
     }
 
-    /// What the client itself refuses to send; shown as it is.
+    /// Creates an error for a request that the client rejects. It is displayed without a gRPC prefix.
     pub(crate) fn refused(text: impl ToString) -> Error {
         Error { code: Code::InvalidArgument, message: text.to_string(), local: true }
     }
 
-    /// The code and text of an error that the client below has named.
+    /// Converts a typed error from the underlying client to its code and message.
     pub(crate) fn from_etcd(error: cetera_etcd::Error) -> Error {
         Status::from(error).into()
     }
 
-    /// The gRPC code.
+    /// Returns the gRPC status code.
     pub fn code(&self) -> Code {
         self.code
     }
 
-    /// The server's text, e.g. `etcdserver: key not found`.
+    /// Returns the message, such as `etcdserver: key not found`.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// The form in which gRPC libraries print a status: `rpc error: code = NotFound desc = …`.
+    /// Formats the error as gRPC libraries do: `rpc error: code = NotFound desc = …`.
     pub fn status_text(&self) -> String {
         format!("rpc error: code = {} desc = {}", code_name(self.code), self.message)
     }
 
-    /// True for errors etcd itself made, whose text is part of its contract.
+    /// Returns true for etcd's own errors, whose text is part of its contract.
     fn is_etcd(&self) -> bool {
         self.message.starts_with("etcdserver:")
     }
 }
 
-/// As Go's clientv3 (`toErr`): etcd's own errors and an expired or cancelled call show their text alone.
+/// Matches clientv3's `toErr`: etcd's own errors, timeouts and cancellations have no gRPC prefix.
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.code {
@@ -82,7 +82,7 @@ impl From<Status> for Error {
     }
 }
 
-/// gRPC's names of its codes.
+/// Returns the name that gRPC uses for a code.
 fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",

@@ -1,4 +1,4 @@
-//! Calls on keys.
+//! Implements the key-value RPCs.
 
 use crate::{Client, Delete, Error, Get, Put, Txn};
 use cetera_proto::etcdserverpb::{
@@ -9,12 +9,12 @@ use cetera_proto::services::MethodId;
 use tokio::time::timeout;
 
 impl Client {
-    /// Reads (`KV/Range`).
+    /// Reads a key or a range of keys (`KV/Range`).
     pub async fn get(&self, get: Get) -> Result<RangeResponse, Error> {
         self.read(MethodId::Range, get.0).await
     }
 
-    /// Reads in chunks (`KV/RangeStream`) and puts them together.
+    /// Reads a range in chunks (`KV/RangeStream`) and combines them into one response.
     pub async fn get_streamed(&self, get: Get) -> Result<RangeResponse, Error> {
         let read = self.read_chunks(get.0);
         match self.timeout() {
@@ -33,7 +33,7 @@ impl Client {
                 while let Some(RangeStreamResponse { range_response }) = chunks.message().await? {
                     let Some(chunk) = range_response else { continue };
                     whole.kvs.extend(chunk.kvs);
-                    // Only the last chunk has these (contract KV-12).
+                    // Only the last chunk sets these fields (contract KV-12).
                     whole.header = chunk.header.or(whole.header);
                     whole.more |= chunk.more;
                     whole.count += chunk.count;
@@ -48,12 +48,12 @@ impl Client {
         }
     }
 
-    /// Writes (`KV/Put`).
+    /// Writes a key (`KV/Put`).
     pub async fn put(&self, put: Put) -> Result<PutResponse, Error> {
         self.write(MethodId::Put, put.0).await
     }
 
-    /// Deletes (`KV/DeleteRange`).
+    /// Deletes a key or a range of keys (`KV/DeleteRange`).
     pub async fn delete(&self, delete: Delete) -> Result<DeleteRangeResponse, Error> {
         self.write(MethodId::DeleteRange, delete.0).await
     }
@@ -66,7 +66,7 @@ impl Client {
         self.write(MethodId::Txn, txn.0).await
     }
 
-    /// Forgets history below `revision` (`KV/Compact`). `physical`: answers once it is gone from disk.
+    /// Discards history before `revision` (`KV/Compact`). If `physical` is true, waits until it is removed from disk.
     pub async fn compact(&self, revision: i64, physical: bool) -> Result<CompactionResponse, Error> {
         self.write(MethodId::Compact, CompactionRequest { revision, physical }).await
     }

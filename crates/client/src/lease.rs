@@ -1,4 +1,4 @@
-//! Leases, and keeping them alive.
+//! Implements the lease RPCs and lease keepalive.
 
 use crate::{Client, Error};
 use cetera_etcd::{Lease, LeaseLost, Renewal, Renewals};
@@ -9,34 +9,34 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::services::MethodId;
 use std::time::Duration;
 
-/// How long a lease counts as alive before its first answer (clientv3 `defaultTTL`).
+/// How long a lease is assumed to be alive before its first renewal (clientv3's `defaultTTL`).
 const FIRST_TTL: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// A new lease of `ttl` seconds. Id 0: the server chooses.
+    /// Grants a lease with a TTL of `ttl` seconds. If `id` is 0, the server chooses the ID.
     pub async fn lease_grant(&self, ttl: i64, id: i64) -> Result<LeaseGrantResponse, Error> {
         self.write(MethodId::LeaseGrant, LeaseGrantRequest { ttl, id }).await
     }
 
-    /// Ends a lease and deletes its keys.
+    /// Revokes a lease and deletes its keys.
     pub async fn lease_revoke(&self, id: i64) -> Result<LeaseRevokeResponse, Error> {
         self.write(MethodId::LeaseRevoke, LeaseRevokeRequest { id }).await
     }
 
-    /// How much time a lease has left (-1 second: there is none), with its keys if asked.
+    /// Returns a lease's remaining TTL, or -1 if the lease does not exist. If `keys` is true, also lists its keys.
     pub async fn lease_time_to_live(&self, id: i64, keys: bool) -> Result<LeaseTimeToLiveResponse, Error> {
         self.read(MethodId::LeaseTimeToLive, LeaseTimeToLiveRequest { id, keys }).await
     }
 
-    /// All leases.
+    /// Lists all leases.
     pub async fn lease_leases(&self) -> Result<LeaseLeasesResponse, Error> {
         self.read(MethodId::LeaseLeases, LeaseLeasesRequest {}).await
     }
 
-    /// Gives a lease its full time again, once.
+    /// Renews a lease once.
     ///
     /// # Errors
-    /// NotFound if there is no such lease.
+    /// Fails with `NotFound` if the lease does not exist.
     pub async fn lease_keep_alive_once(&self, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
         match self.etcd.renew_lease(id).await {
             Ok(renewal) => Ok(response(&renewal)),
@@ -44,13 +44,13 @@ impl Client {
         }
     }
 
-    /// Keeps a lease alive from the first [`KeepAlive::next`] until the value is dropped.
+    /// Keeps a lease alive from the first call to [`KeepAlive::next`] until the returned value is dropped.
     pub fn lease_keep_alive(&self, id: i64) -> KeepAlive {
         KeepAlive { client: self.clone(), id, kept: None }
     }
 }
 
-/// A lease being kept alive: renewed each third of its time.
+/// A handle that renews a lease at intervals of one third of its TTL.
 pub struct KeepAlive {
     client: Client,
     id: i64,
@@ -58,11 +58,13 @@ pub struct KeepAlive {
 }
 
 impl KeepAlive {
-    /// The next renewal; None once the lease has expired, was revoked, or could not be renewed in time. Dropping
-    /// the future loses nothing but an answer.
+    /// Waits for the next renewal. Returns `None` once the lease has expired, has been revoked, or could not be renewed
+    /// in time.
+    ///
+    /// Dropping the future may skip a response, but does not otherwise affect the lease.
     ///
     /// # Errors
-    /// What the server refused for good, e.g. permission.
+    /// Returns errors that cannot be retried, such as permission denied.
     pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>, Error> {
         if let Some((lease, renewals)) = &mut self.kept {
             return match renewals.next().await {
@@ -73,7 +75,7 @@ impl KeepAlive {
                 },
             };
         }
-        // How long it lives without an answer is not known yet.
+        // The lease's real TTL is unknown until the first response.
         let first = self.client.etcd.with_timeout(FIRST_TTL).keep_lease(self.id).await;
         match first {
             Ok(lease) => {

@@ -1,10 +1,12 @@
-//! The first client of Cetera, kept as it was released: programs written against it go on working, and get what
-//! [`cetera_etcd`] does better. New programs take that crate: its answers are plain types, and its leases renew
-//! themselves.
+//! Cetera's legacy etcd client.
 //!
-//! Holds connections to the members, one call per RPC, and on them watches, lease keep-alive and the recipes of
-//! [`concurrency`]. Promises etcd's own error texts, at most one delivery of each write, and calls that end at
-//! their timeout. Never prints, and keeps no state of the cluster but the endpoints it was given.
+//! This crate keeps its released API so that existing programs continue to work. It is implemented on top of
+//! [`cetera_etcd`], which new programs should use directly: that crate has simpler response types and renews leases
+//! automatically.
+//!
+//! [`Client`] has one method per RPC and supports watches and lease keepalive. The [`concurrency`] module adds locks
+//! and elections. The client preserves etcd's error messages, delivers each write at most once, and enforces timeouts.
+//! It never prints, and the only cluster state that it keeps is the configured endpoint list.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), cetera_client::Error> {
@@ -39,7 +41,7 @@ pub use lease::KeepAlive;
 pub use op::{Cmp, Compare, Delete, Get, Op, Put, Txn};
 pub use watch::{Watch, WatchHandle, Watcher, watch_error};
 
-/// The header of an answer, as it travelled.
+/// Converts a response header to its protobuf form.
 fn header(header: cetera_etcd::Header) -> proto::etcdserverpb::ResponseHeader {
     let cetera_etcd::Header { cluster_id, member_id, revision, raft_term } = header;
     proto::etcdserverpb::ResponseHeader { cluster_id, member_id, revision, raft_term }

@@ -1,4 +1,4 @@
-//! Calls on one member: make a client of that endpoint alone to choose it.
+//! Implements the maintenance RPCs. To target a specific member, create a client with only that member's endpoint.
 
 use crate::{Client, Error};
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -9,23 +9,23 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::services::MethodId;
 
 impl Client {
-    /// What the member says of itself.
+    /// Returns the member's status.
     pub async fn status(&self) -> Result<StatusResponse, Error> {
         self.read(MethodId::Status, StatusRequest {}).await
     }
 
-    /// The hash over all revisions up to this one; 0 means now.
+    /// Returns a hash of all revisions up to `revision`, or up to the current revision if it is 0.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
         self.read(MethodId::HashKv, HashKvRequest { revision }).await
     }
 
-    /// The alarms that are on.
+    /// Lists the active alarms.
     pub async fn alarm_list(&self) -> Result<AlarmResponse, Error> {
         let request = AlarmRequest { action: AlarmAction::Get as i32, ..Default::default() };
         self.read(MethodId::Alarm, request).await
     }
 
-    /// Turns an alarm off. Member 0 with alarm `None` means all that are on; the answer holds those turned off.
+    /// Disarms an alarm, or all alarms if given member 0 and alarm type `None`. The response lists the disarmed alarms.
     pub async fn alarm_disarm(&self, member: AlarmMember) -> Result<AlarmResponse, Error> {
         if member.member_id != 0 || member.alarm != AlarmType::None as i32 {
             return self.disarm_one(member).await;
@@ -45,12 +45,12 @@ impl Client {
         self.write(MethodId::Alarm, request).await
     }
 
-    /// Gives space back to the file system.
+    /// Releases the member's unused storage to the file system.
     pub async fn defragment(&self) -> Result<DefragmentResponse, Error> {
         self.write(MethodId::Defragment, DefragmentRequest {}).await
     }
 
-    /// Hands leadership to this member. Only the leader does.
+    /// Transfers leadership to the given member. The request must be sent to the current leader.
     pub async fn move_leader(&self, target_id: u64) -> Result<MoveLeaderResponse, Error> {
         self.write(MethodId::MoveLeader, MoveLeaderRequest { target_id }).await
     }

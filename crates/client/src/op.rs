@@ -1,4 +1,4 @@
-//! Requests on keys, as builders over the wire messages.
+//! Provides builders for key-value requests.
 
 mod operations;
 
@@ -10,7 +10,7 @@ use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{self, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use operations::Operations;
 
-/// As a range end: no end. As a start: before every key.
+/// An open bound: the smallest key when used as a start, and no upper limit when used as a range end.
 const OPEN: Bytes = Bytes::from_static(b"\0");
 
 fn all_with_prefix(key: &mut Bytes, end: &mut Bytes) {
@@ -29,130 +29,130 @@ fn all_from(key: &mut Bytes, end: &mut Bytes) {
     *end = OPEN;
 }
 
-/// Reads a key or a range of keys.
+/// A request to read a key or a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Get(pub RangeRequest);
 
 impl Get {
-    /// One key, linearizable, at the current revision.
+    /// Creates a linearizable read of one key at the current revision.
     pub fn new(key: impl IntoBytes) -> Get {
         Get(RangeRequest { key: key.into_bytes(), ..Default::default() })
     }
-    /// All keys from this one to before `end`.
+    /// Reads the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Get {
         self.0.range_end = end.into_bytes();
         self
     }
-    /// All keys that start with the key.
+    /// Reads all keys that have the key as a prefix.
     pub fn prefix(mut self) -> Get {
         all_with_prefix(&mut self.0.key, &mut self.0.range_end);
         self
     }
-    /// The key and all after it.
+    /// Reads all keys greater than or equal to the key.
     pub fn from_key(mut self) -> Get {
         all_from(&mut self.0.key, &mut self.0.range_end);
         self
     }
-    /// At most so many keys; 0 means all.
+    /// Limits the number of keys returned. 0 means no limit.
     pub fn limit(mut self, limit: i64) -> Get {
         self.0.limit = limit;
         self
     }
-    /// As of this revision; 0 means now.
+    /// Reads at the given revision. 0 means the current revision.
     pub fn revision(mut self, revision: i64) -> Get {
         self.0.revision = revision;
         self
     }
-    /// In this order.
+    /// Sets the sort order.
     pub fn sort(mut self, target: SortTarget, order: SortOrder) -> Get {
         self.0.sort_target = target as i32;
         self.0.sort_order = order as i32;
         self
     }
-    /// From the member asked, which may lag behind.
+    /// Reads the member's local state, which may be stale.
     pub fn serializable(mut self) -> Get {
         self.0.serializable = true;
         self
     }
-    /// Without values.
+    /// Omits values from the response.
     pub fn keys_only(mut self) -> Get {
         self.0.keys_only = true;
         self
     }
-    /// Only how many there are.
+    /// Returns only the number of keys.
     pub fn count_only(mut self) -> Get {
         self.0.count_only = true;
         self
     }
-    /// Of the keys that start with the key, the one created first (clientv3 `WithFirstCreate`).
+    /// Reads the oldest key that has the key as a prefix (clientv3's `WithFirstCreate`).
     pub fn first_created(self) -> Get {
         self.prefix().sort(SortTarget::Create, SortOrder::Ascend).limit(1)
     }
 }
 
-/// Writes a key.
+/// A request to write a key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Put(pub PutRequest);
 
 impl Put {
-    /// This value under this key, without a lease.
+    /// Creates a request that sets `key` to `value`, without a lease.
     pub fn new(key: impl IntoBytes, value: impl IntoBytes) -> Put {
         Put(PutRequest { key: key.into_bytes(), value: value.into_bytes(), ..Default::default() })
     }
-    /// Attached to this lease; 0 means none.
+    /// Attaches the key to a lease. 0 means no lease.
     pub fn lease(mut self, id: i64) -> Put {
         self.0.lease = id;
         self
     }
-    /// Answers with what was there before.
+    /// Includes the previous key-value pair in the response.
     pub fn prev_kv(mut self) -> Put {
         self.0.prev_kv = true;
         self
     }
-    /// Keeps the value that is there; the key must exist and the given value be empty.
+    /// Keeps the key's current value. The key must exist, and the request's value must be empty.
     pub fn ignore_value(mut self) -> Put {
         self.0.ignore_value = true;
         self
     }
-    /// Keeps the lease that is there; the key must exist.
+    /// Keeps the key's current lease. The key must exist.
     pub fn ignore_lease(mut self) -> Put {
         self.0.ignore_lease = true;
         self
     }
 }
 
-/// Deletes a key or a range of keys.
+/// A request to delete a key or a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Delete(pub DeleteRangeRequest);
 
 impl Delete {
-    /// One key.
+    /// Creates a request that deletes one key.
     pub fn new(key: impl IntoBytes) -> Delete {
         Delete(DeleteRangeRequest { key: key.into_bytes(), ..Default::default() })
     }
-    /// All keys from this one to before `end`.
+    /// Deletes the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Delete {
         self.0.range_end = end.into_bytes();
         self
     }
-    /// All keys that start with the key.
+    /// Deletes all keys that have the key as a prefix.
     pub fn prefix(mut self) -> Delete {
         all_with_prefix(&mut self.0.key, &mut self.0.range_end);
         self
     }
-    /// The key and all after it.
+    /// Deletes all keys greater than or equal to the key.
     pub fn from_key(mut self) -> Delete {
         all_from(&mut self.0.key, &mut self.0.range_end);
         self
     }
-    /// Answers with what was deleted.
+    /// Includes the deleted key-value pairs in the response.
     pub fn prev_kv(mut self) -> Delete {
         self.0.prev_kv = true;
         self
     }
 }
 
-/// One operation of a transaction.
+/// An operation in a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Op {
     /// A read.
@@ -161,7 +161,7 @@ pub enum Op {
     Put(Put),
     /// A deletion.
     Delete(Delete),
-    /// A transaction within the transaction.
+    /// A nested transaction.
     Txn(Txn),
 }
 
@@ -186,12 +186,12 @@ impl From<Txn> for Op {
     }
 }
 
-/// `put.into()` is an [`Op`] also where the compiler could not tell, as in `Txn::new().and_then([put.into()])`.
+/// Defines an inherent `into`, so that `Txn::new().and_then([put.into()])` compiles without a type annotation.
 macro_rules! into_op {
     ($($op:ident),*) => {$(
         impl $op {
-            /// The operation as one of any kind.
-            #[allow(clippy::should_implement_trait)] // `From` is implemented: this decides where both would do
+            /// Converts the request into an [`Op`].
+            #[allow(clippy::should_implement_trait)] // `From` is also implemented; this method aids type inference
             pub fn into(self) -> Op {
                 Op::$op(self)
             }
@@ -212,10 +212,10 @@ impl From<Op> for RequestOp {
     }
 }
 
-/// How a compare compares.
+/// A comparison operator.
 pub use cetera_proto::etcdserverpb::compare::CompareResult as Cmp;
 
-/// A condition of a transaction.
+/// A condition in a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compare(pub etcdserverpb::Compare);
 
@@ -229,34 +229,34 @@ impl Compare {
             range_end: Bytes::new(),
         })
     }
-    /// On the number of writes since the key was created; 0 is no key.
+    /// Compares the key's version: the number of writes since its creation, or 0 if it does not exist.
     pub fn version(key: impl IntoBytes, cmp: Cmp, version: i64) -> Compare {
         Compare::new(key, cmp, CompareTarget::Version, TargetUnion::Version(version))
     }
-    /// On the revision at which the key was created; 0 is no key.
+    /// Compares the revision at which the key was created, which is 0 if it does not exist.
     pub fn create_revision(key: impl IntoBytes, cmp: Cmp, revision: i64) -> Compare {
         Compare::new(key, cmp, CompareTarget::Create, TargetUnion::CreateRevision(revision))
     }
-    /// On the revision of the last write; 0 is no key.
+    /// Compares the revision at which the key was last modified, which is 0 if it does not exist.
     pub fn mod_revision(key: impl IntoBytes, cmp: Cmp, revision: i64) -> Compare {
         Compare::new(key, cmp, CompareTarget::Mod, TargetUnion::ModRevision(revision))
     }
-    /// On the value.
+    /// Compares the key's value.
     pub fn value(key: impl IntoBytes, cmp: Cmp, value: impl IntoBytes) -> Compare {
         Compare::new(key, cmp, CompareTarget::Value, TargetUnion::Value(value.into_bytes()))
     }
-    /// On the lease the key is attached to; 0 is none.
+    /// Compares the key's lease ID, which is 0 if it has no lease.
     pub fn lease(key: impl IntoBytes, cmp: Cmp, id: i64) -> Compare {
         Compare::new(key, cmp, CompareTarget::Lease, TargetUnion::Lease(id))
     }
 }
 
-/// If all conditions hold, some operations, else others; all at one revision.
+/// An atomic transaction, which runs one list of operations if all conditions hold and another if they do not.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Txn(pub TxnRequest);
 
 impl Txn {
-    /// No conditions, no operations.
+    /// Creates an empty transaction.
     pub fn new() -> Txn {
         Txn::default()
     }
@@ -265,17 +265,17 @@ impl Txn {
         self.0.compare.extend(compares.into_iter().map(|c| c.0));
         self
     }
-    /// Adds operations for when all conditions hold.
+    /// Adds operations to run if all conditions hold.
     pub fn and_then<K>(mut self, ops: impl Operations<K>) -> Txn {
         self.0.success.extend(ops.operations().map(RequestOp::from));
         self
     }
-    /// Adds operations for when they do not.
+    /// Adds operations to run if any condition fails.
     pub fn or_else<K>(mut self, ops: impl Operations<K>) -> Txn {
         self.0.failure.extend(ops.operations().map(RequestOp::from));
         self
     }
-    /// True if nothing in it writes, so that it may be repeated.
+    /// Returns true if the transaction contains no writes and is therefore safe to retry.
     pub(crate) fn is_read_only(&self) -> bool {
         fn reads(op: &RequestOp) -> bool {
             match &op.request {

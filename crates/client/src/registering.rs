@@ -1,7 +1,7 @@
-//! Watches on their way to the server.
+//! Tracks watches that the server has not yet registered.
 //!
-//! [`Client::watch`](crate::Client::watch) returns at once. A write that the same client makes after it waits until the
-//! server has registered the watch, so that the watch tells of the write.
+//! [`Client::watch`](crate::Client::watch) returns immediately. Later writes from the same client wait until the watch
+//! is registered, so that it cannot miss them.
 
 use crate::Error;
 use cetera_etcd::raw::RawWatcher;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 type Created = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What was begun and is not registered yet.
+/// The pending watch registrations.
 #[derive(Default)]
 pub(crate) struct Registering(Mutex<Vec<Created>>);
 
@@ -25,7 +25,7 @@ impl Registering {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Box::pin(watcher.created()));
     }
 
-    /// Waits until all are registered, have ended, or were dropped.
+    /// Waits until every pending watch has been registered, has ended, or has been dropped.
     pub(crate) async fn wait(&self, limit: Option<Duration>) -> Result<(), Error> {
         let all = self.take();
         if all.is_empty() {

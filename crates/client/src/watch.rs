@@ -1,4 +1,4 @@
-//! Watches, which go on where their connection broke.
+//! Implements watches, which resume after a connection failure.
 
 use crate::{Client, Code, Error, prefix_end};
 use bytes::Bytes;
@@ -8,10 +8,10 @@ use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use std::task::Poll;
 use tokio::sync::mpsc;
 
-/// Asks for progress that wait to be sent; more are dropped, for one answer serves them all.
+/// The maximum number of queued progress requests. Further ones are dropped, because one response satisfies them all.
 const PROGRESS_QUEUE: usize = 4;
 
-/// What to watch.
+/// A request to watch a key or a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Watch {
     request: WatchCreateRequest,
@@ -19,17 +19,17 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// One key, from now on.
+    /// Creates a request that watches one key for future changes.
     pub fn new(key: impl IntoBytes) -> Watch {
         let request = WatchCreateRequest { key: key.into_bytes(), ..Default::default() };
         Watch { request, require_leader: false }
     }
-    /// All keys from this one to before `end`.
+    /// Watches the range `[key, end)`.
     pub fn range(mut self, end: impl IntoBytes) -> Watch {
         self.request.range_end = end.into_bytes();
         self
     }
-    /// All keys that start with the key.
+    /// Watches all keys that have the key as a prefix.
     pub fn prefix(mut self) -> Watch {
         self.request.range_end = prefix_end(&self.request.key);
         if self.request.key.is_empty() {
@@ -37,29 +37,31 @@ impl Watch {
         }
         self
     }
-    /// From this revision on; 0 means from now on.
+    /// Starts at the given revision. 0 means future changes only.
     pub fn revision(mut self, revision: i64) -> Watch {
         self.request.start_revision = revision;
         self
     }
-    /// Each event with what was there before.
+    /// Includes the previous key-value pair in each event.
     pub fn prev_kv(mut self) -> Watch {
         self.request.prev_kv = true;
         self
     }
-    /// A response without events now and then, to say how far the watch is.
+    /// Requests periodic progress notifications, which carry a revision but no events.
     pub fn progress_notify(mut self) -> Watch {
         self.request.progress_notify = true;
         self
     }
-    /// Ends when the member asked has lost its leader (clientv3 `WithRequireLeader`).
+    /// Ends the watch if the member loses its leader (clientv3's `WithRequireLeader`).
     pub fn require_leader(mut self) -> Watch {
         self.require_leader = true;
         self
     }
 }
 
-/// A running watch. Begins when it is made, or with the first [`Watcher::next`] if there was no runtime then.
+/// A running watch.
+///
+/// The watch starts when it is created or, if created outside a Tokio runtime, on the first call to [`Watcher::next`].
 pub struct Watcher {
     client: cetera_etcd::Client,
     running: Option<RawWatcher>,
@@ -68,22 +70,22 @@ pub struct Watcher {
     handle: WatchHandle,
 }
 
-/// Acts on a watch whose [`Watcher`] is busy elsewhere.
+/// A handle for controlling a watch while its [`Watcher`] is in use elsewhere.
 #[derive(Clone, Debug)]
 pub struct WatchHandle {
     progress: mpsc::Sender<()>,
 }
 
 impl WatchHandle {
-    /// Asks for a response that says how far the watch is.
+    /// Requests a progress notification.
     pub fn request_progress(&self) {
-        // Full means that asks are waiting already, closed that the watch is over.
+        // Ignore errors: either a request is already queued or the watch has ended.
         let _ = self.progress.try_send(());
     }
 }
 
 impl Client {
-    /// Watches. What this client writes after it is told of.
+    /// Starts a watch. The watch observes every later write from this client.
     pub fn watch(&self, watch: Watch) -> Watcher {
         let (progress, receiver) = mpsc::channel(PROGRESS_QUEUE);
         let handle = WatchHandle { progress };
@@ -98,7 +100,7 @@ impl Client {
 }
 
 impl Watcher {
-    /// A handle to this watch.
+    /// Returns a handle to this watch.
     pub fn handle(&self) -> WatchHandle {
         self.handle.clone()
     }
@@ -107,11 +109,13 @@ impl Watcher {
         self.running.get_or_insert_with(|| RawWatcher::new(&self.client, self.request.clone()))
     }
 
-    /// The next response with events, progress or the watch's end (`canceled`); None after its end. A broken
-    /// connection is not an end: the watch goes on at the next revision. Dropping the future loses nothing.
+    /// Waits for the next response, which carries events, a progress notification or a cancellation. Returns `None`
+    /// after the watch has ended.
+    ///
+    /// If the connection fails, the watch resumes at the next revision. This method is cancel safe.
     ///
     /// # Errors
-    /// What the server refused for good, e.g. a missing token. The watch is over then.
+    /// Returns errors that cannot be retried, such as a missing auth token. An error ends the watch.
     pub async fn next(&mut self) -> Result<Option<WatchResponse>, Error> {
         self.running();
         let response = std::future::poll_fn(|cx| {
@@ -124,7 +128,7 @@ impl Watcher {
     }
 }
 
-/// Why a response ended its watch, None if it did not (clientv3 `WatchResponse.Err`).
+/// Returns the reason that a response ended its watch, or `None` if it did not (clientv3's `WatchResponse.Err`).
 pub fn watch_error(response: &WatchResponse) -> Option<String> {
     if response.compact_revision != 0 {
         return Some("etcdserver: mvcc: required revision has been compacted".to_string());

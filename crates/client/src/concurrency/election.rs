@@ -1,4 +1,5 @@
-//! An election: the session whose key under the name was created first leads, and the key's value is its proposal.
+//! Implements leader election. The session with the oldest key under the election's prefix is the leader, and the key
+//! holds its value.
 
 use super::{RecipeError, Session};
 use crate::{Client, Get, Watch, Watcher, watch_error};
@@ -8,7 +9,7 @@ use cetera_proto::etcdserverpb::RangeResponse;
 use cetera_proto::mvccpb::KeyValue;
 use cetera_proto::mvccpb::event::EventType;
 
-/// An election named by a prefix.
+/// A leader election, identified by a key prefix.
 pub struct Election<'s> {
     session: &'s Session,
     prefix: Bytes,
@@ -16,13 +17,14 @@ pub struct Election<'s> {
 }
 
 impl<'s> Election<'s> {
-    /// The election of this name, without a candidacy.
+    /// Creates a handle to the named election without entering it.
     pub fn new(session: &'s Session, name: impl AsRef<[u8]>) -> Election<'s> {
         let etcd = cetera_etcd::concurrency::Election::new(&session.etcd, name.as_ref());
         Election { session, prefix: [name.as_ref(), b"/"].concat().into(), etcd }
     }
 
-    /// Proposes `value` and waits until elected. If the future is dropped the candidacy is given up.
+    /// Enters the election with `value` and waits until this session is elected. Dropping the future withdraws the
+    /// candidacy.
     pub async fn campaign(&mut self, value: impl IntoBytes) -> Result<(), RecipeError> {
         if !self.key().is_empty() {
             return self.proclaim(value).await;
@@ -32,7 +34,7 @@ impl<'s> Election<'s> {
         Ok(())
     }
 
-    /// As leader, changes the proposal without another election.
+    /// Updates the leader's value without a new election. Fails if this session is not the leader.
     pub async fn proclaim(&mut self, value: impl IntoBytes) -> Result<(), RecipeError> {
         let leading = self.session.elections.lock().remove(&self.prefix).ok_or(RecipeError::NotLeader)?;
         let proclaimed = leading.proclaim(value.into_bytes()).await;
@@ -43,35 +45,35 @@ impl<'s> Election<'s> {
         Ok(())
     }
 
-    /// Gives leadership up.
+    /// Gives up leadership.
     pub async fn resign(&mut self) -> Result<(), RecipeError> {
         let leading = self.session.elections.lock().remove(&self.prefix);
         if let Some(leading) = leading {
             return Ok(leading.resign().await?);
         }
-        // Who gave up waiting is no candidate any more when this returns.
+        // Wait until any canceled campaign has withdrawn its candidacy.
         self.session.etcd.settled().await;
         Ok(())
     }
 
-    /// The key of the leader that this session is: else empty.
+    /// Returns this session's leader key, which is empty if the session is not the leader.
     pub fn key(&self) -> Bytes {
         self.session.elections.lock().get(&self.prefix).map(|leading| leading.key().clone()).unwrap_or_default()
     }
 
-    /// The current leader's key and proposal.
+    /// Returns the current leader's key and value.
     pub async fn leader(&self) -> Result<RangeResponse, RecipeError> {
         let found = self.session.client().get(Get::new(self.prefix.clone()).first_created()).await?;
         if found.kvs.is_empty() { Err(RecipeError::NoLeader) } else { Ok(found) }
     }
 
-    /// The proposals of the leaders to come, beginning with the current one.
+    /// Returns a stream of leader values, starting with the current one.
     pub fn observe(&self) -> Observer {
         Observer { client: self.session.client().clone(), prefix: self.prefix.clone(), watching: None }
     }
 }
 
-/// The stream of [`Election::observe`].
+/// A stream of leader values, returned by [`Election::observe`].
 pub struct Observer {
     client: Client,
     prefix: Bytes,
@@ -80,7 +82,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// The next proposal. Not every one is seen, but always the latest.
+    /// Waits for the next value. Intermediate values may be skipped, but the latest is always delivered.
     pub async fn next(&mut self) -> Result<RangeResponse, RecipeError> {
         loop {
             let Some((watcher, queue)) = &mut self.watching else {
@@ -117,7 +119,7 @@ impl Observer {
         }
     }
 
-    /// The first key under the prefix, and the revision at which it was seen.
+    /// Waits for a leader and returns its key with the revision at which it was observed.
     async fn wait_for_leader(&self) -> Result<(RangeResponse, i64), RecipeError> {
         let found = self.client.get(Get::new(self.prefix.clone()).first_created()).await?;
         let revision = found.header.as_ref().map_or(0, |h| h.revision);
@@ -139,7 +141,7 @@ impl Observer {
     }
 }
 
-/// The batch may go on to later revisions; the answer stands at the proposal's own.
+/// Builds a response at the value's own revision, because the watch batch may extend to later ones.
 fn one(header: Option<cetera_proto::etcdserverpb::ResponseHeader>, kv: KeyValue, revision: i64) -> RangeResponse {
     let header = header.map(|h| cetera_proto::etcdserverpb::ResponseHeader { revision, ..h });
     RangeResponse { header, kvs: vec![kv], ..Default::default() }

@@ -1,4 +1,4 @@
-//! A lock: the session whose key under the name was created first holds it.
+//! Implements a distributed mutex. The session with the oldest key under the lock's prefix holds the lock.
 
 use super::{RecipeError, Session};
 use crate::{Cmp, Compare};
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cetera_etcd::concurrency::Guard;
 use cetera_proto::etcdserverpb::ResponseHeader;
 
-/// A lock named by a prefix.
+/// A distributed mutex, identified by a key prefix.
 pub struct Mutex<'s> {
     session: &'s Session,
     prefix: Bytes,
@@ -28,13 +28,13 @@ impl Place {
 }
 
 impl<'s> Mutex<'s> {
-    /// The lock of this name, not yet asked for.
+    /// Creates a handle to the named mutex without acquiring it.
     pub fn new(session: &'s Session, name: impl AsRef<[u8]>) -> Mutex<'s> {
         let etcd = cetera_etcd::concurrency::Mutex::new(&session.etcd, name.as_ref());
         Mutex { session, prefix: Bytes::copy_from_slice(name.as_ref()), etcd, mine: None }
     }
 
-    /// Takes the lock, or waits for it. If the future is dropped this session leaves the queue.
+    /// Waits until the lock is acquired. Dropping the future removes this session from the wait queue.
     pub async fn lock(&mut self) -> Result<(), RecipeError> {
         if !self.has_session() {
             self.hold(self.etcd.lock().await?);
@@ -42,7 +42,7 @@ impl<'s> Mutex<'s> {
         Ok(())
     }
 
-    /// Takes the lock if nobody holds it.
+    /// Acquires the lock without waiting. Fails with [`RecipeError::Locked`] if another session holds it.
     pub async fn try_lock(&mut self) -> Result<(), RecipeError> {
         if !self.has_session() {
             self.hold(self.etcd.try_lock().await?);
@@ -50,7 +50,7 @@ impl<'s> Mutex<'s> {
         Ok(())
     }
 
-    /// True if the session holds the lock already: it does not wait for itself.
+    /// Returns true if the session already holds the lock, in which case it must not wait for itself.
     fn has_session(&mut self) -> bool {
         self.mine = self.session.locks.lock().get(&self.prefix).map(Place::of);
         self.mine.is_some()
@@ -61,10 +61,10 @@ impl<'s> Mutex<'s> {
         self.session.locks.lock().insert(self.prefix.clone(), guard);
     }
 
-    /// Gives the lock back.
+    /// Releases the lock.
     pub async fn unlock(&mut self) -> Result<(), RecipeError> {
         if self.mine.take().is_none() {
-            // Who gave up waiting is out of the queue when this returns.
+            // Wait until any canceled `lock` call has left the queue.
             self.session.etcd.settled().await;
             return Err(RecipeError::LockReleased);
         }
@@ -75,18 +75,18 @@ impl<'s> Mutex<'s> {
         }
     }
 
-    /// The key that stands for this session while it holds the lock: else empty.
+    /// Returns this session's lock key, which is empty if the lock is not held.
     pub fn key(&self) -> Bytes {
         self.mine.as_ref().map(|p| p.key.clone()).unwrap_or_default()
     }
 
-    /// A condition that holds while this session holds the lock.
+    /// Returns a transaction condition that is true while this session holds the lock.
     pub fn is_owner(&self) -> Option<Compare> {
         let place = self.mine.as_ref()?;
         Some(Compare::create_revision(place.key.clone(), Cmp::Equal, place.created))
     }
 
-    /// The header of the answer that gave the lock.
+    /// Returns the header of the response that granted the lock.
     pub fn header(&self) -> Option<&ResponseHeader> {
         self.mine.as_ref().map(|p| &p.header)
     }

@@ -1,4 +1,4 @@
-//! A lease kept alive in the background.
+//! Implements sessions, which keep a lease alive in the background.
 
 use crate::{Client, Error};
 use bytes::Bytes;
@@ -7,17 +7,18 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A lease that lives as long as this value and its connection do. Dropped without [`Session::close`], it is left
-/// to expire.
+/// A lease that is kept alive for as long as this value exists and can reach the cluster.
+///
+/// If the session is dropped without [`Session::close`], the lease is left to expire.
 pub struct Session {
     client: Client,
     pub(super) etcd: concurrency::Session,
-    /// What the session holds, by the prefix: it stays so when the value that asked for it is dropped.
+    /// The locks that the session holds, by prefix. They outlive the `Mutex` that acquired them.
     pub(super) locks: Held<Guard>,
     pub(super) elections: Held<Leadership>,
 }
 
-/// What a session holds of one kind.
+/// A session's locks or leaderships, by prefix.
 pub(super) struct Held<T>(Mutex<HashMap<Bytes, T>>);
 
 impl<T> Held<T> {
@@ -31,21 +32,21 @@ impl<T> Held<T> {
 }
 
 impl Session {
-    /// Time to live used by Go's `NewSession` when none is asked for.
+    /// The default TTL of Go's `NewSession`.
     pub const DEFAULT_TTL: Duration = concurrency::Session::DEFAULT_TTL;
 
-    /// Grants a lease of `ttl` (whole seconds) and keeps it alive.
+    /// Grants a lease with the given TTL, in whole seconds, and keeps it alive.
     pub async fn new(client: &Client, ttl: Duration) -> Result<Session, Error> {
         let etcd = concurrency::Session::with_ttl(&client.etcd, ttl).await.map_err(Error::from_etcd)?;
         Ok(Session { client: client.clone(), etcd, locks: Held::new(), elections: Held::new() })
     }
 
-    /// The lease that keys of this session are attached to.
+    /// Returns the ID of the session's lease.
     pub fn lease(&self) -> i64 {
         self.etcd.lease().id().get()
     }
 
-    /// The client.
+    /// Returns the session's client.
     pub fn client(&self) -> &Client {
         &self.client
     }
@@ -63,7 +64,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // What it holds is dropped behind this, and finds no session to give it back to.
+        // Orphan the session first, so that the guards dropped after it do not release their keys.
         self.etcd.clone().orphan();
     }
 }

@@ -1,21 +1,21 @@
-//! What a transaction takes as its operations.
+//! Defines the collections that a transaction accepts as operations.
 //!
-//! The first release took whatever gives values of [`Op`], also where only that says of which type they are, as in
-//! `and_then([])`. That stays, and arrays with operations of one kind are taken besides. The parameter of the trait tells the
-//! two apart where Rust could not know that no type is both. The compiler finds it; no program names it.
+//! The first release accepted any iterator of [`Op`], and calls such as `and_then([])` rely on that for type inference.
+//! Arrays of one request type are also accepted. The trait's type parameter keeps the two sets of impls from
+//! overlapping; the compiler infers it, so callers never name it.
 
 use super::{Delete, Get, Op, Put, Txn};
 
-/// Taken as by the first release.
+/// Selects the impl for iterators of [`Op`].
 #[derive(Debug)]
 pub enum OfAnyKind {}
-/// Taken besides.
+/// Selects the impls for arrays of one request type.
 #[derive(Debug)]
 pub enum OfOneKind {}
 
-/// Operations of a transaction.
+/// A collection of transaction operations.
 pub trait Operations<How> {
-    /// One after the other.
+    /// Returns the operations in order.
     fn operations(self) -> impl Iterator<Item = Op>;
 }
 
@@ -25,7 +25,7 @@ impl<T: IntoIterator<Item = Op>> Operations<OfAnyKind> for T {
     }
 }
 
-/// Arrays by their lengths: one of length 0 has no kind that could be found out.
+/// Implements the trait for each nonzero array length. An impl for length 0 would make `[]` ambiguous.
 macro_rules! of_one_kind {
     ($op:ident: $($len:literal)*) => {$(
         impl Operations<OfOneKind> for [$op; $len] {
