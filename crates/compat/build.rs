@@ -1,4 +1,4 @@
-//! Compiles the messages once more, with `Vec<u8>` where Cetera's own have `Bytes`: as programs make them in their tests.
+//! Generates the protobuf messages with `Vec<u8>` fields, as `etcd-client` has them. Cetera's own messages use `Bytes`.
 
 use std::error::Error;
 
@@ -15,7 +15,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut descriptors = protox::compile(FILES, ["proto"])?;
     let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
     for field in messages.flat_map(|message| &mut message.field) {
-        // The name in etcd's own files, of which the one in Rust is made: `peerURLs` becomes `peer_ur_ls`.
+        // Derive the Rust name from the name in etcd's proto files, so that `peerURLs` becomes `peer_ur_ls`.
         field.name = field.json_name.clone();
     }
     prost_build::Config::new().compile_fds(descriptors)?;

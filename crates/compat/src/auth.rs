@@ -1,4 +1,4 @@
-//! Calls on users and roles.
+//! Implements the authentication, user and role RPCs.
 
 mod permission;
 
@@ -16,24 +16,24 @@ use crate::pb::etcdserverpb::{
 };
 use crate::range::{Range, ranged};
 
-/// Manages users and roles.
+/// A client for managing users and roles.
 #[derive(Clone)]
 pub struct AuthClient {
     pub(crate) connection: Connection,
 }
 
 impl AuthClient {
-    /// From now on calls need a user.
+    /// Enables authentication.
     pub async fn auth_enable(&mut self) -> Result<AuthEnableResponse> {
         Ok(AuthEnableResponse(self.connection.write(MethodId::AuthEnable, AuthEnableRequest {}).await?))
     }
 
-    /// From now on calls need no user.
+    /// Disables authentication.
     pub async fn auth_disable(&mut self) -> Result<AuthDisableResponse> {
         Ok(AuthDisableResponse(self.connection.write(MethodId::AuthDisable, AuthDisableRequest {}).await?))
     }
 
-    /// Earns a token. This client goes on with the one it has.
+    /// Requests an auth token. The client continues to use its current token.
     pub async fn authenticate(&mut self, name: String, password: String) -> Result<AuthenticateResponse> {
         let request = AuthenticateRequest { name, password };
         Ok(AuthenticateResponse(self.connection.write(MethodId::Authenticate, request).await?))
@@ -51,18 +51,18 @@ impl AuthClient {
         Ok(RoleDeleteResponse(self.connection.write(MethodId::RoleDelete, request).await?))
     }
 
-    /// What a role permits.
+    /// Returns a role's permissions.
     pub async fn role_get(&mut self, name: impl Into<String>) -> Result<RoleGetResponse> {
         let request = AuthRoleGetRequest { role: name.into() };
         Ok(RoleGetResponse(self.connection.read(MethodId::RoleGet, request).await?))
     }
 
-    /// All roles.
+    /// Lists all roles.
     pub async fn role_list(&mut self) -> Result<RoleListResponse> {
         Ok(RoleListResponse(self.connection.read(MethodId::RoleList, AuthRoleListRequest {}).await?))
     }
 
-    /// Lets a role permit more.
+    /// Grants a permission to a role.
     pub async fn role_grant_permission(
         &mut self,
         name: impl Into<String>,
@@ -72,7 +72,7 @@ impl AuthClient {
         Ok(RoleGrantPermissionResponse(self.connection.write(MethodId::RoleGrantPermission, request).await?))
     }
 
-    /// Takes back what was granted for exactly these keys.
+    /// Revokes a role's permission for exactly this key or range.
     pub async fn role_revoke_permission(
         &mut self,
         name: impl Into<String>,
@@ -101,13 +101,13 @@ impl AuthClient {
         Ok(UserAddResponse(self.connection.write(MethodId::UserAdd, request).await?))
     }
 
-    /// A user's roles.
+    /// Returns a user's roles.
     pub async fn user_get(&mut self, name: impl Into<String>) -> Result<UserGetResponse> {
         let request = AuthUserGetRequest { name: name.into() };
         Ok(UserGetResponse(self.connection.read(MethodId::UserGet, request).await?))
     }
 
-    /// All users.
+    /// Lists all users.
     pub async fn user_list(&mut self) -> Result<UserListResponse> {
         Ok(UserListResponse(self.connection.read(MethodId::UserList, AuthUserListRequest {}).await?))
     }
@@ -118,7 +118,7 @@ impl AuthClient {
         Ok(UserDeleteResponse(self.connection.write(MethodId::UserDelete, request).await?))
     }
 
-    /// Gives a user another password.
+    /// Changes a user's password.
     pub async fn user_change_password(
         &mut self,
         name: impl Into<String>,
@@ -129,7 +129,7 @@ impl AuthClient {
         Ok(UserChangePasswordResponse(self.connection.write(MethodId::UserChangePassword, request).await?))
     }
 
-    /// Gives a user a role.
+    /// Grants a role to a user.
     pub async fn user_grant_role(
         &mut self,
         user: impl Into<String>,
@@ -139,7 +139,7 @@ impl AuthClient {
         Ok(UserGrantRoleResponse(self.connection.write(MethodId::UserGrantRole, request).await?))
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     pub async fn user_revoke_role(
         &mut self,
         user: impl Into<String>,
@@ -150,25 +150,25 @@ impl AuthClient {
     }
 }
 
-/// How to add a user.
+/// Options for [`AuthClient::user_add`].
 #[derive(Clone, Debug, Default)]
 pub struct UserAddOptions {
     no_password: bool,
 }
 
 impl UserAddOptions {
-    /// With a password.
+    /// Creates options for a user with a password.
     pub const fn new() -> UserAddOptions {
         UserAddOptions { no_password: false }
     }
-    /// Without one: the user shows a certificate.
+    /// Creates the user without a password, for client certificate authentication.
     pub const fn with_no_pwd(mut self) -> UserAddOptions {
         self.no_password = true;
         self
     }
 }
 
-/// For which keys a permission is taken back.
+/// Options for [`AuthClient::role_revoke_permission`].
 #[derive(Clone, Debug, Default)]
 pub struct RoleRevokePermissionOptions {
     range: Range,
@@ -176,77 +176,77 @@ pub struct RoleRevokePermissionOptions {
 ranged!(RoleRevokePermissionOptions, with_range_end);
 
 impl RoleRevokePermissionOptions {
-    /// One key.
+    /// Creates options that select a single key.
     pub const fn new() -> RoleRevokePermissionOptions {
         RoleRevokePermissionOptions { range: Range::One }
     }
 }
 
 answers! {
-    /// Calls need a user.
+    /// The response to [`AuthClient::auth_enable`].
     AuthEnableResponse(etcdserverpb::AuthEnableResponse);
-    /// Calls need no user.
+    /// The response to [`AuthClient::auth_disable`].
     AuthDisableResponse(etcdserverpb::AuthDisableResponse);
-    /// A token.
+    /// The response to [`AuthClient::authenticate`].
     AuthenticateResponse(etcdserverpb::AuthenticateResponse);
-    /// A role was added.
+    /// The response to [`AuthClient::role_add`].
     RoleAddResponse(etcdserverpb::AuthRoleAddResponse);
-    /// A role was deleted.
+    /// The response to [`AuthClient::role_delete`].
     RoleDeleteResponse(etcdserverpb::AuthRoleDeleteResponse);
-    /// What a role permits.
+    /// The response to [`AuthClient::role_get`].
     RoleGetResponse(etcdserverpb::AuthRoleGetResponse);
-    /// All roles.
+    /// The response to [`AuthClient::role_list`].
     RoleListResponse(etcdserverpb::AuthRoleListResponse);
-    /// A role permits more.
+    /// The response to [`AuthClient::role_grant_permission`].
     RoleGrantPermissionResponse(etcdserverpb::AuthRoleGrantPermissionResponse);
-    /// A role permits less.
+    /// The response to [`AuthClient::role_revoke_permission`].
     RoleRevokePermissionResponse(etcdserverpb::AuthRoleRevokePermissionResponse);
-    /// A user was added.
+    /// The response to [`AuthClient::user_add`].
     UserAddResponse(etcdserverpb::AuthUserAddResponse);
-    /// A user's roles.
+    /// The response to [`AuthClient::user_get`].
     UserGetResponse(etcdserverpb::AuthUserGetResponse);
-    /// All users.
+    /// The response to [`AuthClient::user_list`].
     UserListResponse(etcdserverpb::AuthUserListResponse);
-    /// A user was deleted.
+    /// The response to [`AuthClient::user_delete`].
     UserDeleteResponse(etcdserverpb::AuthUserDeleteResponse);
-    /// A user has another password.
+    /// The response to [`AuthClient::user_change_password`].
     UserChangePasswordResponse(etcdserverpb::AuthUserChangePasswordResponse);
-    /// A user has another role.
+    /// The response to [`AuthClient::user_grant_role`].
     UserGrantRoleResponse(etcdserverpb::AuthUserGrantRoleResponse);
-    /// A user has a role less.
+    /// The response to [`AuthClient::user_revoke_role`].
     UserRevokeRoleResponse(etcdserverpb::AuthUserRevokeRoleResponse);
 }
 
 impl AuthenticateResponse {
-    /// The token.
+    /// Returns the auth token.
     pub fn token(&self) -> &str {
         &self.0.token
     }
 }
 
 impl RoleGetResponse {
-    /// What it permits.
+    /// Returns the role's permissions.
     pub fn permissions(&self) -> Vec<Permission> {
         self.0.perm.iter().cloned().map(Permission::from).collect()
     }
 }
 
 impl RoleListResponse {
-    /// Their names.
+    /// Returns the role names.
     pub fn roles(&self) -> &[String] {
         &self.0.roles
     }
 }
 
 impl UserGetResponse {
-    /// The names of the roles.
+    /// Returns the names of the user's roles.
     pub fn roles(&self) -> &[String] {
         &self.0.roles
     }
 }
 
 impl UserListResponse {
-    /// Their names.
+    /// Returns the usernames.
     pub fn users(&self) -> &[String] {
         &self.0.users
     }

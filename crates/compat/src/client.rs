@@ -1,4 +1,4 @@
-//! The client, with the calls of all its parts.
+//! Defines [`Client`], which combines the per-service clients.
 
 use crate::connection::Connection;
 use crate::{
@@ -16,17 +16,18 @@ use crate::{
     UserListResponse, UserRevokeRoleResponse, WatchClient, WatchOptions, WatchStream,
 };
 
-/// A handle to a cluster. Clones share its connections, and are cheap.
+/// A handle to an etcd cluster. Clones are cheap and share connections.
 #[derive(Clone)]
 pub struct Client {
     connection: Connection,
 }
 
 impl Client {
-    /// A client for these endpoints. It connects when first used; with a password it logs in now.
+    /// Creates a client for the given endpoints. If `options` has credentials, the client logs in immediately;
+    /// otherwise it connects on first use.
     ///
     /// # Errors
-    /// An endpoint that cannot be an address, a certificate that cannot be read, a password that is wrong.
+    /// Fails if an endpoint or certificate is invalid, or if the login fails.
     pub async fn connect<E: AsRef<str>, S: AsRef<[E]>>(
         endpoints: S,
         options: Option<ConnectOptions>,
@@ -35,28 +36,28 @@ impl Client {
         Ok(Client { connection: Connection::new(&endpoints, options.unwrap_or_default()).await? })
     }
 
-    /// Connects to one more endpoint, for all clones.
+    /// Adds an endpoint to this client and all its clones.
     pub async fn add_endpoint<E: AsRef<str>>(&self, endpoint: E) -> Result<()> {
         self.connection.add_endpoint(endpoint.as_ref())
     }
 
-    /// Connects to one endpoint less, for all clones.
+    /// Removes an endpoint from this client and all its clones.
     pub async fn remove_endpoint<E: AsRef<str>>(&self, endpoint: E) -> Result<()> {
         self.connection.remove_endpoint(endpoint.as_ref())
     }
 
-    /// Logs in again, if there is a password. Not needed: tokens are renewed when servers ask for it.
+    /// Logs in again if the client has credentials. This is unnecessary, because tokens are refreshed automatically.
     pub async fn refresh_token(&self) -> Result<()> {
         self.connection.refresh_token().await
     }
 
-    /// Goes on as another user, or as none, for all clones. If the password is wrong, nothing has changed.
+    /// Replaces or clears the credentials of this client and all its clones. If the login fails, nothing changes.
     pub async fn update_user(&mut self, user: Option<(String, String)>) -> Result<()> {
         self.connection.update_user(user).await
     }
 }
 
-/// Makes the parts of the client, each with the calls that the client has too.
+/// Defines an accessor for each per-service client, and methods on `Client` that forward to it.
 macro_rules! parts {
     ($($(#[$doc:meta])* $part:ident $client:ident {
         $($(#[$call_doc:meta])* $name:ident = $call:ident($($arg:ident: $kind:ty),*) -> $answer:ty;)*
@@ -77,63 +78,63 @@ macro_rules! parts {
 }
 
 parts! {
-    /// Calls on keys.
+    /// Returns a client for key-value operations.
     kv_client KvClient {
         /// Writes a key.
         put = put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, options: Option<PutOptions>) -> PutResponse;
-        /// Reads a key, or many.
+        /// Reads a key or a range of keys.
         get = get(key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> GetResponse;
-        /// Deletes a key, or many.
+        /// Deletes a key or a range of keys.
         delete = delete(key: impl Into<Vec<u8>>, options: Option<DeleteOptions>) -> DeleteResponse;
-        /// Forgets history below `revision`.
+        /// Discards history before `revision`.
         compact = compact(revision: i64, options: Option<CompactionOptions>) -> CompactionResponse;
-        /// Carries out several operations at once, if conditions hold.
+        /// Runs a transaction.
         txn = txn(txn: Txn) -> TxnResponse;
     }
-    /// Calls on changes.
+    /// Returns a client for watches.
     watch_client WatchClient {
-        /// Watches a key, or many: see [`WatchClient::watch`].
+        /// Watches a key or a range of keys. See [`WatchClient::watch`].
         watch = watch(key: impl Into<Vec<u8>>, options: Option<WatchOptions>) -> WatchStream;
     }
-    /// Calls on leases.
+    /// Returns a client for leases.
     lease_client LeaseClient {
-        /// A new lease of so many seconds.
+        /// Grants a lease with a TTL of `ttl` seconds.
         lease_grant = grant(ttl: i64, options: Option<LeaseGrantOptions>) -> LeaseGrantResponse;
-        /// Ends a lease now, which deletes its keys.
+        /// Revokes a lease and deletes its keys.
         lease_revoke = revoke(id: i64) -> LeaseRevokeResponse;
-        /// Renews a lease once, and returns the means to do so again: see [`LeaseClient::keep_alive`].
+        /// Renews a lease once and returns handles for further renewals. See [`LeaseClient::keep_alive`].
         lease_keep_alive = keep_alive(id: i64) -> (LeaseKeeper, LeaseKeepAliveStream);
-        /// How much time a lease has left.
+        /// Returns a lease's remaining TTL.
         lease_time_to_live =
             time_to_live(id: i64, options: Option<LeaseTimeToLiveOptions>) -> LeaseTimeToLiveResponse;
-        /// All leases.
+        /// Lists all leases.
         leases = leases() -> LeaseLeasesResponse;
     }
-    /// Calls on locks.
+    /// Returns a client for locks.
     lock_client LockClient {
-        /// Waits for a lock: see [`LockClient::lock`].
+        /// Acquires a lock. See [`LockClient::lock`].
         lock = lock(name: impl Into<Vec<u8>>, options: Option<LockOptions>) -> LockResponse;
-        /// Releases the lock with this key.
+        /// Releases the lock identified by `key`.
         unlock = unlock(key: impl Into<Vec<u8>>) -> UnlockResponse;
     }
-    /// Calls on users and roles.
+    /// Returns a client for managing users and roles.
     auth_client AuthClient {
-        /// From now on calls need a user.
+        /// Enables authentication.
         auth_enable = auth_enable() -> AuthEnableResponse;
-        /// From now on calls need no user.
+        /// Disables authentication.
         auth_disable = auth_disable() -> AuthDisableResponse;
         /// Adds a role.
         role_add = role_add(name: impl Into<String>) -> RoleAddResponse;
         /// Deletes a role.
         role_delete = role_delete(name: impl Into<String>) -> RoleDeleteResponse;
-        /// What a role permits.
+        /// Returns a role's permissions.
         role_get = role_get(name: impl Into<String>) -> RoleGetResponse;
-        /// All roles.
+        /// Lists all roles.
         role_list = role_list() -> RoleListResponse;
-        /// Lets a role permit more.
+        /// Grants a permission to a role.
         role_grant_permission =
             role_grant_permission(name: impl Into<String>, permission: Permission) -> RoleGrantPermissionResponse;
-        /// Takes back what was granted for exactly these keys.
+        /// Revokes a role's permission for exactly this key or range.
         role_revoke_permission = role_revoke_permission(
             name: impl Into<String>,
             key: impl Into<Vec<u8>>,
@@ -145,65 +146,65 @@ parts! {
             password: impl Into<String>,
             options: Option<UserAddOptions>
         ) -> UserAddResponse;
-        /// A user's roles.
+        /// Returns a user's roles.
         user_get = user_get(name: impl Into<String>) -> UserGetResponse;
-        /// All users.
+        /// Lists all users.
         user_list = user_list() -> UserListResponse;
         /// Deletes a user.
         user_delete = user_delete(name: impl Into<String>) -> UserDeleteResponse;
-        /// Gives a user another password.
+        /// Changes a user's password.
         user_change_password =
             user_change_password(name: impl Into<String>, password: impl Into<String>) -> UserChangePasswordResponse;
-        /// Gives a user a role.
+        /// Grants a role to a user.
         user_grant_role = user_grant_role(user: impl Into<String>, role: impl Into<String>) -> UserGrantRoleResponse;
-        /// Takes a role from a user.
+        /// Revokes a role from a user.
         user_revoke_role = user_revoke_role(user: impl Into<String>, role: impl Into<String>) -> UserRevokeRoleResponse;
     }
-    /// Calls on a member and its store.
+    /// Returns a client for maintenance operations.
     maintenance_client MaintenanceClient {
-        /// Lists alarms, raises one, or disarms one.
+        /// Lists, activates or deactivates alarms.
         alarm = alarm(action: AlarmAction, alarm: AlarmType, options: Option<AlarmOptions>) -> AlarmResponse;
-        /// How a member is.
+        /// Returns a member's status.
         status = status() -> StatusResponse;
-        /// Gives free space in a member's store back to the disk.
+        /// Releases a member's unused storage to the file system.
         defragment = defragment() -> DefragmentResponse;
-        /// The hash of a member's whole store.
+        /// Returns a hash of a member's entire store.
         hash = hash() -> HashResponse;
-        /// The hash of a member's keys up to a revision; 0 means now.
+        /// Returns a hash of a member's keys up to `revision`, or up to the current revision if it is 0.
         hash_kv = hash_kv(revision: i64) -> HashKvResponse;
-        /// A member's whole store, in pieces.
+        /// Streams a snapshot of a member's store.
         snapshot = snapshot() -> SnapshotStreaming;
-        /// Makes another member the leader. Only the leader can do that.
+        /// Transfers leadership to the given member. The request must be sent to the current leader.
         move_leader = move_leader(target_id: u64) -> MoveLeaderResponse;
     }
-    /// Calls on the members of the cluster.
+    /// Returns a client for managing cluster membership.
     cluster_client ClusterClient {
         /// Removes a member.
         member_remove = member_remove(id: u64) -> MemberRemoveResponse;
-        /// Gives a member other URLs.
+        /// Updates a member's peer URLs.
         member_update = member_update(id: u64, urls: impl Into<Vec<String>>) -> MemberUpdateResponse;
-        /// Lets a learner vote.
+        /// Promotes a learner to a voting member.
         member_promote = member_promote(id: u64) -> MemberPromoteResponse;
-        /// All members.
+        /// Lists all members.
         member_list = member_list() -> MemberListResponse;
     }
-    /// Calls on elections.
+    /// Returns a client for elections.
     election_client ElectionClient {
-        /// Waits until this candidate leads: see [`ElectionClient::campaign`].
+        /// Waits until this candidate is elected. See [`ElectionClient::campaign`].
         campaign = campaign(name: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64) -> CampaignResponse;
-        /// Changes what the leader says.
+        /// Updates the leader's value without a new election.
         proclaim = proclaim(value: impl Into<Vec<u8>>, options: Option<ProclaimOptions>) -> ProclaimResponse;
-        /// Who leads now, and what it says.
+        /// Returns the current leader's key and value.
         leader = leader(name: impl Into<Vec<u8>>) -> LeaderResponse;
-        /// Tells who leads, now and whenever that changes: see [`ElectionClient::observe`].
+        /// Streams the current leader and later changes. See [`ElectionClient::observe`].
         observe = observe(name: impl Into<Vec<u8>>) -> ObserveStream;
-        /// Leads no more.
+        /// Gives up leadership.
         resign = resign(options: Option<ResignOptions>) -> ResignResponse;
     }
 }
 
 impl Client {
-    /// Adds a member that other members will reach at these URLs. Without a scheme, they are `http://`.
+    /// Adds a member with the given peer URLs. URLs without a scheme default to `http://`.
     pub async fn member_add<E: AsRef<str>, S: AsRef<[E]>>(
         &mut self,
         urls: S,

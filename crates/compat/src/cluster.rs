@@ -1,4 +1,4 @@
-//! Calls on the members of a cluster.
+//! Implements the cluster membership RPCs.
 
 use crate::Result;
 use crate::connection::{Connection, MethodId};
@@ -7,14 +7,14 @@ use crate::pb::etcdserverpb::{
     self, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
 
-/// Lists, adds and removes members.
+/// A client for managing cluster membership.
 #[derive(Clone)]
 pub struct ClusterClient {
     pub(crate) connection: Connection,
 }
 
 impl ClusterClient {
-    /// Adds a member that other members will reach at these URLs.
+    /// Adds a member with the given peer URLs.
     pub async fn member_add(
         &mut self,
         urls: impl Into<Vec<String>>,
@@ -29,36 +29,36 @@ impl ClusterClient {
         Ok(MemberRemoveResponse(self.connection.write(MethodId::MemberRemove, MemberRemoveRequest { id }).await?))
     }
 
-    /// Gives a member other URLs.
+    /// Updates a member's peer URLs.
     pub async fn member_update(&mut self, id: u64, urls: impl Into<Vec<String>>) -> Result<MemberUpdateResponse> {
         let request = MemberUpdateRequest { id, peer_ur_ls: urls.into() };
         Ok(MemberUpdateResponse(self.connection.write(MethodId::MemberUpdate, request).await?))
     }
 
-    /// All members.
+    /// Lists all members.
     pub async fn member_list(&mut self) -> Result<MemberListResponse> {
         let request = MemberListRequest { linearizable: false };
         Ok(MemberListResponse(self.connection.read(MethodId::MemberList, request).await?))
     }
 
-    /// Lets a learner vote.
+    /// Promotes a learner to a voting member.
     pub async fn member_promote(&mut self, id: u64) -> Result<MemberPromoteResponse> {
         Ok(MemberPromoteResponse(self.connection.write(MethodId::MemberPromote, MemberPromoteRequest { id }).await?))
     }
 }
 
-/// How to add a member.
+/// Options for [`ClusterClient::member_add`].
 #[derive(Clone, Debug, Default)]
 pub struct MemberAddOptions {
     is_learner: bool,
 }
 
 impl MemberAddOptions {
-    /// It votes.
+    /// Creates options for a voting member.
     pub const fn new() -> MemberAddOptions {
         MemberAddOptions { is_learner: false }
     }
-    /// It learns, and does not vote yet.
+    /// Adds the member as a non-voting learner.
     pub const fn with_is_learner(mut self) -> MemberAddOptions {
         self.is_learner = true;
         self
@@ -66,15 +66,15 @@ impl MemberAddOptions {
 }
 
 answers! {
-    /// A member was added.
+    /// The response to [`ClusterClient::member_add`].
     MemberAddResponse(etcdserverpb::MemberAddResponse);
-    /// A member was removed.
+    /// The response to [`ClusterClient::member_remove`].
     MemberRemoveResponse(etcdserverpb::MemberRemoveResponse);
-    /// A member has other URLs.
+    /// The response to [`ClusterClient::member_update`].
     MemberUpdateResponse(etcdserverpb::MemberUpdateResponse);
-    /// All members.
+    /// The response to [`ClusterClient::member_list`].
     MemberListResponse(etcdserverpb::MemberListResponse);
-    /// A learner votes now.
+    /// The response to [`ClusterClient::member_promote`].
     MemberPromoteResponse(etcdserverpb::MemberPromoteResponse);
 }
 around! {
@@ -83,11 +83,11 @@ around! {
 }
 
 impl MemberAddResponse {
-    /// The new member.
+    /// Returns the new member.
     pub fn member(&self) -> Option<&Member> {
         self.0.member.as_ref().map(Member::one)
     }
-    /// All members, the new one included.
+    /// Returns all members, including the new one.
     pub fn member_list(&self) -> &[Member] {
         Member::all(&self.0.members)
     }
@@ -96,7 +96,7 @@ impl MemberAddResponse {
 macro_rules! members {
     ($($answer:ident),*) => {$(
         impl $answer {
-            /// All members, as they are now.
+            /// Returns the current members.
             pub fn members(&self) -> &[Member] {
                 Member::all(&self.0.members)
             }
@@ -106,23 +106,23 @@ macro_rules! members {
 members!(MemberRemoveResponse, MemberUpdateResponse, MemberListResponse, MemberPromoteResponse);
 
 impl Member {
-    /// Its id.
+    /// Returns the member ID.
     pub const fn id(&self) -> u64 {
         self.0.id
     }
-    /// Its name; empty until it has started.
+    /// Returns the member's name, which is empty until the member has started.
     pub fn name(&self) -> &str {
         &self.0.name
     }
-    /// Where other members reach it.
+    /// Returns the member's peer URLs.
     pub fn peer_urls(&self) -> &[String] {
         &self.0.peer_ur_ls
     }
-    /// Where clients reach it; empty until it has started.
+    /// Returns the member's client URLs, which are empty until the member has started.
     pub fn client_urls(&self) -> &[String] {
         &self.0.client_ur_ls
     }
-    /// It learns, and does not vote yet.
+    /// Returns true if the member is a non-voting learner.
     pub const fn is_learner(&self) -> bool {
         self.0.is_learner
     }

@@ -1,4 +1,4 @@
-//! The client beneath, which all parts of a [`Client`](crate::Client) and its clones share.
+//! Wraps the `cetera_etcd` client that a [`Client`](crate::Client), its clones and its per-service clients share.
 
 use crate::ConnectOptions;
 use crate::error::{Error, Result, TransportError};
@@ -14,13 +14,13 @@ pub(crate) use cetera_etcd::raw::proto::services::MethodId;
 
 type User = Option<(String, String)>;
 
-/// The way to the servers.
+/// A shared handle to the cluster, with per-handle message size limits.
 #[derive(Clone)]
 pub(crate) struct Connection {
     shared: Arc<Shared>,
-    /// Bytes of the largest request, if the program gives a limit.
+    /// The maximum request size in bytes, if any.
     pub(crate) max_request: Option<usize>,
-    /// Bytes of the largest answer, if the program gives a limit.
+    /// The maximum response size in bytes, if any.
     pub(crate) max_answer: Option<usize>,
 }
 
@@ -29,16 +29,16 @@ struct Shared {
     now: RwLock<Now>,
 }
 
-/// What can be changed while calls are under way.
+/// The state that can change while requests are in flight.
 struct Now {
     etcd: cetera_etcd::Client,
-    /// What `etcd` connects to, but for the last one removed.
+    /// The endpoints of `etcd`. If this list becomes empty, `etcd` keeps the last endpoint but is not used.
     endpoints: Vec<String>,
     user: User,
 }
 
 impl Connection {
-    /// Logs in, if there is a password; else nothing is sent yet.
+    /// Creates a connection. Sends nothing unless there are credentials to log in with.
     pub(crate) async fn new(endpoints: &[&str], options: ConnectOptions) -> Result<Connection> {
         if endpoints.is_empty() {
             return Err(Error::InvalidArgs("empty endpoints".to_string()));
@@ -58,10 +58,10 @@ impl Connection {
         change(&mut self.shared.now.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The client beneath.
+    /// Returns the underlying client.
     pub(crate) fn etcd(&self) -> Result<cetera_etcd::Client> {
         let etcd = self.read_now(|now| (!now.endpoints.is_empty()).then(|| now.etcd.clone()));
-        Ok(etcd.ok_or_else(|| tonic::Status::unavailable("every endpoint was removed"))?)
+        Ok(etcd.ok_or_else(|| tonic::Status::unavailable("no endpoints left; add one with `add_endpoint`"))?)
     }
 
     pub(crate) fn add_endpoint(&self, endpoint: &str) -> Result<()> {
@@ -81,13 +81,13 @@ impl Connection {
         })
     }
 
-    /// Logs in again. Streams that are under way go on as they began.
+    /// Logs in again. Open streams are not affected.
     pub(crate) async fn refresh_token(&self) -> Result<()> {
         let user = self.read_now(|now| now.user.clone());
         self.update_user(user).await
     }
 
-    /// Logs in as somebody else, for all clones. If that fails, nothing has changed.
+    /// Switches all clones to another user. If the login fails, nothing changes.
     pub(crate) async fn update_user(&self, user: User) -> Result<()> {
         let endpoints = self.etcd()?.endpoints();
         let etcd = log_in(&endpoints, &self.shared.options, user.clone()).await?;
@@ -97,12 +97,12 @@ impl Connection {
         })
     }
 
-    /// Sends a request that may be repeated, for it changes nothing.
+    /// Sends a request that is safe to retry.
     pub(crate) async fn read<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S> {
         self.call(method, RetryPolicy::Yes, request).await
     }
 
-    /// Sends a request that takes effect once at most.
+    /// Sends a request that must take effect at most once.
     pub(crate) async fn write<Q: Message, S: Message + Default>(&self, method: MethodId, request: Q) -> Result<S> {
         self.call(method, RetryPolicy::No, request).await
     }
@@ -119,7 +119,7 @@ impl Connection {
         Ok(answer)
     }
 
-    /// Sends a request that is answered by a stream, and waits for its first answer.
+    /// Starts a server-streaming RPC and waits for its first response.
     pub(crate) async fn ask<Q, S>(&self, method: MethodId, request: Q) -> Result<Answers<Q, S>>
     where
         Q: Message,
@@ -146,7 +146,7 @@ impl Connection {
         .await
     }
 
-    /// Ends a wait when the time is up that the program gives to calls.
+    /// Applies the configured request timeout to a future.
     pub(crate) async fn in_time<T>(&self, wait: impl Future<Output = Result<T>>) -> Result<T> {
         let Some(timeout) = self.shared.options.timeout else { return wait.await };
         let late = |_| tonic::Status::deadline_exceeded("context deadline exceeded");
@@ -168,10 +168,10 @@ impl Now {
     }
 }
 
-/// Makes the client beneath, and finds out whether the password is good.
+/// Builds the underlying client and verifies the credentials, if any.
 async fn log_in(endpoints: &[String], options: &ConnectOptions, user: User) -> Result<cetera_etcd::Client> {
     let mut builder = cetera_etcd::Client::builder(endpoints).max_send_bytes(usize::MAX);
-    // What is wrong with an endpoint is told apart from what is wrong with TLS.
+    // Build without TLS first, to distinguish endpoint errors from TLS errors.
     builder.clone().build()?;
     if let Some(tls) = options.tls.clone() {
         builder = builder.tls(tls.into_tls());
@@ -196,7 +196,7 @@ async fn log_in(endpoints: &[String], options: &ConnectOptions, user: User) -> R
     Ok(if options.require_leader { etcd.require_leader() } else { etcd })
 }
 
-/// An endpoint with its scheme, so that one is known again however it is written.
+/// Normalizes an endpoint to a URL with a scheme, so that different spellings compare equal.
 fn address(endpoint: &str, options: &ConnectOptions) -> Result<String> {
     let has_tls = options.tls.is_some();
     if has_tls && endpoint.starts_with("http://") {
@@ -212,7 +212,7 @@ fn address(endpoint: &str, options: &ConnectOptions) -> Result<String> {
     Ok(address)
 }
 
-/// What is wrong with a message that is larger than a program allows.
+/// Checks a message against a size limit.
 fn within(limit: Option<usize>, message: &impl Message) -> Result<(), String> {
     let Some(limit) = limit else { return Ok(()) };
     let bytes = message.encoded_len();
@@ -220,15 +220,15 @@ fn within(limit: Option<usize>, message: &impl Message) -> Result<(), String> {
     if bytes <= limit { Ok(()) } else { Err(text()) }
 }
 
-/// The answers of a call that streams.
+/// The responses of a server-streaming RPC.
 pub(crate) struct Answers<Q, S> {
-    /// Received already.
+    /// The first response, which has already been received.
     first: Option<S>,
     stream: RawStream<Q, S>,
 }
 
 impl<Q: Message, S: Message + Default> Answers<Q, S> {
-    /// The next answer; None at the end. Dropping the future loses nothing.
+    /// Returns the next response, or `None` at the end of the stream. This method is cancel safe.
     pub(crate) async fn message(&mut self) -> Result<Option<S>> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),

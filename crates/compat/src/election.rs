@@ -1,4 +1,4 @@
-//! Calls on elections. The server keeps them; one that cannot is done without.
+//! Implements the election RPCs, with a client-side fallback for servers that lack the Election service.
 
 use crate::connection::{Answers, Connection, MethodId};
 use crate::message::{Around, answers, around};
@@ -11,14 +11,14 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Elects leaders.
+/// A client for leader elections.
 #[derive(Clone)]
 pub struct ElectionClient {
     pub(crate) connection: Connection,
 }
 
 impl ElectionClient {
-    /// Waits until this candidate leads. It leads until it resigns or its lease ends.
+    /// Waits until this candidate is elected. It remains the leader until it resigns or its lease ends.
     pub async fn campaign(
         &mut self,
         name: impl Into<Vec<u8>>,
@@ -30,7 +30,7 @@ impl ElectionClient {
         Ok(CampaignResponse(or(self.connection.write(MethodId::Campaign, request), here).await?))
     }
 
-    /// Changes what the leader says.
+    /// Updates the leader's value without a new election.
     pub async fn proclaim(
         &mut self,
         value: impl Into<Vec<u8>>,
@@ -42,14 +42,14 @@ impl ElectionClient {
         Ok(ProclaimResponse(or(self.connection.write(MethodId::Proclaim, request), here).await?))
     }
 
-    /// Who leads now, and what it says. An error if nobody does.
+    /// Returns the current leader's key and value. Fails if there is no leader.
     pub async fn leader(&mut self, name: impl Into<Vec<u8>>) -> Result<LeaderResponse> {
         let request = LeaderRequest { name: name.into() };
         let here = service::leader(&self.connection, request.clone());
         Ok(LeaderResponse(or(self.connection.read(MethodId::Leader, request), here).await?))
     }
 
-    /// Tells who leads and what it says, now and whenever that changes. Waits until somebody leads.
+    /// Waits until there is a leader, then streams its key and value and later changes.
     pub async fn observe(&mut self, name: impl Into<Vec<u8>>) -> Result<ObserveStream> {
         let request = LeaderRequest { name: name.into() };
         let answers = self.connection.ask(MethodId::Observe, request.clone()).await;
@@ -59,7 +59,7 @@ impl ElectionClient {
         Ok(ObserveStream(Source::Server(Box::new(answers?))))
     }
 
-    /// Leads no more.
+    /// Gives up leadership.
     pub async fn resign(&mut self, options: Option<ResignOptions>) -> Result<ResignResponse> {
         let request = ResignRequest { leader: options.unwrap_or_default().leader.map(|leader| leader.0) };
         let here = service::resign(&self.connection, request.clone());
@@ -76,11 +76,11 @@ macro_rules! of_leader {
         }
 
         impl $options {
-            /// Nobody yet.
+            /// Creates options without a leader key.
             pub const fn new() -> $options {
                 $options { leader: None }
             }
-            /// This leader, as [`CampaignResponse::leader`] told it.
+            /// Sets the leader key, as returned by [`CampaignResponse::leader`].
             pub fn with_leader(mut self, leader: LeaderKey) -> $options {
                 self.leader = Some(leader);
                 self
@@ -89,123 +89,123 @@ macro_rules! of_leader {
     )*};
 }
 of_leader! {
-    /// Who proclaims.
+    /// Options for [`ElectionClient::proclaim`].
     ProclaimOptions;
-    /// Who resigns.
+    /// Options for [`ElectionClient::resign`].
     ResignOptions;
 }
 
 answers! {
-    /// This candidate leads.
+    /// The response to [`ElectionClient::campaign`].
     CampaignResponse(v3electionpb::CampaignResponse);
-    /// The leader says something else.
+    /// The response to [`ElectionClient::proclaim`].
     ProclaimResponse(v3electionpb::ProclaimResponse);
-    /// Who leads.
+    /// The response to [`ElectionClient::leader`].
     LeaderResponse(v3electionpb::LeaderResponse);
-    /// This candidate leads no more.
+    /// The response to [`ElectionClient::resign`].
     ResignResponse(v3electionpb::ResignResponse);
 }
 around! {
-    /// What proves that a candidate leads.
+    /// A candidate's proof of leadership.
     LeaderKey(v3electionpb::LeaderKey);
 }
 
 impl CampaignResponse {
-    /// What proves that it leads.
+    /// Returns the leader key.
     pub fn leader(&self) -> Option<&LeaderKey> {
         self.0.leader.as_ref().map(LeaderKey::one)
     }
-    /// Takes it out; none is left.
+    /// Takes the leader key out of the response, leaving `None`.
     pub fn take_leader(&mut self) -> Option<LeaderKey> {
         self.0.leader.take().map(LeaderKey)
     }
 }
 
 impl LeaderResponse {
-    /// The leader's key, and what it says.
+    /// Returns the leader's key and value.
     pub fn kv(&self) -> Option<&KeyValue> {
         self.0.kv.as_ref().map(KeyValue::one)
     }
-    /// Takes it out; none is left.
+    /// Takes the key-value pair out of the response, leaving `None`.
     pub fn take_kv(&mut self) -> Option<KeyValue> {
         self.0.kv.take().map(KeyValue)
     }
 }
 
 impl LeaderKey {
-    /// Nothing yet.
+    /// Creates an empty leader key.
     pub const fn new() -> LeaderKey {
         LeaderKey(v3electionpb::LeaderKey { name: Vec::new(), key: Vec::new(), rev: 0, lease: 0 })
     }
-    /// Of this election.
+    /// Sets the election name.
     pub fn with_name(mut self, name: impl Into<Vec<u8>>) -> LeaderKey {
         self.0.name = name.into();
         self
     }
-    /// With this key.
+    /// Sets the key.
     pub fn with_key(mut self, key: impl Into<Vec<u8>>) -> LeaderKey {
         self.0.key = key.into();
         self
     }
-    /// Created at this revision.
+    /// Sets the key's creation revision.
     pub const fn with_rev(mut self, revision: i64) -> LeaderKey {
         self.0.rev = revision;
         self
     }
-    /// With this lease.
+    /// Sets the lease ID.
     pub const fn with_lease(mut self, lease: i64) -> LeaderKey {
         self.0.lease = lease;
         self
     }
-    /// The election.
+    /// Returns the election name.
     pub fn name(&self) -> &[u8] {
         &self.0.name
     }
-    /// The election, as text.
+    /// Returns the election name as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn name_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.name)?)
     }
-    /// The election, as text, unchecked.
+    /// Returns the election name as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The election name must be valid UTF-8.
     pub unsafe fn name_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.name) }
     }
-    /// The key that is there as long as the candidate leads.
+    /// Returns the key that exists while the candidate is the leader.
     pub fn key(&self) -> &[u8] {
         &self.0.key
     }
-    /// The key, as text.
+    /// Returns the key as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn key_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.key)?)
     }
-    /// The key, as text, unchecked.
+    /// Returns the key as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The key must be valid UTF-8.
     pub unsafe fn key_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.key) }
     }
-    /// The revision at which the key was created.
+    /// Returns the revision at which the key was created.
     pub const fn rev(&self) -> i64 {
         self.0.rev
     }
-    /// The candidate's lease.
+    /// Returns the candidate's lease ID.
     pub const fn lease(&self) -> i64 {
         self.0.lease
     }
 }
 
-/// Tells who leads.
+/// A stream of leader changes, returned by [`ElectionClient::observe`].
 #[derive(Debug)]
 pub struct ObserveStream(Source);
 
@@ -216,7 +216,7 @@ enum Source {
 }
 
 impl ObserveStream {
-    /// What changed next; None at the end.
+    /// Returns the next change, or `None` at the end of the stream.
     pub async fn message(&mut self) -> Result<Option<LeaderResponse>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await.transpose()
     }

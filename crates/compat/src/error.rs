@@ -1,45 +1,45 @@
-//! Why a call failed.
+//! Defines the error types.
 
 use cetera_etcd::raw;
 use std::fmt;
 use std::sync::Arc;
 
-/// What calls return.
+/// The result type of this crate's methods.
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why a call failed. Nearly always [`Error::GRpcStatus`]: also when no server could be reached.
+/// An error from the client. Most failures, including unreachable servers, are [`Error::GRpcStatus`].
 #[derive(Debug)]
 pub enum Error {
-    /// Refused before anything was sent.
+    /// The client rejected the arguments before sending anything.
     InvalidArgs(String),
-    /// An endpoint that is no address.
+    /// An endpoint is not a valid URI.
     InvalidUri(http::uri::InvalidUri),
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     IoError(std::io::Error),
-    /// A TLS configuration that cannot be used.
+    /// The TLS configuration is invalid.
     TransportError(TransportError),
-    /// The call's end, as the server told it, or `Unavailable` if no server did. A status with a source never left this
-    /// process.
+    /// An RPC failed with the server's status, or with `Unavailable` if no server responded. A status that has a source
+    /// was produced by the client.
     GRpcStatus(tonic::Status),
-    /// A watch that cannot be changed any more.
+    /// The watch stream is closed and cannot be modified.
     WatchError(String),
-    /// Bytes that are no text.
+    /// The bytes are not valid UTF-8.
     Utf8Error(std::str::Utf8Error),
-    /// The lease to keep alive is not there.
+    /// The lease does not exist, or its keepalive stream was dropped.
     LeaseKeepAliveError(String),
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     ElectError(String),
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     InvalidMetadataValue(tonic::metadata::errors::InvalidMetadataValue),
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     EndpointError(String),
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     EndpointsNotManaged,
-    /// Never made here; programs that match on it go on compiling.
+    /// Never returned. Exists for source compatibility with `etcd-client`.
     Internal(String),
 }
 
-/// What is wrong with a TLS configuration.
+/// An error in the TLS configuration.
 #[derive(Clone, Debug)]
 pub struct TransportError(pub(crate) String);
 

@@ -1,4 +1,4 @@
-//! Calls on keys.
+//! Implements the key-value RPCs.
 
 mod answer;
 mod options;
@@ -15,20 +15,20 @@ pub use txn::{Compare, Txn, TxnOp};
 use crate::Result;
 use crate::connection::{Connection, MethodId};
 
-/// Reads and writes keys.
+/// A client for reading and writing keys.
 #[derive(Clone)]
 pub struct KvClient {
     pub(crate) connection: Connection,
 }
 
 impl KvClient {
-    /// Larger answers are errors. Any size is taken unless this says otherwise.
+    /// Sets the maximum response size. By default, there is no limit.
     pub fn max_decoding_message_size(mut self, bytes: usize) -> KvClient {
         self.connection.max_answer = Some(bytes);
         self
     }
 
-    /// Larger requests are errors. The server alone decides unless this says otherwise.
+    /// Sets the maximum request size. By default, only the server enforces a limit.
     pub fn max_encoding_message_size(mut self, bytes: usize) -> KvClient {
         self.connection.max_request = Some(bytes);
         self
@@ -45,14 +45,14 @@ impl KvClient {
         Ok(PutResponse(self.connection.write(MethodId::Put, request).await?))
     }
 
-    /// Reads a key, or many.
+    /// Reads a key or a range of keys.
     pub async fn get(&mut self, key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> Result<GetResponse> {
         let request = options.unwrap_or_default().request(key);
         Ok(GetResponse(self.connection.read(MethodId::Range, request).await?))
     }
 
-    /// Reads many keys in pieces, from etcd 3.7 on. The last piece alone has a header, a count, and says whether there
-    /// is more.
+    /// Reads a range of keys in chunks. Only the last chunk has the header, the count and the `more` flag. Requires
+    /// etcd 3.7 or later.
     pub async fn get_stream(
         &mut self,
         key: impl Into<Vec<u8>>,
@@ -62,19 +62,19 @@ impl KvClient {
         Ok(GetStreamResponse(self.connection.ask(MethodId::RangeStream, request).await?))
     }
 
-    /// Deletes a key, or many.
+    /// Deletes a key or a range of keys.
     pub async fn delete(&mut self, key: impl Into<Vec<u8>>, options: Option<DeleteOptions>) -> Result<DeleteResponse> {
         let request = options.unwrap_or_default().request(key);
         Ok(DeleteResponse(self.connection.write(MethodId::DeleteRange, request).await?))
     }
 
-    /// Forgets history below `revision`.
+    /// Discards history before `revision`.
     pub async fn compact(&mut self, revision: i64, options: Option<CompactionOptions>) -> Result<CompactionResponse> {
         let request = options.unwrap_or_default().request(revision);
         Ok(CompactionResponse(self.connection.write(MethodId::Compact, request).await?))
     }
 
-    /// Carries out several operations at once, if conditions hold.
+    /// Runs a transaction.
     pub async fn txn(&mut self, txn: Txn) -> Result<TxnResponse> {
         Ok(TxnResponse(self.connection.write(MethodId::Txn, txn.0).await?))
     }

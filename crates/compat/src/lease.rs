@@ -1,4 +1,4 @@
-//! Calls on leases.
+//! Implements the lease RPCs.
 
 use crate::connection::{Connection, MethodId};
 use crate::message::{Around, answers, around};
@@ -11,32 +11,32 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
-/// Renewals that wait for their reader. More are not told.
+/// The maximum number of unread keepalive responses. Further responses are dropped.
 const MAX_WAITING: usize = 100;
 
-/// Grants, renews and revokes leases.
+/// A client for granting, renewing and revoking leases.
 #[derive(Clone)]
 pub struct LeaseClient {
     pub(crate) connection: Connection,
 }
 
 impl LeaseClient {
-    /// A new lease of so many seconds.
+    /// Grants a lease with a TTL of `ttl` seconds.
     pub async fn grant(&mut self, ttl: i64, options: Option<LeaseGrantOptions>) -> Result<LeaseGrantResponse> {
         let request = LeaseGrantRequest { ttl, id: options.unwrap_or_default().id };
         Ok(LeaseGrantResponse(self.connection.write(MethodId::LeaseGrant, request).await?))
     }
 
-    /// Ends a lease now, which deletes its keys.
+    /// Revokes a lease and deletes its keys.
     pub async fn revoke(&mut self, id: i64) -> Result<LeaseRevokeResponse> {
         Ok(LeaseRevokeResponse(self.connection.write(MethodId::LeaseRevoke, LeaseRevokeRequest { id }).await?))
     }
 
-    /// Renews a lease once, and returns the means to do so again. Each renewal finds its own way to a server, so they
-    /// outlive connections.
+    /// Renews a lease once and returns handles for further renewals. Each renewal is a separate RPC, so the handles
+    /// survive connection failures.
     ///
     /// # Errors
-    /// [`Error::LeaseKeepAliveError`] if there is no such lease.
+    /// Returns [`Error::LeaseKeepAliveError`] if the lease does not exist.
     pub async fn keep_alive(&mut self, id: i64) -> Result<(LeaseKeeper, LeaseKeepAliveStream)> {
         let (renewed, renewals) = mpsc::channel(MAX_WAITING);
         let keeper = LeaseKeeper { id, connection: self.connection.clone(), renewed };
@@ -46,7 +46,7 @@ impl LeaseClient {
         Ok((keeper, LeaseKeepAliveStream(renewals)))
     }
 
-    /// How much time a lease has left.
+    /// Returns a lease's remaining TTL.
     pub async fn time_to_live(
         &mut self,
         id: i64,
@@ -56,13 +56,13 @@ impl LeaseClient {
         Ok(LeaseTimeToLiveResponse(self.connection.read(MethodId::LeaseTimeToLive, request).await?))
     }
 
-    /// All leases.
+    /// Lists all leases.
     pub async fn leases(&mut self) -> Result<LeaseLeasesResponse> {
         Ok(LeaseLeasesResponse(self.connection.read(MethodId::LeaseLeases, LeaseLeasesRequest {}).await?))
     }
 }
 
-/// Renews one lease, whenever it is told to.
+/// A handle that renews one lease on demand.
 #[derive(Debug)]
 pub struct LeaseKeeper {
     id: i64,
@@ -71,38 +71,39 @@ pub struct LeaseKeeper {
 }
 
 impl LeaseKeeper {
-    /// The lease.
+    /// Returns the lease ID.
     pub const fn id(&self) -> i64 {
         self.id
     }
 
-    /// Renews the lease. The stream tells what came of it.
+    /// Renews the lease. The result is delivered on the [`LeaseKeepAliveStream`].
     ///
     /// # Errors
-    /// [`Error::LeaseKeepAliveError`] if the stream was dropped.
+    /// Returns [`Error::LeaseKeepAliveError`] if the stream has been dropped.
     pub async fn keep_alive(&mut self) -> Result<()> {
         if self.renewed.is_closed() {
             return Err(Error::LeaseKeepAliveError("channel closed".to_string()));
         }
         let renewal = self.renew().await;
-        // Who does not read does not want to know.
+        // Drop the response if the caller is not reading the stream.
         let _ = self.renewed.try_send(renewal);
         Ok(())
     }
 
-    /// The call streams, but one question and its answer are a call of their own to a server.
+    /// Sends one renewal. `LeaseKeepAlive` is a streaming RPC, but a single exchange also works as a unary call.
     async fn renew(&self) -> Result<LeaseKeepAliveResponse> {
         let request = LeaseKeepAliveRequest { id: self.id };
         Ok(LeaseKeepAliveResponse(self.connection.read(MethodId::LeaseKeepAlive, request).await?))
     }
 }
 
-/// Tells of the renewals of one lease.
+/// A stream of keepalive responses for one lease.
 #[derive(Debug)]
 pub struct LeaseKeepAliveStream(mpsc::Receiver<Result<LeaseKeepAliveResponse>>);
 
 impl LeaseKeepAliveStream {
-    /// The next renewal; its time is 0 if the lease is gone. None when the keeper was dropped.
+    /// Returns the next response, or `None` once the [`LeaseKeeper`] is dropped. A TTL of 0 means that the lease no
+    /// longer exists.
     pub async fn message(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
         self.0.recv().await.transpose()
     }
@@ -115,36 +116,36 @@ impl Stream for LeaseKeepAliveStream {
     }
 }
 
-/// How to grant a lease.
+/// Options for [`LeaseClient::grant`].
 #[derive(Clone, Debug, Default)]
 pub struct LeaseGrantOptions {
     id: i64,
 }
 
 impl LeaseGrantOptions {
-    /// The server chooses the id.
+    /// Creates options that let the server choose the lease ID.
     pub const fn new() -> LeaseGrantOptions {
         LeaseGrantOptions { id: 0 }
     }
-    /// With this id.
+    /// Sets the lease ID.
     pub const fn with_id(mut self, id: i64) -> LeaseGrantOptions {
         self.id = id;
         self
     }
 }
 
-/// What to tell of a lease.
+/// Options for [`LeaseClient::time_to_live`].
 #[derive(Clone, Debug, Default)]
 pub struct LeaseTimeToLiveOptions {
     keys: bool,
 }
 
 impl LeaseTimeToLiveOptions {
-    /// Its time.
+    /// Creates options that request only the TTL.
     pub const fn new() -> LeaseTimeToLiveOptions {
         LeaseTimeToLiveOptions { keys: false }
     }
-    /// Its keys too.
+    /// Includes the lease's keys in the response.
     pub const fn with_keys(mut self) -> LeaseTimeToLiveOptions {
         self.keys = true;
         self
@@ -152,76 +153,76 @@ impl LeaseTimeToLiveOptions {
 }
 
 answers! {
-    /// A lease was granted.
+    /// The response to [`LeaseClient::grant`].
     LeaseGrantResponse(etcdserverpb::LeaseGrantResponse);
-    /// A lease was revoked.
+    /// The response to [`LeaseClient::revoke`].
     LeaseRevokeResponse(etcdserverpb::LeaseRevokeResponse);
-    /// A lease was renewed, or is gone.
+    /// The response to [`LeaseKeeper::keep_alive`].
     LeaseKeepAliveResponse(etcdserverpb::LeaseKeepAliveResponse);
-    /// What a lease has left.
+    /// The response to [`LeaseClient::time_to_live`].
     LeaseTimeToLiveResponse(etcdserverpb::LeaseTimeToLiveResponse);
-    /// All leases.
+    /// The response to [`LeaseClient::leases`].
     LeaseLeasesResponse(etcdserverpb::LeaseLeasesResponse);
 }
 around! {
-    /// One lease.
+    /// An entry in the list of leases.
     LeaseStatus(etcdserverpb::LeaseStatus);
 }
 
 impl LeaseGrantResponse {
-    /// Its time in seconds, as the server chose it.
+    /// Returns the TTL that the server chose, in seconds.
     pub const fn ttl(&self) -> i64 {
         self.0.ttl
     }
-    /// Its id.
+    /// Returns the lease ID.
     pub const fn id(&self) -> i64 {
         self.0.id
     }
-    /// Always empty: errors are errors.
+    /// Returns an empty string. Failures are reported as [`Error`] values.
     pub fn error(&self) -> &str {
         &self.0.error
     }
 }
 
 impl LeaseKeepAliveResponse {
-    /// Its time in seconds from now on; 0 if it is gone.
+    /// Returns the new TTL in seconds, or 0 if the lease no longer exists.
     pub const fn ttl(&self) -> i64 {
         self.0.ttl
     }
-    /// Its id.
+    /// Returns the lease ID.
     pub const fn id(&self) -> i64 {
         self.0.id
     }
 }
 
 impl LeaseTimeToLiveResponse {
-    /// The seconds it has left; -1 if it is gone.
+    /// Returns the remaining TTL in seconds, or -1 if the lease no longer exists.
     pub const fn ttl(&self) -> i64 {
         self.0.ttl
     }
-    /// Its id.
+    /// Returns the lease ID.
     pub const fn id(&self) -> i64 {
         self.0.id
     }
-    /// The seconds that a renewal gives it.
+    /// Returns the TTL that the lease was granted with, in seconds.
     pub const fn granted_ttl(&self) -> i64 {
         self.0.granted_ttl
     }
-    /// The keys that end with it, if they were asked for.
+    /// Returns the keys attached to the lease, if they were requested.
     pub fn keys(&self) -> &[Vec<u8>] {
         &self.0.keys
     }
 }
 
 impl LeaseLeasesResponse {
-    /// All leases.
+    /// Returns the leases.
     pub fn leases(&self) -> &[LeaseStatus] {
         LeaseStatus::all(&self.0.leases)
     }
 }
 
 impl LeaseStatus {
-    /// Its id.
+    /// Returns the lease ID.
     pub const fn id(&self) -> i64 {
         self.0.id
     }

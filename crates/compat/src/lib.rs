@@ -1,7 +1,7 @@
-//! What programs call of the crate `etcd-client` 0.21, on Cetera's client for etcd.
+//! A drop-in replacement for `etcd-client` 0.21, built on Cetera's etcd client.
 //!
-//! A program that uses that crate changes one line of its `Cargo.toml`, and gets connections that find another endpoint,
-//! watches that go on where they broke off, and tokens that are renewed. The README tells what is left out.
+//! Change one line in `Cargo.toml` to get endpoint failover, watches that resume after a connection failure, and
+//! automatic token refresh. The README lists the differences and the unsupported APIs.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), etcd_client::Error> {
@@ -16,7 +16,7 @@
 //! # }
 //! ```
 //!
-//! New programs want [`cetera_etcd`] itself.
+//! New programs should use [`cetera_etcd`] directly.
 
 mod auth;
 mod client;

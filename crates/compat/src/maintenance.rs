@@ -1,4 +1,4 @@
-//! Calls on a member and its store.
+//! Implements the maintenance RPCs.
 
 use crate::Result;
 use crate::connection::{Answers, Connection, MethodId};
@@ -12,14 +12,14 @@ pub use crate::pb::etcdserverpb::AlarmType;
 pub use crate::pb::etcdserverpb::alarm_request::AlarmAction;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
 
-/// Looks after a member.
+/// A client for maintenance operations.
 #[derive(Clone)]
 pub struct MaintenanceClient {
     pub(crate) connection: Connection,
 }
 
 impl MaintenanceClient {
-    /// Lists alarms, raises one, or disarms one.
+    /// Lists, activates or deactivates alarms.
     pub async fn alarm(
         &mut self,
         action: AlarmAction,
@@ -31,68 +31,68 @@ impl MaintenanceClient {
         Ok(AlarmResponse(self.connection.write(MethodId::Alarm, request).await?))
     }
 
-    /// How a member is.
+    /// Returns a member's status.
     pub async fn status(&mut self) -> Result<StatusResponse> {
         Ok(StatusResponse(self.connection.read(MethodId::Status, StatusRequest {}).await?))
     }
 
-    /// Gives free space in a member's store back to the disk.
+    /// Releases a member's unused storage to the file system.
     pub async fn defragment(&mut self) -> Result<DefragmentResponse> {
         Ok(DefragmentResponse(self.connection.write(MethodId::Defragment, DefragmentRequest {}).await?))
     }
 
-    /// The hash of a member's whole store.
+    /// Returns a hash of a member's entire store.
     pub async fn hash(&mut self) -> Result<HashResponse> {
         Ok(HashResponse(self.connection.read(MethodId::Hash, HashRequest {}).await?))
     }
 
-    /// The hash of a member's keys up to a revision; 0 means now.
+    /// Returns a hash of a member's keys up to `revision`, or up to the current revision if it is 0.
     pub async fn hash_kv(&mut self, revision: i64) -> Result<HashKvResponse> {
         Ok(HashKvResponse(self.connection.read(MethodId::HashKv, HashKvRequest { revision }).await?))
     }
 
-    /// A member's whole store, in pieces.
+    /// Streams a snapshot of a member's store.
     pub async fn snapshot(&mut self) -> Result<SnapshotStreaming> {
         Ok(SnapshotStreaming(self.connection.ask(MethodId::Snapshot, SnapshotRequest {}).await?))
     }
 
-    /// Makes another member the leader. Only the leader can do that.
+    /// Transfers leadership to the given member. The request must be sent to the current leader.
     pub async fn move_leader(&mut self, target_id: u64) -> Result<MoveLeaderResponse> {
         Ok(MoveLeaderResponse(self.connection.write(MethodId::MoveLeader, MoveLeaderRequest { target_id }).await?))
     }
 
-    /// Prepares the cluster for an older version.
+    /// Validates, starts or cancels a cluster downgrade.
     pub async fn downgrade(&mut self, options: DowngradeOptions) -> Result<DowngradeResponse> {
         let request = DowngradeRequest::from(options);
         Ok(DowngradeResponse(self.connection.write(MethodId::Downgrade, request).await?))
     }
 }
 
-/// Whose alarms are meant.
+/// Options for [`MaintenanceClient::alarm`].
 #[derive(Clone, Debug, Default)]
 pub struct AlarmOptions {
     member: u64,
 }
 
 impl AlarmOptions {
-    /// Those of all members.
+    /// Creates options that select all members.
     pub const fn new() -> AlarmOptions {
         AlarmOptions { member: 0 }
     }
-    /// Those of one member.
+    /// Selects one member.
     pub fn with_member(&mut self, member: u64) {
         self.member = member;
     }
 }
 
-/// What to do about a downgrade.
+/// The action for [`MaintenanceClient::downgrade`].
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum DowngradeOptions {
-    /// Say whether one to this version is possible.
+    /// Checks whether the cluster can be downgraded to this version.
     Validate(String),
-    /// Begin one to this version.
+    /// Starts a downgrade to this version.
     Enable(String),
-    /// End it.
+    /// Cancels the current downgrade.
     Cancel,
 }
 
@@ -108,160 +108,160 @@ impl From<DowngradeOptions> for DowngradeRequest {
 }
 
 answers! {
-    /// Alarms.
+    /// The response to [`MaintenanceClient::alarm`].
     AlarmResponse(etcdserverpb::AlarmResponse);
-    /// How a member is.
+    /// The response to [`MaintenanceClient::status`].
     StatusResponse(etcdserverpb::StatusResponse);
-    /// Free space was given back.
+    /// The response to [`MaintenanceClient::defragment`].
     DefragmentResponse(etcdserverpb::DefragmentResponse);
-    /// The hash of a whole store.
+    /// The response to [`MaintenanceClient::hash`].
     HashResponse(etcdserverpb::HashResponse);
-    /// The hash of a store's keys.
+    /// The response to [`MaintenanceClient::hash_kv`].
     HashKvResponse(etcdserverpb::HashKvResponse);
-    /// A piece of a snapshot.
+    /// A chunk of a snapshot.
     SnapshotResponse(etcdserverpb::SnapshotResponse);
-    /// There is another leader.
+    /// The response to [`MaintenanceClient::move_leader`].
     MoveLeaderResponse(etcdserverpb::MoveLeaderResponse);
-    /// How a downgrade stands.
+    /// The response to [`MaintenanceClient::downgrade`].
     DowngradeResponse(etcdserverpb::DowngradeResponse);
 }
 around! {
-    /// A member's alarm.
+    /// An alarm raised by a member.
     AlarmMember(etcdserverpb::AlarmMember);
-    /// A downgrade that is under way.
+    /// The status of a cluster downgrade.
     DowngradeInfo(etcdserverpb::DowngradeInfo);
 }
 
 impl AlarmResponse {
-    /// The alarms.
+    /// Returns the alarms.
     pub fn alarms(&self) -> &[AlarmMember] {
         AlarmMember::all(&self.0.alarms)
     }
 }
 
 impl AlarmMember {
-    /// Whose alarm it is.
+    /// Returns the ID of the member that raised the alarm.
     pub fn member_id(&self) -> u64 {
         self.0.member_id
     }
-    /// What is wrong.
+    /// Returns the alarm type.
     pub fn alarm(&self) -> AlarmType {
         self.0.alarm()
     }
 }
 
 impl StatusResponse {
-    /// The member's version.
+    /// Returns the member's version.
     pub fn version(&self) -> &str {
         &self.0.version
     }
-    /// The size of its store, in bytes.
+    /// Returns the size of the store in bytes.
     pub fn db_size(&self) -> i64 {
         self.0.db_size
     }
-    /// The leader's id, as it knows it; 0 if there is none.
+    /// Returns the leader's ID, or 0 if the member does not know of a leader.
     pub fn leader(&self) -> u64 {
         self.0.leader
     }
-    /// The last entry that it knows to be committed.
+    /// Returns the member's Raft commit index.
     pub fn raft_index(&self) -> u64 {
         self.0.raft_index
     }
-    /// Its term.
+    /// Returns the member's Raft term.
     pub fn raft_term(&self) -> u64 {
         self.0.raft_term
     }
-    /// The last entry that it has applied.
+    /// Returns the member's Raft applied index.
     pub fn raft_applied_index(&self) -> u64 {
         self.0.raft_applied_index
     }
-    /// What is wrong with it.
+    /// Returns the member's alarms and health errors.
     pub fn errors(&self) -> &[String] {
         &self.0.errors
     }
-    /// How much of its store is in use, in bytes.
+    /// Returns the number of bytes in use in the store.
     pub fn raft_used_db_size(&self) -> i64 {
         self.0.db_size_in_use
     }
-    /// It learns, and does not vote yet.
+    /// Returns true if the member is a non-voting learner.
     pub fn is_learner(&self) -> bool {
         self.0.is_learner
     }
-    /// The version of its store, from etcd 3.6 on.
+    /// Returns the storage version. Requires etcd 3.6 or later.
     pub fn storage_version(&self) -> &str {
         &self.0.storage_version
     }
-    /// How large its store may become, in bytes, from etcd 3.6 on.
+    /// Returns the storage quota in bytes. Requires etcd 3.6 or later.
     pub fn db_size_quota(&self) -> i64 {
         self.0.db_size_quota
     }
-    /// The downgrade that is under way, from etcd 3.6 on.
+    /// Returns the downgrade status. Requires etcd 3.6 or later.
     pub fn downgrade_info(&self) -> Option<&DowngradeInfo> {
         self.0.downgrade_info.as_ref().map(DowngradeInfo::one)
     }
 }
 
 impl DowngradeInfo {
-    /// One is under way.
+    /// Returns true if a downgrade is in progress.
     pub fn enabled(&self) -> bool {
         self.0.enabled
     }
-    /// The version that it leads to.
+    /// Returns the version that the cluster is downgrading to.
     pub fn target_version(&self) -> &str {
         &self.0.target_version
     }
 }
 
 impl HashResponse {
-    /// The hash.
+    /// Returns the hash.
     pub fn hash(&self) -> u32 {
         self.0.hash
     }
 }
 
 impl HashKvResponse {
-    /// The hash.
+    /// Returns the hash.
     pub fn hash(&self) -> u32 {
         self.0.hash
     }
-    /// The revision below which history is forgotten.
+    /// Returns the compaction revision.
     pub fn compact_version(&self) -> i64 {
         self.0.compact_revision
     }
-    /// The revision up to which keys were hashed, from etcd 3.6 on.
+    /// Returns the revision up to which keys were hashed. Requires etcd 3.6 or later.
     pub fn hash_revision(&self) -> i64 {
         self.0.hash_revision
     }
 }
 
 impl SnapshotResponse {
-    /// How many bytes come behind this piece.
+    /// Returns the number of bytes that follow this chunk.
     pub fn remaining_bytes(&self) -> u64 {
         self.0.remaining_bytes
     }
-    /// The piece.
+    /// Returns the chunk's data.
     pub fn blob(&self) -> &[u8] {
         &self.0.blob
     }
-    /// The version of the member that made it, from etcd 3.6 on.
+    /// Returns the version of the member that created the snapshot. Requires etcd 3.6 or later.
     pub fn version(&self) -> &str {
         &self.0.version
     }
 }
 
 impl DowngradeResponse {
-    /// The cluster's version.
+    /// Returns the cluster version.
     pub fn version(&self) -> &str {
         &self.0.version
     }
 }
 
-/// A snapshot, as it comes.
+/// A stream of snapshot chunks, returned by [`MaintenanceClient::snapshot`].
 #[derive(Debug)]
 pub struct SnapshotStreaming(Answers<SnapshotRequest, etcdserverpb::SnapshotResponse>);
 
 impl SnapshotStreaming {
-    /// The next piece; None at the end.
+    /// Returns the next chunk, or `None` at the end of the stream.
     pub async fn message(&mut self) -> Result<Option<SnapshotResponse>> {
         Ok(self.0.message().await?.map(SnapshotResponse))
     }

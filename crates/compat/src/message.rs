@@ -1,37 +1,37 @@
-//! Types around messages, as methods see them.
+//! Defines the public wrappers around protobuf messages.
 
 use crate::Result;
 use crate::pb::{etcdserverpb, mvccpb};
 
-/// A type that is laid out as the message in it, so that a message can be shown as one where it stands.
+/// A wrapper with the same layout as its message, so that a borrowed message can be viewed as the wrapper.
 ///
 /// # Safety
-/// `Self` is `repr(transparent)` around `Message`.
+/// `Self` must be a `repr(transparent)` wrapper around `Message`.
 pub(crate) unsafe trait Around: Sized {
     type Message;
 
-    /// Shows a message as what is around it.
+    /// Views a message as its wrapper.
     fn one(message: &Self::Message) -> &Self {
-        // SAFETY: both have one layout, and the borrow goes on.
+        // SAFETY: the types have the same layout, and the result has the lifetime of `message`.
         unsafe { &*std::ptr::from_ref(message).cast() }
     }
 
-    /// Shows messages as what is around them.
+    /// Views a slice of messages as a slice of wrappers.
     fn all(messages: &[Self::Message]) -> &[Self] {
-        // SAFETY: as above, for each of them.
+        // SAFETY: the element types have the same layout, and the result has the lifetime of `messages`.
         unsafe { std::slice::from_raw_parts(messages.as_ptr().cast(), messages.len()) }
     }
 }
 
-/// Makes types around messages.
+/// Defines wrappers around messages.
 macro_rules! around {
     ($($(#[$doc:meta])* $name:ident($message:ty);)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq)]
         #[repr(transparent)]
-        pub struct $name(#[doc = "The message, as it travelled."] pub $message);
+        pub struct $name(#[doc = "The underlying protobuf message."] pub $message);
 
-        // SAFETY: the attribute above says so.
+        // SAFETY: the struct above is `repr(transparent)` around the message.
         unsafe impl $crate::message::Around for $name {
             type Message = $message;
         }
@@ -45,7 +45,7 @@ macro_rules! around {
 }
 pub(crate) use around;
 
-/// Makes types around answers.
+/// Defines wrappers around responses, with header accessors.
 macro_rules! answers {
     ($($(#[$doc:meta])* $name:ident($message:ty);)*) => {$(
         $crate::message::around! {
@@ -54,12 +54,12 @@ macro_rules! answers {
         }
 
         impl $name {
-            /// Who answered, and how far it was.
+            /// Returns the response header.
             pub fn header(&self) -> Option<&$crate::ResponseHeader> {
                 self.0.header.as_ref().map($crate::message::Around::one)
             }
 
-            /// Takes the header out; none is left.
+            /// Takes the header out of the response, leaving `None`.
             pub fn take_header(&mut self) -> Option<$crate::ResponseHeader> {
                 self.0.header.take().map($crate::ResponseHeader)
             }
@@ -69,87 +69,87 @@ macro_rules! answers {
 pub(crate) use answers;
 
 around! {
-    /// Who answered, and how far it was.
+    /// The metadata that accompanies every response.
     ResponseHeader(etcdserverpb::ResponseHeader);
-    /// A key with its value and history.
+    /// A key with its value and metadata.
     KeyValue(mvccpb::KeyValue);
 }
 
 impl ResponseHeader {
-    /// The cluster.
+    /// Returns the cluster ID.
     pub const fn cluster_id(&self) -> u64 {
         self.0.cluster_id
     }
-    /// The member that answered.
+    /// Returns the ID of the member that responded.
     pub const fn member_id(&self) -> u64 {
         self.0.member_id
     }
-    /// The revision of the store; for a write, that of the write.
+    /// Returns the store's revision. For a write, this is the revision of that write.
     pub const fn revision(&self) -> i64 {
         self.0.revision
     }
-    /// The term of the member's leader.
+    /// Returns the member's Raft term.
     pub const fn raft_term(&self) -> u64 {
         self.0.raft_term
     }
 }
 
 impl KeyValue {
-    /// The key.
+    /// Returns the key.
     pub fn key(&self) -> &[u8] {
         &self.0.key
     }
-    /// The key as text.
+    /// Returns the key as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn key_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.key)?)
     }
-    /// The key as text, unchecked.
+    /// Returns the key as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The key must be valid UTF-8.
     pub unsafe fn key_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.key) }
     }
-    /// The value.
+    /// Returns the value.
     pub fn value(&self) -> &[u8] {
         &self.0.value
     }
-    /// The value as text.
+    /// Returns the value as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn value_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.value)?)
     }
-    /// The value as text, unchecked.
+    /// Returns the value as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The value must be valid UTF-8.
     pub unsafe fn value_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.value) }
     }
-    /// The key and the value, without a copy.
+    /// Returns the key and the value without copying them.
     pub fn into_key_value(self) -> (Vec<u8>, Vec<u8>) {
         (self.0.key, self.0.value)
     }
-    /// The revision at which the key was created.
+    /// Returns the revision at which the key was created.
     pub const fn create_revision(&self) -> i64 {
         self.0.create_revision
     }
-    /// The revision of its last write.
+    /// Returns the revision at which the key was last modified.
     pub const fn mod_revision(&self) -> i64 {
         self.0.mod_revision
     }
-    /// How often it was written since it was created.
+    /// Returns the number of writes to the key since its creation.
     pub const fn version(&self) -> i64 {
         self.0.version
     }
-    /// The lease that it lives as long as; 0 if there is none.
+    /// Returns the key's lease ID, or 0 if it has no lease.
     pub const fn lease(&self) -> i64 {
         self.0.lease
     }

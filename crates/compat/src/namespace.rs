@@ -1,4 +1,4 @@
-//! Clients that see the keys below a prefix only, without it.
+//! Provides clients that add a prefix to the keys in requests and strip it from the keys in responses.
 
 use crate::connection::MethodId;
 use crate::pb::etcdserverpb::request_op::Request;
@@ -11,14 +11,14 @@ use crate::{
     LeaseTimeToLiveResponse, PutOptions, PutResponse, Result, Txn, TxnResponse,
 };
 
-/// Reads and writes the keys below a prefix, and no others.
+/// A key-value client that is restricted to the keys under a prefix.
 pub struct KvClientPrefix {
     kv: KvClient,
     prefix: Vec<u8>,
 }
 
 impl KvClientPrefix {
-    /// A client for the keys below `prefix`.
+    /// Wraps a client, restricting it to the keys under `prefix`.
     pub fn new(kv: KvClient, prefix: Vec<u8>) -> KvClientPrefix {
         KvClientPrefix { kv, prefix }
     }
@@ -37,7 +37,7 @@ impl KvClientPrefix {
         Ok(PutResponse(answer))
     }
 
-    /// Reads a key, or many.
+    /// Reads a key or a range of keys.
     pub async fn get(&mut self, key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> Result<GetResponse> {
         let mut request = options.unwrap_or_default().request(key);
         range_below(&self.prefix, &mut request.key, &mut request.range_end);
@@ -46,7 +46,7 @@ impl KvClientPrefix {
         Ok(GetResponse(answer))
     }
 
-    /// Deletes a key, or many.
+    /// Deletes a key or a range of keys.
     pub async fn delete(&mut self, key: impl Into<Vec<u8>>, options: Option<DeleteOptions>) -> Result<DeleteResponse> {
         let mut request = options.unwrap_or_default().request(key);
         range_below(&self.prefix, &mut request.key, &mut request.range_end);
@@ -55,7 +55,7 @@ impl KvClientPrefix {
         Ok(DeleteResponse(answer))
     }
 
-    /// Carries out several operations at once, if conditions hold.
+    /// Runs a transaction.
     pub async fn txn(&mut self, mut txn: Txn) -> Result<TxnResponse> {
         txn_below(&self.prefix, &mut txn.0);
         let mut answer = self.kv.txn(txn).await?;
@@ -64,19 +64,19 @@ impl KvClientPrefix {
     }
 }
 
-/// Tells of leases with the keys below a prefix, without it.
+/// A lease client that reports only the keys under a prefix, with the prefix removed.
 pub struct LeaseClientPrefix {
     lease: LeaseClient,
     prefix: Vec<u8>,
 }
 
 impl LeaseClientPrefix {
-    /// A client for the keys below `prefix`.
+    /// Wraps a client, restricting it to the keys under `prefix`.
     pub fn new(lease: LeaseClient, prefix: Vec<u8>) -> LeaseClientPrefix {
         LeaseClientPrefix { lease, prefix }
     }
 
-    /// How much time a lease has left, and which of the keys end with it.
+    /// Returns a lease's remaining TTL and, if requested, its keys under the prefix.
     pub async fn time_to_live(
         &mut self,
         id: i64,
@@ -92,7 +92,7 @@ fn below(prefix: &[u8], key: &mut Vec<u8>) {
     key.splice(..0, prefix.iter().copied());
 }
 
-/// A range without an end ends where the prefix does.
+/// Prefixes a range. An open-ended range is clamped to the end of the prefix.
 fn range_below(prefix: &[u8], key: &mut Vec<u8>, end: &mut Vec<u8>) {
     below(prefix, key);
     match end.as_slice() {
@@ -117,7 +117,7 @@ fn txn_below(prefix: &[u8], txn: &mut TxnRequest) {
     }
 }
 
-/// False if the key does not lie below the prefix.
+/// Strips the prefix from a key. Returns false if the key does not have the prefix.
 fn strip_key(prefix: &[u8], key: &mut Vec<u8>) -> bool {
     let is_below = key.starts_with(prefix);
     if is_below {

@@ -1,10 +1,10 @@
-//! How to connect.
+//! Defines the connection options.
 
 use crate::tls::{OpenSslClientConfig, TlsOptions};
 use std::fmt;
 use std::time::Duration;
 
-/// How to connect, and how to behave towards the servers.
+/// Options for [`Client::connect`](crate::Client::connect).
 #[derive(Clone, Default)]
 pub struct ConnectOptions {
     pub(crate) user: Option<(String, String)>,
@@ -16,7 +16,7 @@ pub struct ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// Nothing special.
+    /// Creates the default options.
     pub const fn new() -> ConnectOptions {
         ConnectOptions {
             user: None,
@@ -27,56 +27,58 @@ impl ConnectOptions {
             require_leader: false,
         }
     }
-    /// Logs in with a password.
+    /// Sets the username and password.
     pub fn with_user(mut self, name: impl Into<String>, password: impl Into<String>) -> ConnectOptions {
         self.user = Some((name.into(), password.into()));
         self
     }
-    /// Speaks TLS to endpoints that do not say `https://` too.
+    /// Enables TLS. Endpoints without a scheme then default to `https://`.
     pub fn with_tls(mut self, tls: TlsOptions) -> ConnectOptions {
         self.tls = Some(tls);
         self
     }
-    /// The same, for those who chose OpenSSL.
+    /// Enables TLS, like [`ConnectOptions::with_tls`]. The connection uses rustls, not OpenSSL.
     pub fn with_openssl_tls(self, tls: OpenSslClientConfig) -> ConnectOptions {
         self.with_tls(tls.0)
     }
-    /// Pings a connection on which calls wait each `interval`, 10 s at least, and gives it up when an answer takes longer
-    /// than `timeout`. 10 s and 6 s unless told otherwise.
+    /// Configures keepalive pings for connections that have requests in flight.
+    ///
+    /// The client sends a ping every `interval` (at least 10 seconds) and closes the connection if the ping is not
+    /// acknowledged within `timeout`. The defaults are 10 and 6 seconds.
     pub fn with_keep_alive(mut self, interval: Duration, timeout: Duration) -> ConnectOptions {
         self.keep_alive = Some((interval, timeout));
         self
     }
-    /// How long a call may take, connecting and repeated attempts included.
+    /// Sets the request timeout, which includes connection setup and retries.
     pub fn with_timeout(mut self, timeout: Duration) -> ConnectOptions {
         self.timeout = Some(timeout);
         self
     }
-    /// How long a call waits for a connection to any endpoint. 5 s unless told otherwise.
+    /// Sets how long a request waits for a connection to any endpoint. The default is 5 seconds.
     pub fn with_connect_timeout(mut self, timeout: Duration) -> ConnectOptions {
         self.connect_timeout = Some(timeout);
         self
     }
-    /// Changes nothing: pings tell of dead connections, see [`ConnectOptions::with_keep_alive`].
+    /// Has no effect: pings detect dead connections. See [`ConnectOptions::with_keep_alive`].
     pub fn with_tcp_keepalive(self, _interval: Duration) -> ConnectOptions {
         self
     }
-    /// Changes nothing: a connection on which nothing waits is never pinged, for servers cut off who does so.
+    /// Has no effect: idle connections are never pinged, because servers disconnect clients that do so.
     pub fn with_keep_alive_while_idle(self, _enabled: bool) -> ConnectOptions {
         self
     }
-    /// Calls fail, and watches end, at a member without a leader.
+    /// Makes requests fail and watches end when the member has no leader.
     pub fn with_require_leader(mut self, require_leader: bool) -> ConnectOptions {
         self.require_leader = require_leader;
         self
     }
-    /// Changes nothing: a token that a server no longer knows is always earned anew.
+    /// Has no effect: the client always refreshes a token that the server no longer accepts.
     pub fn with_auto_token_refresh(self, _enabled: bool) -> ConnectOptions {
         self
     }
 }
 
-/// Leaves out the password.
+/// Omits the password.
 impl fmt::Debug for ConnectOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ConnectOptions")

@@ -1,4 +1,4 @@
-//! The messages as they travel.
+//! Includes the generated protobuf messages.
 
 #![allow(unreachable_pub, dead_code, clippy::enum_variant_names)] // generated code
 

@@ -1,4 +1,4 @@
-//! The messages as they travel, for tests that make answers of their own.
+//! Exports the protobuf messages, so that tests can construct responses.
 //!
 //! ```
 //! use etcd_client::GetResponse;

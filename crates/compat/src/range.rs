@@ -1,6 +1,6 @@
-//! Which keys a request means.
+//! Converts range options to the key and range end of a request.
 
-/// Keys, said relative to the first one, which comes later.
+/// A key range, relative to a start key that is supplied later.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Range {
     #[default]
@@ -12,7 +12,7 @@ pub(crate) enum Range {
 }
 
 impl Range {
-    /// The first key and the end, as requests have them.
+    /// Returns the request's `key` and `range_end`.
     pub(crate) fn of(self, key: impl Into<Vec<u8>>) -> (Vec<u8>, Vec<u8>) {
         let key = key.into();
         match self {
@@ -29,31 +29,31 @@ impl Range {
     }
 }
 
-/// The first key behind all that start with `prefix`.
+/// Returns the smallest key greater than every key that starts with `prefix`.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     cetera_etcd::prefix_end(prefix).to_vec()
 }
 
-/// Gives options the methods that say which keys are meant; `$until` is the name of the first.
+/// Adds the range selection methods to an options type. `$until` names the method that takes an explicit end.
 macro_rules! ranged {
     ($options:ident, $until:ident) => {
         impl $options {
-            /// All keys from the given one to before `end`.
+            /// Selects the range `[key, end)`.
             pub fn $until(mut self, end: impl Into<Vec<u8>>) -> $options {
                 self.range = $crate::range::Range::Until(end.into());
                 self
             }
-            /// All keys that start with the given one.
+            /// Selects all keys that have the key as a prefix.
             pub fn with_prefix(mut self) -> $options {
                 self.range = $crate::range::Range::Prefix;
                 self
             }
-            /// The given key and all after it.
+            /// Selects all keys greater than or equal to the key.
             pub fn with_from_key(mut self) -> $options {
                 self.range = $crate::range::Range::FromKey;
                 self
             }
-            /// All keys there are.
+            /// Selects all keys.
             pub fn with_all_keys(mut self) -> $options {
                 self.range = $crate::range::Range::All;
                 self

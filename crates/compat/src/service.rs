@@ -1,6 +1,7 @@
-//! What etcd's Lock and Election services do, done here for servers that have none.
+//! Emulates etcd's Lock and Election services on the client, for servers that lack them.
 //!
-//! The keys are the same, so all exclude each other: who asks a server, who is served here, and who uses a recipe.
+//! The emulation uses the same keys as the services and the client recipes, so all three can share a lock or an
+//! election.
 
 mod place;
 
@@ -17,18 +18,18 @@ use cetera_etcd::LeaseId;
 use cetera_etcd::concurrency::Observer;
 use place::Place;
 
-/// True if the server has no such call.
+/// Returns true if the server does not implement the RPC.
 pub(crate) fn is_missing<T>(answer: &Result<T>) -> bool {
     matches!(answer, Err(Error::GRpcStatus(status)) if status.code() == tonic::Code::Unimplemented)
 }
 
-/// What the server answers, or what is done here if it has no such call.
+/// Awaits `server`, falling back to `here` if the server does not implement the RPC.
 pub(crate) async fn or<T>(server: impl Future<Output = Result<T>>, here: impl Future<Output = Result<T>>) -> Result<T> {
     let answer = server.await;
     if is_missing(&answer) { here.await } else { answer }
 }
 
-/// The errors of these services have no code of their own.
+/// Creates an error with the code `Unknown`, which etcd uses for errors from these services.
 fn failed(text: &str) -> Error {
     Error::GRpcStatus(tonic::Status::unknown(text))
 }
@@ -50,7 +51,7 @@ pub(crate) async fn campaign(connection: &Connection, request: CampaignRequest) 
         Place::wait_for(connection, name.clone(), value.clone(), lease).await?;
     let leader = Some(LeaderKey { name, key, rev, lease });
     if proclaimed != value {
-        // The candidate stood for election before, and said something else.
+        // The candidate's key already existed with a different value.
         proclaim(connection, ProclaimRequest { leader: leader.clone(), value }).await?;
     }
     Ok(CampaignResponse { header, leader })
@@ -68,12 +69,12 @@ pub(crate) async fn proclaim(connection: &Connection, request: ProclaimRequest) 
 pub(crate) async fn resign(connection: &Connection, request: ResignRequest) -> Result<ResignResponse> {
     let leader = request.leader.unwrap_or_default();
     let delete = TxnOp::delete(leader.key.clone(), None);
-    // Who did not lead does not lead now either.
+    // Resigning succeeds even if the candidate was not the leader.
     let (_, header) = as_leader(connection, leader, delete).await?;
     Ok(ResignResponse { header })
 }
 
-/// Does something if this leader still leads. Whether it does.
+/// Runs an operation if `leader` still holds leadership, and returns whether it did.
 async fn as_leader(connection: &Connection, leader: LeaderKey, what: TxnOp) -> Result<(bool, Option<ResponseHeader>)> {
     if leader.key.is_empty() {
         return Err(failed("\"leader\" field must be provided"));
@@ -92,18 +93,18 @@ pub(crate) async fn leader(connection: &Connection, request: LeaderRequest) -> R
     Ok(LeaderResponse { header, kv: Some(kv) })
 }
 
-/// The prefix of the keys of all who want a lock or an office.
+/// Returns the key prefix of the wait queue for a lock or an election.
 fn line(mut name: Vec<u8>) -> Vec<u8> {
     name.push(b'/');
     name
 }
 
-/// What a leader said only for a moment may be left out, the last never.
+/// Observes an election. Intermediate values may be skipped, but the latest is always delivered.
 pub(crate) fn observe(connection: &Connection, request: LeaderRequest) -> Result<Observer> {
     Ok(connection.etcd()?.election(request.name).observe())
 }
 
-/// Tells of a leader as the service does.
+/// Converts a leader's key to the response that the service would send.
 pub(crate) fn told(leader: cetera_etcd::KeyValue) -> LeaderResponse {
     let cetera_etcd::KeyValue { key, value, create_revision, mod_revision, version, lease, .. } = leader;
     let (key, value, lease) = (key.into(), value.into(), lease.map_or(0, LeaseId::get));
@@ -111,7 +112,7 @@ pub(crate) fn told(leader: cetera_etcd::KeyValue) -> LeaderResponse {
     LeaderResponse { header: Some(ResponseHeader { revision: mod_revision, ..Default::default() }), kv: Some(kv) }
 }
 
-/// Waits until a key changes after the answer with this header. It may return sooner: look again.
+/// Waits until `key` changes after the revision in `header`. May return early, so the caller must check again.
 async fn change(connection: &Connection, key: Vec<u8>, header: Option<ResponseHeader>) -> Result<()> {
     let watch = connection.etcd()?.watch(key).from_revision(header.map_or(0, |header| header.revision + 1));
     let changed = async { watch.await?.try_next().await };

@@ -1,8 +1,8 @@
-//! How a server proves who it is, and who we are.
+//! Defines the TLS configuration types.
 
 use cetera_etcd::Tls;
 
-/// Certificates in PEM.
+/// One or more PEM-encoded certificates.
 #[derive(Clone)]
 pub struct Certificate(Vec<u8>);
 
@@ -14,15 +14,15 @@ impl std::fmt::Debug for Certificate {
 }
 
 impl Certificate {
-    /// One certificate, or several.
+    /// Creates a certificate or a bundle from PEM data.
     pub fn from_pem(pem: impl AsRef<[u8]>) -> Certificate {
         Certificate(pem.as_ref().to_vec())
     }
-    /// The text.
+    /// Returns the PEM data.
     pub fn get_ref(&self) -> &[u8] {
         &self.0
     }
-    /// The text.
+    /// Converts the certificate into its PEM data.
     pub fn into_inner(self) -> Vec<u8> {
         self.0
     }
@@ -34,7 +34,7 @@ impl AsRef<[u8]> for Certificate {
     }
 }
 
-/// A certificate and its key, in PEM.
+/// A PEM-encoded client certificate and its private key.
 #[derive(Clone)]
 pub struct Identity {
     certificate: Vec<u8>,
@@ -42,20 +42,20 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Whom the server is to see.
+    /// Creates an identity from a PEM certificate and private key.
     pub fn from_pem(certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Identity {
         Identity { certificate: certificate.as_ref().to_vec(), key: key.as_ref().to_vec() }
     }
 }
 
-/// Leaves out the key.
+/// Omits the private key.
 impl std::fmt::Debug for Identity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Identity").finish_non_exhaustive()
     }
 }
 
-/// How to speak TLS. Servers are trusted if the system trusts them, or whoever [`TlsOptions::ca_certificate`] names.
+/// TLS options. The client trusts the system's CAs unless [`TlsOptions::ca_certificate`] supplies others.
 #[derive(Clone, Debug, Default)]
 pub struct TlsOptions {
     authorities: Vec<Certificate>,
@@ -64,38 +64,38 @@ pub struct TlsOptions {
 }
 
 impl TlsOptions {
-    /// As the system has it.
+    /// Creates options that trust the system's CAs.
     pub fn new() -> TlsOptions {
         TlsOptions::default()
     }
-    /// The name that the server's certificate must have, if it is not the endpoint's host.
+    /// Sets the name to verify the server's certificate against. The default is the endpoint's host.
     pub fn domain_name(mut self, name: impl Into<String>) -> TlsOptions {
         self.domain = Some(name.into());
         self
     }
-    /// Trusts servers that this authority vouches for, and those of other calls like this one.
+    /// Adds a trusted CA certificate.
     pub fn ca_certificate(mut self, certificate: Certificate) -> TlsOptions {
         self.authorities.push(certificate);
         self
     }
-    /// The same for several.
+    /// Adds several trusted CA certificates.
     pub fn ca_certificates(self, certificates: impl IntoIterator<Item = Certificate>) -> TlsOptions {
         certificates.into_iter().fold(self, TlsOptions::ca_certificate)
     }
-    /// Shows the server this certificate.
+    /// Sets the client certificate.
     pub fn identity(mut self, identity: Identity) -> TlsOptions {
         self.identity = Some(identity);
         self
     }
-    /// HTTP/2 is spoken whether the server has said so or not.
+    /// Has no effect: the client uses HTTP/2 whether or not the server advertises it.
     pub fn assume_http2(self, _assume: bool) -> TlsOptions {
         self
     }
-    /// The system's authorities count unless [`TlsOptions::ca_certificate`] names others.
+    /// Has no effect: the system's CAs are trusted unless [`TlsOptions::ca_certificate`] supplies others.
     pub fn with_native_roots(self) -> TlsOptions {
         self
     }
-    /// The same.
+    /// Has no effect. See [`TlsOptions::with_native_roots`].
     pub fn with_enabled_roots(self) -> TlsOptions {
         self
     }
@@ -116,16 +116,16 @@ impl TlsOptions {
     }
 }
 
-/// The options of those who chose OpenSSL. It is rustls that speaks.
+/// TLS options for programs that use `etcd-client`'s OpenSSL API. The connection uses rustls.
 #[derive(Clone, Debug, Default)]
 pub struct OpenSslClientConfig(pub(crate) TlsOptions);
 
 impl OpenSslClientConfig {
-    /// Trusts servers that this authority vouches for. Nothing, if it is empty.
+    /// Adds a trusted CA certificate. Does nothing if `pem` is empty.
     pub fn ca_cert_pem(self, pem: &[u8]) -> OpenSslClientConfig {
         if pem.is_empty() { self } else { OpenSslClientConfig(self.0.ca_certificate(Certificate::from_pem(pem))) }
     }
-    /// Shows the server this certificate. Nothing, if one of them is empty.
+    /// Sets the client certificate. Does nothing if either argument is empty.
     pub fn client_cert_pem_and_key(self, certificate: &[u8], key: &[u8]) -> OpenSslClientConfig {
         if certificate.is_empty() || key.is_empty() {
             return self;

@@ -1,4 +1,4 @@
-//! Calls on changes.
+//! Implements the watch client.
 
 mod answer;
 mod options;
@@ -12,20 +12,22 @@ pub use stream::{WatchRequestSender, WatchResponseStream, WatchStream};
 use crate::Result;
 use crate::connection::Connection;
 
-/// Watches keys.
+/// A client for watching keys.
 #[derive(Clone)]
 pub struct WatchClient {
     pub(crate) connection: Connection,
 }
 
 impl WatchClient {
-    /// Changes nothing: what is large comes in pieces, and is put together.
+    /// Has no effect: large responses are always fragmented and reassembled.
     pub fn max_decoding_message_size(self, _bytes: usize) -> WatchClient {
         self
     }
 
-    /// Watches a key, or many. The first answer of the stream says that the watch is created, or why it is not. A broken
-    /// connection is no end: the watch goes on at the next revision, at any endpoint.
+    /// Watches a key or a range of keys.
+    ///
+    /// The stream's first response confirms the watch or explains why it was rejected. If the connection fails, the
+    /// watch resumes at the next revision on any endpoint.
     pub async fn watch(&mut self, key: impl Into<Vec<u8>>, options: Option<WatchOptions>) -> Result<WatchStream> {
         let mut stream = WatchStream::new(self.connection.clone());
         stream.watch(key, options).await?;

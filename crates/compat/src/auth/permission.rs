@@ -1,4 +1,4 @@
-//! What a role permits.
+//! Defines role permissions.
 
 use crate::Result;
 use crate::pb::authpb;
@@ -6,24 +6,24 @@ use crate::range::Range;
 
 pub use authpb::permission::Type as PermissionType;
 
-/// Leave to read or write certain keys.
+/// A permission to read or write a key or a range of keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Permission(authpb::Permission);
 
 impl Permission {
-    /// For one key.
+    /// Creates a permission of the given type for one key.
     pub fn new(kind: PermissionType, key: impl Into<Vec<u8>>) -> Permission {
         Permission(authpb::Permission { perm_type: kind.into(), key: key.into(), range_end: Vec::new() })
     }
-    /// To read one key.
+    /// Creates a read permission for one key.
     pub fn read(key: impl Into<Vec<u8>>) -> Permission {
         Permission::new(PermissionType::Read, key)
     }
-    /// To write one key.
+    /// Creates a write permission for one key.
     pub fn write(key: impl Into<Vec<u8>>) -> Permission {
         Permission::new(PermissionType::Write, key)
     }
-    /// To read and write one key.
+    /// Creates a read-write permission for one key.
     pub fn read_write(key: impl Into<Vec<u8>>) -> Permission {
         Permission::new(PermissionType::Readwrite, key)
     }
@@ -32,70 +32,70 @@ impl Permission {
         (self.0.key, self.0.range_end) = range.of(self.0.key);
         self
     }
-    /// For all keys from this one to before `end`.
+    /// Applies the permission to the range `[key, end)`.
     pub fn with_range_end(self, end: impl Into<Vec<u8>>) -> Permission {
         self.with(Range::Until(end.into()))
     }
-    /// For the key and all after it.
+    /// Applies the permission to all keys greater than or equal to the key.
     pub fn with_from_key(self) -> Permission {
         self.with(Range::FromKey)
     }
-    /// For all keys that start with the key.
+    /// Applies the permission to all keys that have the key as a prefix.
     pub fn with_prefix(self) -> Permission {
         self.with(Range::Prefix)
     }
-    /// For all keys.
+    /// Applies the permission to all keys.
     pub fn with_all_keys(self) -> Permission {
         self.with(Range::All)
     }
 
-    /// The first key.
+    /// Returns the key, or the first key of the range.
     pub fn key(&self) -> &[u8] {
         &self.0.key
     }
-    /// The end of the range; empty for one key.
+    /// Returns the range end, which is empty for a single key.
     pub fn range_end(&self) -> &[u8] {
         &self.0.range_end
     }
-    /// The first key as text.
+    /// Returns the key as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn key_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.key)?)
     }
-    /// The first key as text, unchecked.
+    /// Returns the key as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The key must be valid UTF-8.
     pub unsafe fn key_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.key) }
     }
-    /// The end of the range as text.
+    /// Returns the range end as a string.
     ///
     /// # Errors
-    /// If it is none.
+    /// Fails if it is not valid UTF-8.
     pub fn range_end_str(&self) -> Result<&str> {
         Ok(std::str::from_utf8(&self.0.range_end)?)
     }
-    /// The end of the range as text, unchecked.
+    /// Returns the range end as a string without validating it.
     ///
     /// # Safety
-    /// It must be UTF-8.
+    /// The range end must be valid UTF-8.
     pub unsafe fn range_end_str_unchecked(&self) -> &str {
-        // SAFETY: the caller says so.
+        // SAFETY: the caller guarantees that the bytes are valid UTF-8.
         unsafe { std::str::from_utf8_unchecked(&self.0.range_end) }
     }
-    /// What it permits: a [`PermissionType`] as a number.
+    /// Returns the [`PermissionType`] as an integer.
     pub const fn get_type(&self) -> i32 {
         self.0.perm_type
     }
-    /// It is for a key and all after it.
+    /// Returns true if the permission covers all keys greater than or equal to the key.
     pub fn is_from_key(&self) -> bool {
         self.0.range_end == [0]
     }
-    /// It is for all keys that start with the key.
+    /// Returns true if the permission covers exactly the keys that have the key as a prefix.
     pub fn is_prefix(&self) -> bool {
         !self.is_from_key() && Range::Prefix.of(self.key()).1 == self.0.range_end
     }

@@ -1,4 +1,4 @@
-//! What calls on keys answer with.
+//! Defines the responses to key-value requests.
 
 use crate::connection::Answers;
 use crate::message::{Around, answers};
@@ -10,82 +10,82 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 answers! {
-    /// What a write did.
+    /// The response to [`KvClient::put`](crate::KvClient::put).
     PutResponse(etcdserverpb::PutResponse);
-    /// What a read found.
+    /// The response to [`KvClient::get`](crate::KvClient::get).
     GetResponse(etcdserverpb::RangeResponse);
-    /// What a deletion did.
+    /// The response to [`KvClient::delete`](crate::KvClient::delete).
     DeleteResponse(etcdserverpb::DeleteRangeResponse);
-    /// History was forgotten.
+    /// The response to [`KvClient::compact`](crate::KvClient::compact).
     CompactionResponse(etcdserverpb::CompactionResponse);
-    /// What a transaction did.
+    /// The response to [`KvClient::txn`](crate::KvClient::txn).
     TxnResponse(etcdserverpb::TxnResponse);
 }
 
 impl PutResponse {
-    /// What was there before, if it was asked for.
+    /// Returns the previous key-value pair, if it was requested.
     pub fn prev_key(&self) -> Option<&KeyValue> {
         self.0.prev_kv.as_ref().map(KeyValue::one)
     }
-    /// Takes it out; none is left.
+    /// Takes the previous key-value pair out of the response, leaving `None`.
     pub fn take_prev_key(&mut self) -> Option<KeyValue> {
         self.0.prev_kv.take().map(KeyValue)
     }
 }
 
 impl GetResponse {
-    /// The keys found.
+    /// Returns the matching key-value pairs.
     pub fn kvs(&self) -> &[KeyValue] {
         KeyValue::all(&self.0.kvs)
     }
-    /// Takes them out; none are left.
+    /// Takes the key-value pairs out of the response, leaving it empty.
     pub fn take_kvs(&mut self) -> Vec<KeyValue> {
         std::mem::take(&mut self.0.kvs).into_iter().map(KeyValue).collect()
     }
-    /// There are more keys than the limit let through.
+    /// Returns true if the limit excluded some matching keys.
     pub const fn more(&self) -> bool {
         self.0.more
     }
-    /// How many keys there are in the range, whatever the limit.
+    /// Returns the number of keys in the range, regardless of the limit.
     pub const fn count(&self) -> i64 {
         self.0.count
     }
 }
 
 impl DeleteResponse {
-    /// How many keys were deleted.
+    /// Returns the number of deleted keys.
     pub const fn deleted(&self) -> i64 {
         self.0.deleted
     }
-    /// These, if they were asked for.
+    /// Returns the deleted key-value pairs, if they were requested.
     pub fn prev_kvs(&self) -> &[KeyValue] {
         KeyValue::all(&self.0.prev_kvs)
     }
-    /// Takes them out; none are left.
+    /// Takes the deleted key-value pairs out of the response, leaving it empty.
     pub fn take_prev_kvs(&mut self) -> Vec<KeyValue> {
         std::mem::take(&mut self.0.prev_kvs).into_iter().map(KeyValue).collect()
     }
 }
 
-/// What one operation of a transaction did.
+/// The response to one operation in a transaction.
 #[derive(Clone, Debug)]
 pub enum TxnOpResponse {
-    /// A write.
+    /// The response to a put.
     Put(PutResponse),
-    /// A read.
+    /// The response to a get.
     Get(GetResponse),
-    /// A deletion.
+    /// The response to a delete.
     Delete(DeleteResponse),
-    /// A transaction within it.
+    /// The response to a nested transaction.
     Txn(TxnResponse),
 }
 
 impl TxnResponse {
-    /// True if all conditions held.
+    /// Returns true if all conditions held.
     pub const fn succeeded(&self) -> bool {
         self.0.succeeded
     }
-    /// What its operations did, in order.
+    /// Returns the responses to the operations, in order.
     pub fn op_responses(&self) -> Vec<TxnOpResponse> {
         let told = self.0.responses.iter().filter_map(|r| r.response.clone());
         told.map(|response| match response {
@@ -98,12 +98,12 @@ impl TxnResponse {
     }
 }
 
-/// What a read finds, piece by piece.
+/// A stream of range chunks, returned by [`KvClient::get_stream`](crate::KvClient::get_stream).
 #[derive(Debug)]
 pub struct GetStreamResponse(pub(super) Answers<RangeRequest, RangeStreamResponse>);
 
 impl GetStreamResponse {
-    /// The next piece; None at the end.
+    /// Returns the next chunk, or `None` at the end of the stream.
     pub async fn message(&mut self) -> Result<Option<GetResponse>> {
         Ok(self.0.message().await?.and_then(piece))
     }

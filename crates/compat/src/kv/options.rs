@@ -1,15 +1,15 @@
-//! What can be said beside the key.
+//! Defines the options for key-value requests.
 
 use super::{SortOrder, SortTarget};
 use crate::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
 use crate::range::{Range, ranged};
 
-/// How to write a key.
+/// Options for writing a key.
 #[derive(Clone, Debug, Default)]
 pub struct PutOptions(PutRequest);
 
 impl PutOptions {
-    /// Nothing special.
+    /// Creates the default options.
     pub const fn new() -> PutOptions {
         PutOptions(PutRequest {
             key: Vec::new(),
@@ -20,22 +20,22 @@ impl PutOptions {
             ignore_lease: false,
         })
     }
-    /// The key lives as long as this lease.
+    /// Attaches the key to a lease.
     pub const fn with_lease(mut self, lease: i64) -> PutOptions {
         self.0.lease = lease;
         self
     }
-    /// The answer has what was there before.
+    /// Includes the previous key-value pair in the response.
     pub const fn with_prev_key(mut self) -> PutOptions {
         self.0.prev_kv = true;
         self
     }
-    /// The value stays as it is; an error if there is no such key.
+    /// Keeps the key's current value. The request fails if the key does not exist.
     pub const fn with_ignore_value(mut self) -> PutOptions {
         self.0.ignore_value = true;
         self
     }
-    /// The lease stays as it is; an error if there is no such key.
+    /// Keeps the key's current lease. The request fails if the key does not exist.
     pub const fn with_ignore_lease(mut self) -> PutOptions {
         self.0.ignore_lease = true;
         self
@@ -52,7 +52,7 @@ impl From<PutOptions> for PutRequest {
     }
 }
 
-/// Which keys to read, and how.
+/// Options for reading keys.
 #[derive(Clone, Debug, Default)]
 pub struct GetOptions {
     request: RangeRequest,
@@ -61,7 +61,7 @@ pub struct GetOptions {
 ranged!(GetOptions, with_range);
 
 impl GetOptions {
-    /// One key, as it is now.
+    /// Creates options that read one key at the current revision.
     pub const fn new() -> GetOptions {
         let request = RangeRequest {
             key: Vec::new(),
@@ -80,55 +80,56 @@ impl GetOptions {
         };
         GetOptions { request, range: Range::One }
     }
-    /// So many keys at most; 0 means all.
+    /// Limits the number of keys returned. 0 means no limit.
     pub const fn with_limit(mut self, limit: i64) -> GetOptions {
         self.request.limit = limit;
         self
     }
-    /// As they were at this revision; 0 means now.
+    /// Reads at the given revision. 0 means the current revision.
     pub const fn with_revision(mut self, revision: i64) -> GetOptions {
         self.request.revision = revision;
         self
     }
-    /// In this order.
+    /// Sets the sort order.
     pub fn with_sort(mut self, target: SortTarget, order: SortOrder) -> GetOptions {
-        // Keys come in ascending order anyway. Asked for it, the server would sort them all before it heeds the limit.
+        // Ascending key order is the default. Requesting it explicitly makes the server sort the whole range before
+        // applying the limit.
         let order = if (target, order) == (SortTarget::Key, SortOrder::Ascend) { SortOrder::None } else { order };
         self.request.set_sort_target(target);
         self.request.set_sort_order(order);
         self
     }
-    /// From whatever the member asked has, which may be old.
+    /// Reads the member's local state, which may be stale.
     pub const fn with_serializable(mut self) -> GetOptions {
         self.request.serializable = true;
         self
     }
-    /// Without values.
+    /// Omits values from the response.
     pub const fn with_keys_only(mut self) -> GetOptions {
         self.request.keys_only = true;
         self
     }
-    /// Only how many there are.
+    /// Returns only the number of keys.
     pub const fn with_count_only(mut self) -> GetOptions {
         self.request.count_only = true;
         self
     }
-    /// Only keys last written at this revision or later.
+    /// Selects only keys last modified at or after `revision`.
     pub const fn with_min_mod_revision(mut self, revision: i64) -> GetOptions {
         self.request.min_mod_revision = revision;
         self
     }
-    /// Only keys last written at this revision or before.
+    /// Selects only keys last modified at or before `revision`.
     pub const fn with_max_mod_revision(mut self, revision: i64) -> GetOptions {
         self.request.max_mod_revision = revision;
         self
     }
-    /// Only keys created at this revision or later.
+    /// Selects only keys created at or after `revision`.
     pub const fn with_min_create_revision(mut self, revision: i64) -> GetOptions {
         self.request.min_create_revision = revision;
         self
     }
-    /// Only keys created at this revision or before.
+    /// Selects only keys created at or before `revision`.
     pub const fn with_max_create_revision(mut self, revision: i64) -> GetOptions {
         self.request.max_create_revision = revision;
         self
@@ -146,7 +147,7 @@ impl From<GetOptions> for RangeRequest {
     }
 }
 
-/// Which keys to delete, and how.
+/// Options for deleting keys.
 #[derive(Clone, Debug, Default)]
 pub struct DeleteOptions {
     prev_kv: bool,
@@ -155,11 +156,11 @@ pub struct DeleteOptions {
 ranged!(DeleteOptions, with_range);
 
 impl DeleteOptions {
-    /// One key.
+    /// Creates options that delete one key.
     pub const fn new() -> DeleteOptions {
         DeleteOptions { prev_kv: false, range: Range::One }
     }
-    /// The answer has what was there before.
+    /// Includes the deleted key-value pairs in the response.
     pub const fn with_prev_key(mut self) -> DeleteOptions {
         self.prev_kv = true;
         self
@@ -177,18 +178,18 @@ impl From<DeleteOptions> for DeleteRangeRequest {
     }
 }
 
-/// How to forget history.
+/// Options for compaction.
 #[derive(Clone, Debug, Default)]
 pub struct CompactionOptions {
     physical: bool,
 }
 
 impl CompactionOptions {
-    /// Answered at once.
+    /// Creates options that do not wait for the history to be removed from disk.
     pub const fn new() -> CompactionOptions {
         CompactionOptions { physical: false }
     }
-    /// Answered when the history is gone from the disk too.
+    /// Waits until the history is removed from disk.
     pub const fn with_physical(mut self) -> CompactionOptions {
         self.physical = true;
         self

@@ -1,4 +1,4 @@
-//! Several operations at once.
+//! Provides builders for transactions.
 
 use super::{CompareOp, DeleteOptions, GetOptions, PutOptions};
 use crate::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
@@ -6,7 +6,7 @@ use crate::pb::etcdserverpb::request_op::Request;
 use crate::pb::etcdserverpb::{self, RequestOp, TxnRequest};
 use crate::range::Range;
 
-/// A condition on a key.
+/// A condition in a transaction.
 #[derive(Clone, Debug)]
 pub struct Compare(etcdserverpb::Compare);
 
@@ -20,39 +20,39 @@ impl Compare {
             target_union: Some(with),
         })
     }
-    /// On how often it was written since it was created; 0 if it is not there.
+    /// Compares the key's version: the number of writes since its creation, or 0 if it does not exist.
     pub fn version(key: impl Into<Vec<u8>>, op: CompareOp, version: i64) -> Compare {
         Compare::new(key, op, CompareTarget::Version, TargetUnion::Version(version))
     }
-    /// On the revision at which it was created; 0 if it is not there.
+    /// Compares the revision at which the key was created, which is 0 if it does not exist.
     pub fn create_revision(key: impl Into<Vec<u8>>, op: CompareOp, revision: i64) -> Compare {
         Compare::new(key, op, CompareTarget::Create, TargetUnion::CreateRevision(revision))
     }
-    /// On the revision of its last write; 0 if it is not there.
+    /// Compares the revision at which the key was last modified, which is 0 if it does not exist.
     pub fn mod_revision(key: impl Into<Vec<u8>>, op: CompareOp, revision: i64) -> Compare {
         Compare::new(key, op, CompareTarget::Mod, TargetUnion::ModRevision(revision))
     }
-    /// On its value.
+    /// Compares the key's value.
     pub fn value(key: impl Into<Vec<u8>>, op: CompareOp, value: impl Into<Vec<u8>>) -> Compare {
         Compare::new(key, op, CompareTarget::Value, TargetUnion::Value(value.into()))
     }
-    /// On its lease; 0 if it has none.
+    /// Compares the key's lease ID, which is 0 if it has no lease.
     pub fn lease(key: impl Into<Vec<u8>>, op: CompareOp, lease: i64) -> Compare {
         Compare::new(key, op, CompareTarget::Lease, TargetUnion::Lease(lease))
     }
-    /// On all keys from this one to before `end`.
+    /// Applies the condition to the range `[key, end)`.
     pub fn with_range(mut self, end: impl Into<Vec<u8>>) -> Compare {
         self.0.range_end = end.into();
         self
     }
-    /// On all keys that start with this one.
+    /// Applies the condition to all keys that have the key as a prefix.
     pub fn with_prefix(mut self) -> Compare {
         (self.0.key, self.0.range_end) = Range::Prefix.of(self.0.key);
         self
     }
 }
 
-/// One operation of a transaction.
+/// An operation in a transaction.
 #[derive(Clone, Debug)]
 pub struct TxnOp(Request);
 
@@ -61,15 +61,15 @@ impl TxnOp {
     pub fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, options: Option<PutOptions>) -> TxnOp {
         TxnOp(Request::RequestPut(options.unwrap_or_default().request(key, value)))
     }
-    /// Reads a key, or many.
+    /// Reads a key or a range of keys.
     pub fn get(key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> TxnOp {
         TxnOp(Request::RequestRange(options.unwrap_or_default().request(key)))
     }
-    /// Deletes a key, or many.
+    /// Deletes a key or a range of keys.
     pub fn delete(key: impl Into<Vec<u8>>, options: Option<DeleteOptions>) -> TxnOp {
         TxnOp(Request::RequestDeleteRange(options.unwrap_or_default().request(key)))
     }
-    /// A transaction within the transaction.
+    /// Runs a nested transaction.
     pub fn txn(txn: Txn) -> TxnOp {
         TxnOp(Request::RequestTxn(txn.0))
     }
@@ -87,26 +87,26 @@ impl From<TxnOp> for RequestOp {
     }
 }
 
-/// Operations that take effect together, or not at all.
+/// An atomic transaction.
 #[derive(Clone, Debug, Default)]
 pub struct Txn(pub(crate) TxnRequest);
 
 impl Txn {
-    /// Nothing yet.
+    /// Creates an empty transaction.
     pub const fn new() -> Txn {
         Txn(TxnRequest { compare: Vec::new(), success: Vec::new(), failure: Vec::new() })
     }
-    /// Conditions that must all hold.
+    /// Adds conditions.
     pub fn when(mut self, conditions: impl Into<Vec<Compare>>) -> Txn {
         self.0.compare.extend(conditions.into().into_iter().map(|compare| compare.0));
         self
     }
-    /// What to do if they hold.
+    /// Adds operations to run if all conditions hold.
     pub fn and_then(mut self, operations: impl Into<Vec<TxnOp>>) -> Txn {
         self.0.success.extend(operations.into().into_iter().map(RequestOp::from));
         self
     }
-    /// What to do if they do not.
+    /// Adds operations to run if any condition fails.
     pub fn or_else(mut self, operations: impl Into<Vec<TxnOp>>) -> Txn {
         self.0.failure.extend(operations.into().into_iter().map(RequestOp::from));
         self

@@ -1,4 +1,4 @@
-//! A key in a line of keys, of which the oldest is served.
+//! Implements a wait queue of keys, ordered by creation revision.
 
 use super::{change, failed, line};
 use crate::connection::{Connection, MethodId};
@@ -7,31 +7,31 @@ use crate::pb::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, RangeRespon
 use crate::{Compare, CompareOp, GetOptions, PutOptions, Result, SortOrder, SortTarget, Txn, TxnOp};
 use tokio::sync::oneshot;
 
-/// The seconds of a lease that nobody named, as in Go's `concurrency` package.
+/// The TTL in seconds when the caller supplies no lease, as in Go's `concurrency` package.
 const TTL: i64 = 60;
 
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) key: Vec<u8>,
     pub(super) value: Vec<u8>,
-    /// At which the key was created.
+    /// The key's creation revision.
     pub(super) revision: i64,
     pub(super) lease: i64,
     pub(super) header: Option<ResponseHeader>,
 }
 
 impl Place {
-    /// Gets in line, and waits until it is the oldest. Dropping the future leaves the line, also while the key is still on
-    /// its way to the server.
+    /// Joins the queue and waits to reach the front. Dropping the future leaves the queue, even if the write of the key
+    /// is still in flight.
     pub(super) async fn wait_for(connection: &Connection, name: Vec<u8>, value: Vec<u8>, lease: i64) -> Result<Place> {
         let (told, answer) = oneshot::channel();
-        // On its own: what has begun is carried through, or undone.
+        // A separate task can finish or undo the work after the caller cancels.
         tokio::spawn(serve(connection.clone(), line(name), value, lease, told));
         let over = |_| failed("the runtime is shutting down");
         connection.in_time(async { answer.await.map_err(over)? }).await
     }
 
-    /// Puts the key, unless this lease has one in the line already.
+    /// Creates the key, unless this lease already has one in the queue.
     async fn take(connection: &Connection, line: &[u8], value: Vec<u8>, lease: i64) -> Result<Place> {
         let lease = match lease {
             0 => {
@@ -45,15 +45,15 @@ impl Place {
         let put = TxnOp::put(key.clone(), value, Some(PutOptions::new().with_lease(lease)));
         let own = TxnOp::get(key.clone(), None);
         let txn = Txn::new().when([is_new]).and_then([put, own.clone()]).or_else([own]);
-        // It may be repeated: the second time the key is there.
+        // This transaction is safe to retry: a second attempt finds the existing key.
         let TxnResponse { header, responses, .. } = connection.read(MethodId::Txn, txn.0).await?;
         let found = responses.into_iter().next_back().and_then(|own| own.response);
-        let Some(Response::ResponseRange(found)) = found else { return Err(failed("an answer that is not etcd's")) };
+        let Some(Response::ResponseRange(found)) = found else { return Err(failed("invalid Txn response")) };
         let own = found.kvs.into_iter().next().ok_or_else(|| failed("mutex: session is expired"))?;
         Ok(Place { key, value: own.value, revision: own.create_revision, lease, header })
     }
 
-    /// Waits until no key in the line is older.
+    /// Waits until the queue has no older key.
     async fn wait(&mut self, connection: &Connection, line: &[u8]) -> Result<()> {
         let before = GetOptions::new()
             .with_prefix()
@@ -74,12 +74,12 @@ impl Place {
     async fn leave(self, connection: &Connection) {
         let is_own = Compare::create_revision(self.key.clone(), CompareOp::Equal, self.revision);
         let txn = Txn::new().when([is_own]).and_then([TxnOp::delete(self.key, None)]);
-        // If no server can be reached, the key ends with its lease.
+        // If no server is reachable, the key is deleted when its lease expires.
         let _ = connection.read::<_, TxnResponse>(MethodId::Txn, txn.0).await;
     }
 }
 
-/// Gets in line for somebody, and leaves it if nobody waits any more.
+/// Waits in the queue on the caller's behalf, and leaves it if the wait fails or the caller cancels.
 async fn serve(
     connection: Connection,
     line: Vec<u8>,
@@ -89,12 +89,12 @@ async fn serve(
 ) {
     let mut place = match Place::take(&connection, &line, value, lease).await {
         Ok(place) => place,
-        // Who has gone does not want to know.
+        // The caller may have canceled.
         Err(error) => return drop(told.send(Err(error))),
     };
     let waited = tokio::select! {
         waited = place.wait(&connection, &line) => waited,
-        () = told.closed() => Err(failed("nobody waits any more")),
+        () = told.closed() => Err(failed("request canceled")),
     };
     let is_held = waited.is_ok();
     if told.send(waited.map(|()| place.clone())).is_err() || !is_held {

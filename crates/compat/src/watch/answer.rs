@@ -1,4 +1,4 @@
-//! What a watch tells.
+//! Defines watch responses and events.
 
 use super::EventType;
 use crate::KeyValue;
@@ -7,57 +7,58 @@ use crate::pb::{etcdserverpb, mvccpb};
 use cetera_etcd::raw::proto;
 
 answers! {
-    /// Events, or a word on the watch itself.
+    /// A batch of events, or a notification about the watch itself.
     WatchResponse(etcdserverpb::WatchResponse);
 }
 around! {
-    /// What happened to a key.
+    /// A change to a key.
     Event(mvccpb::Event);
 }
 
 impl WatchResponse {
-    /// The watch that it is about; -1 if it is about all of the stream, or about one that was not created.
+    /// Returns the watch ID, or -1 if the response applies to the whole stream or to a rejected watch.
     pub const fn watch_id(&self) -> i64 {
         self.0.watch_id
     }
-    /// The watch begins; with [`WatchResponse::canceled`], it was refused.
+    /// Returns true for the response to a create request. If [`WatchResponse::canceled`] is also true, the watch was
+    /// rejected.
     pub const fn created(&self) -> bool {
         self.0.created
     }
-    /// The watch is over.
+    /// Returns true if the watch has ended.
     pub const fn canceled(&self) -> bool {
         self.0.canceled
     }
-    /// If the watch was to tell of history that is forgotten: the oldest revision from which it can begin.
+    /// Returns the oldest revision that can be watched if the requested one was compacted, or 0 otherwise.
     pub const fn compact_revision(&self) -> i64 {
         self.0.compact_revision
     }
-    /// Why the watch is over.
+    /// Returns the reason that the watch ended.
     pub fn cancel_reason(&self) -> &str {
         &self.0.cancel_reason
     }
-    /// What happened, in order.
+    /// Returns the events in order.
     pub fn events(&self) -> &[Event] {
         Event::all(&self.0.events)
     }
 }
 
 impl Event {
-    /// Whether the key was written or deleted.
+    /// Returns whether the key was written or deleted.
     pub fn event_type(&self) -> EventType {
         self.0.r#type()
     }
-    /// The key, as it is since then.
+    /// Returns the key-value pair after the change.
     pub fn kv(&self) -> Option<&KeyValue> {
         self.0.kv.as_ref().map(KeyValue::one)
     }
-    /// What was there before, if it was asked for.
+    /// Returns the key-value pair before the change, if it was requested.
     pub fn prev_kv(&self) -> Option<&KeyValue> {
         self.0.prev_kv.as_ref().map(KeyValue::one)
     }
 }
 
-/// An answer as the client beneath has it, about the watch with this id.
+/// Converts a response from the underlying client and assigns it `watch_id`.
 pub(super) fn response(answer: proto::etcdserverpb::WatchResponse, watch_id: i64) -> etcdserverpb::WatchResponse {
     let events = answer.events.into_iter().map(|event| mvccpb::Event {
         r#type: event.r#type,

@@ -1,10 +1,10 @@
-//! What to watch.
+//! Defines the watch options.
 
 use crate::range::{Range, ranged};
 use bytes::Bytes;
 use cetera_etcd::raw::proto::etcdserverpb::WatchCreateRequest;
 
-/// Which keys to watch, and how.
+/// Options for watching keys.
 #[derive(Clone, Debug, Default)]
 pub struct WatchOptions {
     request: WatchCreateRequest,
@@ -12,18 +12,18 @@ pub struct WatchOptions {
 }
 ranged!(WatchOptions, with_range);
 
-/// Which changes are not told.
+/// A type of event to filter out.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, prost::Enumeration)]
 #[repr(i32)]
 pub enum WatchFilterType {
-    /// Writes.
+    /// Filters out put events.
     NoPut = 0,
-    /// Deletions.
+    /// Filters out delete events.
     NoDelete = 1,
 }
 
 impl WatchOptions {
-    /// One key, from now on.
+    /// Creates options that watch one key for future changes.
     pub const fn new() -> WatchOptions {
         let request = WatchCreateRequest {
             key: Bytes::new(),
@@ -37,41 +37,41 @@ impl WatchOptions {
         };
         WatchOptions { request, range: Range::One }
     }
-    /// Changes nothing: the key is named where the watch begins.
+    /// Has no effect: the key passed to `watch` is used instead.
     pub fn with_key(self, _key: impl Into<Vec<u8>>) -> WatchOptions {
         self
     }
-    /// From this revision on, which may lie in the past; 0 means from now on.
+    /// Starts at the given revision, which may be in the past. 0 means future changes only.
     pub const fn with_start_revision(mut self, revision: i64) -> WatchOptions {
         self.request.start_revision = revision;
         self
     }
-    /// The server says now and then how far the watch is, also while nothing happens.
+    /// Requests periodic progress notifications while there are no events.
     pub const fn with_progress_notify(mut self) -> WatchOptions {
         self.request.progress_notify = true;
         self
     }
-    /// Without these changes.
+    /// Filters out the given event types.
     pub fn with_filters(mut self, filters: impl Into<Vec<WatchFilterType>>) -> WatchOptions {
         self.request.filters = filters.into().into_iter().map(i32::from).collect();
         self
     }
-    /// Each event with what was there before it.
+    /// Includes the previous key-value pair in each event.
     pub const fn with_prev_key(mut self) -> WatchOptions {
         self.request.prev_kv = true;
         self
     }
-    /// The id that answers have, for those who put several watches on one stream. 0: the stream chooses one.
+    /// Sets the ID that identifies this watch's responses on a shared stream. If it is 0, the stream chooses an ID.
     pub const fn with_watch_id(mut self, id: i64) -> WatchOptions {
         self.request.watch_id = id;
         self
     }
-    /// Changes nothing: what is large comes in pieces, and is put together.
+    /// Has no effect: large responses are always fragmented and reassembled.
     pub const fn with_fragment(self) -> WatchOptions {
         self
     }
 
-    /// The request, and the id that its answers shall have.
+    /// Returns the create request and the watch ID for its responses.
     pub(super) fn request(self, key: impl Into<Vec<u8>>) -> (WatchCreateRequest, i64) {
         let (key, range_end) = self.range.of(key);
         let id = self.request.watch_id;

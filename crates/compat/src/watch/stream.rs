@@ -1,7 +1,7 @@
-//! Several watches that are read as one stream, and changed while they are read.
+//! Merges several watches into one stream that can be modified while it is being read.
 //!
-//! Each is a watch of the client beneath, which carries it over broken connections. Here they get their ids, and the
-//! answers that a stream of the server would give: to their creation, to their end, and to questions on progress.
+//! Each watch runs separately in the underlying client, which resumes it after connection failures. This module assigns
+//! watch IDs and synthesizes the create, cancel and progress responses that a server stream would send.
 
 use super::answer::response;
 use super::{WatchOptions, WatchResponse};
@@ -17,36 +17,36 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
-/// The id of answers that are about all watches, or about one that was not created.
+/// The watch ID of responses that apply to the whole stream or to a rejected watch.
 const NO_ID: i64 = -1;
 
-/// Watches, as a stream of what they tell. It is never over by itself: more can be added.
+/// A stream of responses from one or more watches. It stays open after the last watch ends, so that more can be added.
 #[derive(Debug)]
 pub struct WatchStream {
     requests: WatchRequestSender,
     responses: WatchResponseStream,
 }
 
-/// Changes the watches of a stream: see [`WatchStream::split`].
+/// The half of a [`WatchStream`] that adds and cancels watches. See [`WatchStream::split`].
 #[derive(Debug)]
 pub struct WatchRequestSender {
     connection: Connection,
     watches: Weak<Mutex<Watches>>,
 }
 
-/// Tells what the watches of a stream tell: see [`WatchStream::split`]. Dropped, it ends them.
+/// The half of a [`WatchStream`] that receives responses. Dropping it ends the watches. See [`WatchStream::split`].
 #[derive(Debug)]
 pub struct WatchResponseStream(Arc<Mutex<Watches>>);
 
 #[derive(Debug, Default)]
 struct Watches {
     running: Vec<Running>,
-    /// What is told before they are read again: on their creation and end, two for each at most.
+    /// Create and cancel responses to deliver before polling the watches again; at most two per watch.
     notes: VecDeque<pb::WatchResponse>,
-    /// Who answered last, and how far it was.
+    /// The most recent response header.
     header: Option<pb::ResponseHeader>,
     next_id: i64,
-    /// No more will be added.
+    /// Whether no more watches can be added.
     is_final: bool,
     reader: Option<Waker>,
 }
@@ -55,14 +55,14 @@ struct Watches {
 struct Running {
     id: i64,
     watcher: RawWatcher,
-    /// What it tells next, if that has come.
+    /// The next response, if it has arrived.
     next: Option<proto::WatchResponse>,
-    /// It was asked how far it is, and has not said so yet.
+    /// Whether a progress request is outstanding.
     asked: bool,
 }
 
 fn lock(watches: &Mutex<Watches>) -> MutexGuard<'_, Watches> {
-    // Nothing panics while it holds the lock.
+    // No code panics while holding this lock.
     watches.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -73,27 +73,27 @@ impl WatchStream {
         WatchStream { requests, responses: WatchResponseStream(watches) }
     }
 
-    /// Adds a watch. An answer says that it is created, or why it is not.
+    /// Adds a watch. A response on the stream confirms it or explains why it was rejected.
     pub async fn watch(&mut self, key: impl Into<Vec<u8>>, options: Option<WatchOptions>) -> Result<()> {
         self.requests.watch(key, options).await
     }
 
-    /// Ends a watch. An answer says so.
+    /// Cancels a watch. A response on the stream confirms the cancellation.
     pub async fn cancel(&mut self, watch_id: i64) -> Result<()> {
         self.requests.cancel(watch_id).await
     }
 
-    /// Asks how far the watches are. An answer without events says so.
+    /// Requests a progress notification, which arrives as a response without events.
     pub async fn request_progress(&mut self) -> Result<()> {
         self.requests.request_progress().await
     }
 
-    /// The next answer. Dropping the future loses nothing.
+    /// Returns the next response. This method is cancel safe.
     pub async fn message(&mut self) -> Result<Option<WatchResponse>> {
         self.responses.message().await
     }
 
-    /// Takes the stream apart, to change and to read it in different places.
+    /// Splits the stream into a request half and a response half that can be used independently.
     pub fn split(self) -> (WatchRequestSender, WatchResponseStream) {
         (self.requests, self.responses)
     }
@@ -104,11 +104,12 @@ impl WatchRequestSender {
         self.watches.upgrade().ok_or_else(|| Error::WatchError("channel closed".to_string()))
     }
 
-    /// Adds a watch: see [`WatchStream::watch`].
+    /// Adds a watch. See [`WatchStream::watch`].
     pub async fn watch(&mut self, key: impl Into<Vec<u8>>, options: Option<WatchOptions>) -> Result<()> {
         let (mut request, id) = options.unwrap_or_default().request(key);
         let watches = self.watches()?;
-        // The answer to the creation tells how far the store is. The watch begins there, whenever the server creates it.
+        // The create response must report the current revision. Read it first and start the watch right after it,
+        // regardless of when the server registers the watch.
         let read = RangeRequest { key: request.key.to_vec(), count_only: true, ..Default::default() };
         let RangeResponse { header, .. } = self.connection.read(MethodId::Range, read).await?;
         if request.start_revision == 0 {
@@ -129,13 +130,13 @@ impl WatchRequestSender {
         Ok(())
     }
 
-    /// Ends a watch: see [`WatchStream::cancel`].
+    /// Cancels a watch. See [`WatchStream::cancel`].
     pub async fn cancel(&mut self, watch_id: i64) -> Result<()> {
         lock(&*self.watches()?).cancel(watch_id);
         Ok(())
     }
 
-    /// Asks how far the watches are: see [`WatchStream::request_progress`].
+    /// Requests a progress notification. See [`WatchStream::request_progress`].
     pub async fn request_progress(&mut self) -> Result<()> {
         for running in &mut lock(&*self.watches()?).running {
             running.asked = true;
@@ -156,7 +157,8 @@ impl Drop for WatchRequestSender {
 }
 
 impl WatchResponseStream {
-    /// The next answer. None when all watches have ended and no more can be added. Dropping the future loses nothing.
+    /// Returns the next response, or `None` once all watches have ended and no more can be added. This method is cancel
+    /// safe.
     pub async fn message(&mut self) -> Result<Option<WatchResponse>> {
         poll_fn(|cx| lock(&self.0).poll_next(cx)).await.transpose()
     }
@@ -186,7 +188,7 @@ impl Watches {
         self.wake();
     }
 
-    /// Adds a watch that was created or refused.
+    /// Records a watch that the server has created or rejected.
     fn add(&mut self, mut new: Running, header: Option<pb::ResponseHeader>) {
         if let Some(refusal) = new.next.take_if(|next| next.created) {
             return self.note(response(refusal, NO_ID));
@@ -234,13 +236,13 @@ impl Watches {
         Poll::Pending
     }
 
-    /// Reads all watches. Whose turn it is: as on a stream of the server, what happened first is told first.
+    /// Polls all watches and returns the index of the one with the oldest response, preserving a server stream's order.
     fn oldest(&mut self, cx: &mut Context<'_>) -> Result<Option<usize>> {
         for running in self.running.iter_mut().filter(|running| running.next.is_none()) {
             match running.watcher.poll_next(cx) {
                 Poll::Ready(Ok(next)) => running.next = next,
                 Poll::Ready(Err(status)) => {
-                    // What ended one ends all: they share a way to the servers.
+                    // The watches share a connection, so an error in one ends them all.
                     self.running.clear();
                     self.is_final = true;
                     return Err(status.into());
@@ -252,7 +254,8 @@ impl Watches {
         Ok(ready.min().map(|(_, turn)| turn))
     }
 
-    /// Takes what the watch whose turn it is tells. None: the others have to say so too.
+    /// Takes a watch's pending response. Returns `None` for a progress notification while other watches have yet to
+    /// report theirs.
     fn take(&mut self, turn: usize) -> Option<pb::WatchResponse> {
         let running = &mut self.running[turn];
         let answer = running.next.take()?;
@@ -269,7 +272,7 @@ impl Watches {
     }
 }
 
-/// When something happened. How far a watch is comes behind what happened until then.
+/// Returns a response's sort key. A progress notification sorts after the events at the same revision.
 fn order(answer: &proto::WatchResponse) -> (i64, bool) {
     match answer.events.first().and_then(|event| event.kv.as_ref()) {
         Some(kv) => (kv.mod_revision, false),
