@@ -1,6 +1,6 @@
-//! What the examples in the documentation of `cetera-etcd` run in, so that they need not show it.
+//! Provides the hidden setup code for the doctests in `cetera-etcd`.
 
-/// Runs an example with a client of a server of its own: `example! { |client| client.put("a", "b").await?; }`.
+/// Runs an example with a client connected to a new server: `example! { |client| client.put("a", "b").await?; }`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! example {

@@ -1,5 +1,5 @@
-//! The machine's files, for a guest in somebody's process: never synced, and never mapped into memory, as a map would need a
-//! handler for the signal that a page without a disk raises.
+//! Wraps the real file system for an embedded server. Files are never fsynced. They are never memory-mapped either,
+//! because that would require a SIGBUS handler in the host process.
 
 use std::io;
 use std::path::Path;
@@ -44,8 +44,8 @@ impl Vfs for Files {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         RealVfs.lock(path).map_err(|error| match error.kind() {
-            // In this process or another.
-            io::ErrorKind::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "another server runs on it"),
+            // The other server may be in this process or in another.
+            io::ErrorKind::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "in use by another server"),
             _ => error,
         })
     }

@@ -1,38 +1,42 @@
-//! An etcd server inside a test.
+//! Runs an etcd-compatible server inside a test.
 //!
-//! [`Server::start`] gives a test a server of its own: a real Cetera member in the test's process, with its data in memory,
-//! on a free port. It is up after some milliseconds, and gone when the handle is dropped, with its threads, its port and its
-//! memory. So every test has one, however many run at once.
+//! [`Server::start`] starts a real Cetera member in the test's process, on a free port and with in-memory storage.
+//! Startup takes milliseconds, and dropping the handle releases the server's threads, port and memory. Each test can
+//! therefore have its own server, even when tests run in parallel.
 //!
 //! ```
 //! use cetera_etcd::Client;
 //!
-//! // With `#[tokio::test]` it is a test.
+//! // Add `#[tokio::test]` to make this a test.
 //! # #[tokio::main(flavor = "current_thread")]
-//! async fn greetings_outlive_the_server() -> Result<(), Box<dyn std::error::Error>> {
+//! async fn data_survives_a_restart() -> Result<(), Box<dyn std::error::Error>> {
 //!     let server = cetera_testing::Server::start()?;
 //!     let client = Client::new(server.endpoint())?;
 //!     client.put("greeting", "hello").await?;
 //!
-//!     // What does the program under test do while its server is away?
+//!     // Simulate an outage.
 //!     server.stop();
 //!     server.restart()?;
 //!     assert_eq!(client.get("greeting").await?.kvs[0].value, "hello");
 //!     Ok(())
 //! }
-//! # greetings_outlive_the_server().expect("it does");
+//! # data_survives_a_restart().expect("the example runs");
 //! ```
 //!
-//! Add it with `cargo add --dev --path`, beside the client. Any etcd client, in any language, reaches the server at its
-//! endpoint.
+//! Add this crate as a dev-dependency with `cargo add --dev --path`. Any etcd client, in any language, can connect to
+//! [`Server::endpoint`].
 //!
-//! The calls block, for milliseconds, and can be made anywhere: in a plain test, in an async one, on any runtime.
+//! The methods block for a few milliseconds. They can be called from synchronous tests and from any async runtime. The
+//! server does not install signal handlers, change resource limits or exit the process.
 //!
-//! A server is a guest in the process. It takes no signal, changes no limit, never ends the process, and prints nothing,
-//! unless `CETERA_TESTING_LOG` is `debug`, `info`, `warn` or `error`. Its log then stands with the other output of the test
-//! that started it, which `cargo test` shows if the test fails.
+//! # Logging
 //!
-//! It is a cluster of one member; others cannot join it. Its metrics count for all servers in the process.
+//! The server prints nothing unless `CETERA_TESTING_LOG` is set to `debug`, `info`, `warn` or `error`. Logs are
+//! captured with the output of the test that started the server, so `cargo test` shows them if that test fails.
+//!
+//! # Limitations
+//!
+//! The server is a single-member cluster that other members cannot join. All servers in a process share their metrics.
 
 #![warn(missing_docs)]
 
@@ -53,26 +57,27 @@ pub use options::Options;
 use life::Life;
 use options::Place;
 
-/// A running server. Dropped, it is gone.
+/// An in-process server, which shuts down when dropped.
 pub struct Server {
     place: Place,
     endpoint: String,
-    /// None while it is stopped.
+    /// `None` while the server is stopped.
     life: Mutex<Option<Life>>,
 }
 
 impl Server {
-    /// Starts a server that keeps its data in memory, on a free port.
+    /// Starts a server with in-memory storage on a free port.
     ///
     /// # Errors
-    /// The process has no more threads or files to give.
+    /// Fails if the process runs out of threads or file descriptors.
     pub fn start() -> Result<Server, Error> {
         Options::new().start()
     }
 
-    /// Starts a server that keeps its data in this directory, on a free port. Another start there, also in another process,
-    /// goes on with the data; so does the program `cetera`. The directory is made if it is missing. Nothing is synced: the
-    /// data outlives the process, however that ends, but not a loss of power.
+    /// Starts a server on a free port and stores its data in `directory`, creating the directory if necessary.
+    ///
+    /// A later server, in any process, or the `cetera` binary can reopen the directory. Writes are not fsynced, so the
+    /// data survives a process crash but not a power failure.
     ///
     /// ```
     /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -86,7 +91,7 @@ impl Server {
     /// ```
     ///
     /// # Errors
-    /// Another server runs on the directory, or it holds something else, or cannot be written.
+    /// Fails if the directory is in use by another server, contains unrelated data, or is not writable.
     pub fn on(directory: impl AsRef<Path>) -> Result<Server, Error> {
         Options::new().directory(directory).start()
     }
@@ -97,21 +102,22 @@ impl Server {
         Ok(Server { endpoint: place.endpoint(), place, life: Mutex::new(Some(life)) })
     }
 
-    /// Where clients reach it: `127.0.0.1:40001`.
+    /// Returns the address that clients connect to, such as `127.0.0.1:40001`.
     pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
-    /// Stops the server as if its process had been killed: connections break, and new ones are refused. The port stays its
-    /// own, and so does the data. Nothing happens to one that is stopped already.
+    /// Stops the server as if its process had been killed: open connections break and new ones are refused.
+    ///
+    /// The server keeps its data and, on Linux, its port reservation. Does nothing if the server is already stopped.
     pub fn stop(&self) {
         *self.life() = None;
     }
 
-    /// Starts the server again on its port and data. One that runs is stopped before.
+    /// Restarts the server with the same port and data, stopping it first if it is running.
     ///
     /// # Errors
-    /// As at the start. It is stopped then.
+    /// Fails for the same reasons as [`Options::start`]. The server then remains stopped.
     pub fn restart(&self) -> Result<(), Error> {
         let mut life = self.life();
         *life = None;
@@ -130,7 +136,7 @@ impl fmt::Debug for Server {
     }
 }
 
-/// Why a server did not start: one line that says what stands in the way.
+/// An error from starting a server. Its message is a single line.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Error(String);
 

@@ -1,4 +1,4 @@
-//! A member on a thread of its own, from one start to the next end.
+//! Runs a member on a dedicated thread.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -11,14 +11,15 @@ use cetera_server::config::Config;
 use cetera_server::flags::Stop;
 use cetera_server::member::{Happening, Member};
 
-/// A member that runs until this is dropped.
+/// A running member, which stops when dropped.
 pub(crate) struct Life {
     happens: Sender<Happening>,
     thread: Option<JoinHandle<Result<(), String>>>,
 }
 
 impl Life {
-    /// Starts a member and waits until it serves. Nothing of it runs on the caller's thread, which may belong to a runtime.
+    /// Starts a member and waits until it is serving. No server code runs on the calling thread, which may belong to an
+    /// async runtime.
     pub(crate) fn start(flags: &[OsString], directory: &Path, machine: &Machine) -> Result<Life, String> {
         let config = config(flags, directory)?;
         let machine = machine.clone();
@@ -28,7 +29,7 @@ impl Life {
         let run = move || {
             let mut member = Member::start(config, &machine, publishes)?;
             let told = member.serve(&happenings, || {
-                // Whoever started it waits for that.
+                // Unblock `start`.
                 let _ = serves.send(());
             });
             drop(serves);
@@ -40,17 +41,17 @@ impl Life {
         let mut life = Life { happens, thread: Some(thread) };
         match serving.recv() {
             Ok(()) => Ok(life),
-            Err(_) => Err(life.end().err().unwrap_or_else(|| "the member ended".to_owned())),
+            Err(_) => Err(life.end().err().unwrap_or_else(|| "the server exited during startup".to_owned())),
         }
     }
 
     fn end(&mut self) -> Result<(), String> {
-        // It may have ended by itself.
+        // The member may already have exited.
         let _ = self.happens.send(Happening::Stop(0));
         match self.thread.take().map(JoinHandle::join) {
             None => Ok(()),
             Some(Ok(result)) => result,
-            Some(Err(_)) => Err("the member panicked".to_owned()),
+            Some(Err(_)) => Err("the server panicked".to_owned()),
         }
     }
 }
@@ -64,13 +65,13 @@ impl Drop for Life {
 fn config(flags: &[OsString], directory: &Path) -> Result<Config, String> {
     let config = Config::read(flags, std::iter::empty(), &mut Vec::new()).map_err(|stop| match stop {
         Stop::Usage(why) | Stop::Failure(why) => why,
-        Stop::Help | Stop::Version => "no flag for a test".to_owned(),
+        Stop::Help | Stop::Version => "--help and --version cannot be used with a test server".to_owned(),
     })?;
     Ok(Config {
         data_dir: directory.to_owned(),
-        // Nobody else belongs to the cluster.
+        // The cluster has no other members.
         listen_peer: Vec::new(),
-        // A test's processors are busy.
+        // Do not spin: other tests need the CPU.
         stay_awake: false,
         ..config
     })

@@ -1,19 +1,19 @@
-//! What the servers of this process log: nothing, unless somebody asks.
+//! Configures logging for all servers in the process. Logging is off by default.
 
 use std::sync::Once;
 
 use cetera_server::log::{self, Format, Level};
 
-/// Names the lowest level that is printed.
+/// The environment variable that sets the log level.
 const VARIABLE: &str = "CETERA_TESTING_LOG";
 
-/// Sets up the log, which all servers share.
+/// Initializes the shared logger once.
 pub(crate) fn prepare() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| match std::env::var(VARIABLE) {
         Ok(level) => {
             let level = Level::parse(&level).unwrap_or(Level::Info);
-            // Not written to stderr itself: so it stands with the test's output.
+            // The test harness captures `eprint!`, but not direct writes to stderr.
             log::hand_to(level, Format::Console, |line| eprint!("{line}"));
         }
         Err(_) => log::hand_to(Level::Fatal, Format::Console, |_| {}),

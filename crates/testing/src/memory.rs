@@ -1,5 +1,5 @@
-//! Files in memory, for a server whose data nobody needs afterwards. Nothing is copied to be durable, and what was never
-//! written takes no room: a log's files of zeros cost nothing.
+//! Implements an in-memory file system for servers with disposable data. Syncing is a no-op, and files are sparse, so
+//! zero-filled log segments use no memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cetera_storage::vfs::{File, Lock, Vfs};
 
-/// Room is taken in pieces of this length.
+/// The allocation unit for file contents.
 const CHUNK_BYTES: usize = 16 << 10;
 static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
 
-/// Free space told: 1 TiB. The process ends first.
+/// The reported free space, 1 TiB. The process runs out of memory before it uses that much.
 const FREE_BYTES: u64 = 1 << 40;
 
-/// A file system of its own. Clones are the same one.
+/// An in-memory file system. Clones share the same files.
 #[derive(Clone, Default)]
 pub(crate) struct Memory(Arc<Mutex<Tree>>);
 
@@ -32,7 +32,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Tree {
-    /// Whether there is a directory for `path` to be in.
+    /// Checks that the parent directory of `path` exists.
     fn has_room_for(&self, path: &Path) -> io::Result<()> {
         let parent = path.parent().is_some_and(|parent| self.directories.contains(parent));
         if parent { Ok(()) } else { Err(ErrorKind::NotFound.into()) }
@@ -135,15 +135,15 @@ impl Drop for Held {
     }
 }
 
-/// The bytes of a file. Those past the end are zeros.
+/// The contents of a file. Bytes past `len` are always zero.
 #[derive(Default)]
 struct Content {
     len: usize,
-    /// None holds zeros.
+    /// `None` represents a chunk of zeros.
     chunks: Vec<Option<Box<[u8]>>>,
 }
 
-/// The parts of `range` that lie in one chunk each: the chunk, and the part's place in it.
+/// Splits `range` at chunk boundaries, yielding each chunk's index and the range within that chunk.
 fn parts(range: Range<usize>) -> impl Iterator<Item = (usize, Range<usize>)> {
     let mut at = range.start;
     std::iter::from_fn(move || {
@@ -196,7 +196,7 @@ impl Content {
 
 struct MemoryFile(Arc<Mutex<Content>>);
 
-/// A length or an offset as this machine's memory knows it.
+/// Converts a file length or offset to `usize`.
 fn in_memory(bytes: u64) -> io::Result<usize> {
     usize::try_from(bytes).map_err(|_| ErrorKind::FileTooLarge.into())
 }
@@ -238,7 +238,7 @@ impl File for MemoryFile {
 
     fn view(&self, offset: u64, len: usize, f: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         let mut bytes = vec![0; len];
-        // Not lent: `f` may come back to the file.
+        // Copy the bytes instead of holding the lock, because `f` may access the file.
         if self.read_at(&mut bytes, offset)? < len {
             return Err(ErrorKind::UnexpectedEof.into());
         }
@@ -254,7 +254,7 @@ mod tests {
     use super::*;
     use crate::files::Files;
 
-    /// What a call came to.
+    /// Formats a result for comparison.
     fn text<T: std::fmt::Debug>(result: io::Result<T>) -> String {
         format!("{:?}", result.map_err(|error| error.kind()))
     }
@@ -317,7 +317,7 @@ mod tests {
         told
     }
 
-    /// The storage's own files say what is right.
+    /// Uses `RealVfs` as the reference implementation.
     #[test]
     fn these_files_are_like_others() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));

@@ -1,4 +1,4 @@
-//! What a server is started with, and where it then lives.
+//! Defines the server options and the state that persists across restarts.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use crate::memory::Memory;
 use crate::port::Port;
 use crate::{Error, Server};
 
-/// Short segments are made in no time, and a test rarely fills one. What does not fit gets a longer one.
+/// Small segments are quick to create, and tests rarely fill one. An oversized record gets a larger segment.
 const WAL_SEGMENT_BYTES: u64 = 1 << 20;
 const LOG_SEGMENT_BYTES: u64 = 4 << 20;
-/// Where the data lies in a memory of its own.
+/// The data directory in the in-memory file system.
 const MEMORY_DIRECTORY: &str = "/memory";
-/// Flags that say what this crate decides.
+/// Flags that this crate controls and callers cannot set.
 const OWN_FLAGS: [&str; 8] = [
     "data-dir",
     "wal-dir",
@@ -29,7 +29,7 @@ const OWN_FLAGS: [&str; 8] = [
     "initial-cluster",
 ];
 
-/// How a server is to be. By default as [`Server::start`] makes it.
+/// A builder for a [`Server`]. The defaults match [`Server::start`].
 ///
 /// ```
 /// # fn main() -> Result<(), cetera_testing::Error> {
@@ -46,40 +46,42 @@ pub struct Options {
 }
 
 impl Options {
-    /// Data in memory, a free port.
+    /// Creates the default options: in-memory storage and a free port.
     pub fn new() -> Options {
         Options::default()
     }
 
-    /// Data in this directory, as [`Server::on`] keeps it.
+    /// Stores data in `directory`. See [`Server::on`].
     pub fn directory(self, directory: impl AsRef<Path>) -> Options {
         Options { directory: Some(directory.as_ref().to_owned()), ..self }
     }
 
-    /// This port of 127.0.0.1; 0 is a free one.
+    /// Listens on the given port of 127.0.0.1. 0 selects a free port.
     pub fn port(self, port: u16) -> Options {
         Options { port, ..self }
     }
 
-    /// A flag of etcd's server, without dashes: `flag("quota-backend-bytes", "1000000")`. With `cert-file` and `key-file`
-    /// it speaks TLS.
+    /// Sets an etcd server flag, named without its leading dashes: `flag("quota-backend-bytes", "1000000")`.
+    ///
+    /// Set `cert-file` and `key-file` to enable TLS.
     pub fn flag(mut self, name: impl Into<String>, value: impl Into<String>) -> Options {
         self.flags.push((name.into(), value.into()));
         self
     }
 
-    /// Starts the server and waits until it serves.
+    /// Starts the server and waits until it is ready for requests.
     ///
     /// # Errors
-    /// The port is taken, the directory cannot be used, or a flag is none or has no such value.
+    /// Fails if the port is in use, the directory is unusable, or a flag is unknown or has an invalid value. Flags that
+    /// set the server's directories or URLs are also rejected.
     pub fn start(self) -> Result<Server, Error> {
         if let Some((name, _)) = self.flags.iter().find(|(name, _)| OWN_FLAGS.contains(&name.as_str())) {
-            return Err(Error(format!("--{name} cannot be set: the server's place is its own")));
+            return Err(Error(format!("--{name} cannot be set: use Options::directory and Options::port instead")));
         }
         let port = Port::take(self.port).map_err(|error| Error(format!("127.0.0.1:{}: {error}", self.port)))?;
         let (vfs, directory): (Arc<dyn Vfs>, PathBuf) = match self.directory {
             None => (Arc::<Memory>::default(), MEMORY_DIRECTORY.into()),
-            // The process may go elsewhere before it starts the server again.
+            // The working directory may change before a restart.
             Some(directory) => (Arc::new(Files), std::path::absolute(directory).map_err(|e| Error(e.to_string()))?),
         };
         let machine = Machine {
@@ -93,7 +95,7 @@ impl Options {
     }
 }
 
-/// What a server keeps from one life to the next.
+/// The state that persists across restarts.
 pub(crate) struct Place {
     port: Port,
     machine: Machine,

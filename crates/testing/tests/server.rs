@@ -126,7 +126,7 @@ async fn a_directory_keeps_the_data_for_the_next_server() {
     let long = "x".repeat(1_400_000);
     put(&client(&first), "long", &long).await;
     let error = Server::on(&directory).expect_err("it is in use").to_string();
-    assert!(error.ends_with(": another server runs on it"), "{error}");
+    assert!(error.ends_with(": in use by another server"), "{error}");
     first.restart().expect("its own directory");
     assert!(get(&client(&first), "long").await.as_ref() == Some(&long));
     drop(first);
