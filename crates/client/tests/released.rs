@@ -1,7 +1,10 @@
-//! The released interface, every item of it, used as a program would: it must go on compiling.
+//! Checks that programs written for the released API still compile. Unlike the generated module, this file also covers
+//! type inference and types that have no public path.
 
 #![allow(dead_code, clippy::too_many_lines)]
 
+#[path = "released/api_15e4bcb.rs"]
+mod api_15e4bcb;
 #[path = "released/messages.rs"]
 mod messages;
 

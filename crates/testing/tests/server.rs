@@ -1,5 +1,8 @@
 //! What a test gets: servers that are there at once, stop and start again, each with its own data.
 
+#[path = "released/api_15e4bcb.rs"]
+mod api_15e4bcb;
+
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
