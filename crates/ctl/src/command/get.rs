@@ -78,7 +78,7 @@ async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse
             Ok(merged)
         };
         match read.await {
-            Err(status) if chunks.refused(&status).await? => {}
+            Err(status) if chunks.refresh_token(&status).await? => {}
             result => return result,
         }
     }
