@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 9] = ["proto", "raft", "storage", "mvcc", "state", "node", "bolt", "services", "plant"];
+const CRATES: [&str; 10] = ["proto", "raft", "storage", "mvcc", "state", "node", "bolt", "services", "plant", "go"];
 const TOOLS: [&str; 2] = ["check", "sim"];
 
 fn main() {

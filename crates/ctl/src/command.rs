@@ -29,9 +29,6 @@ mod user;
 mod version;
 mod watch;
 
-pub use completion::script as completion_script;
-pub use version::{API_VERSION, VERSION};
-
 use crate::cli::Command;
 use crate::connect::GLOBAL_FLAGS;
 

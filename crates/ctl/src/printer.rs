@@ -1,15 +1,13 @@
 //! Renders command output. Each output format has its own module.
 
 mod fields;
-mod humanize;
 mod json;
 mod protobuf;
 mod simple;
 mod space;
 mod table;
 
-pub use humanize::bytes as bytes_text;
-pub use table::draw as table_text;
+pub(crate) use crate::cli::bytes_text;
 
 use crate::exit::{BAD_FEATURE, Exit};
 use cetera_proto::ceterapb::FoldersResponse;
@@ -173,10 +171,10 @@ fn status_rows(list: &[(String, StatusResponse)]) -> (Vec<&'static str>, Vec<Vec
             format!("{member:x}"),
             s.version.clone(),
             s.storage_version.clone(),
-            humanize::bytes(s.db_size),
-            humanize::bytes(s.db_size_in_use),
+            bytes_text(s.db_size),
+            bytes_text(s.db_size_in_use),
             format!("{}%", 100 - (s.db_size_in_use * 100).checked_div(s.db_size).unwrap_or(0)),
-            humanize::bytes(s.db_size_quota),
+            bytes_text(s.db_size_quota),
             (s.leader == member).to_string(),
             s.is_learner.to_string(),
             s.raft_term.to_string(),

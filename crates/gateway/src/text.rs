@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use cetera_go::{JsonStyle, write_json_string};
+
 /// A byte in single quotes, as Go's JSON scanner names it: as if it were a character of Latin-1.
 pub(crate) fn quote_char(byte: u8) -> String {
     match byte {
@@ -52,28 +54,8 @@ fn hexadecimal(byte: u8, out: &mut String) {
 
 /// Appends a JSON string. In the lines of a stream, characters that HTML could take for its own are escaped too.
 pub(crate) fn put_string(text: &str, html: bool, out: &mut Vec<u8>) {
-    out.push(b'"');
-    let mut rest = text;
-    while let Some(at) = rest.find(|char: char| is_special(char, html)) {
-        out.extend_from_slice(&rest.as_bytes()[..at]);
-        let char = rest[at..].chars().next().expect("one was found");
-        match char {
-            '"' | '\\' => out.extend([b'\\', char as u8]),
-            '\x08' => out.extend(br"\b"),
-            '\x0c' => out.extend(br"\f"),
-            '\n' => out.extend(br"\n"),
-            '\r' => out.extend(br"\r"),
-            '\t' => out.extend(br"\t"),
-            _ => out.extend(format!("\\u{:04x}", char as u32).as_bytes()),
-        }
-        rest = &rest[at + char.len_utf8()..];
-    }
-    out.extend_from_slice(rest.as_bytes());
-    out.push(b'"');
-}
-
-fn is_special(char: char, html: bool) -> bool {
-    char < ' ' || char == '"' || char == '\\' || html && matches!(char, '<' | '>' | '&' | '\u{2028}' | '\u{2029}')
+    let style = if html { JsonStyle::Html } else { JsonStyle::Plain };
+    write_json_string(text, style, |piece| out.extend_from_slice(piece.as_bytes()));
 }
 
 /// How many bytes at the front mean nothing in a JSON string: no quote, no backslash, no control character.

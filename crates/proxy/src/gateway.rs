@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cetera_ctl::cli::{Command, Flag, Invocation};
-use cetera_ctl::exit::Exit;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation};
 use cetera_discovery::srv::Target;
 use cetera_rng::Rng;
 use tokio::io::copy_bidirectional;

@@ -5,15 +5,7 @@
 
 /// One line of the log: its level, its message, and fields.
 macro_rules! say {
-    ($level:ident, $message:expr $(, $name:literal = $value:expr)* $(,)?) => {
-        cetera_server::log::write(
-            cetera_server::log::Level::$level,
-            file!(),
-            line!(),
-            $message,
-            &[$(($name, &$value as &dyn cetera_server::log::Field)),*],
-        )
-    };
+    ($($line:tt)*) => { cetera_log::line!($($line)*) };
 }
 
 mod discover;
@@ -25,8 +17,8 @@ pub use gateway::parse_endpoint;
 
 use std::ffi::OsString;
 
-use cetera_ctl::cli::Command;
-use cetera_ctl::exit::Exit;
+use cetera_cli::Command;
+use cetera_cli::exit::Exit;
 
 static ROOT: Command = Command {
     usage: "etcd",
@@ -43,14 +35,14 @@ pub fn knows(word: &str) -> bool {
 
 /// Runs the command that `args` (without the program's name) ask for. Returns the exit code of the process.
 pub fn main(args: Vec<OsString>) -> i32 {
-    cetera_ctl::run(&ROOT, args)
+    cetera_cli::main(&ROOT, args)
 }
 
 /// Runs a proxy until it fails. It has no state to put in order: a signal ends the process as it is.
 fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     say!(Info, "Running: ", "args" = args);
-    cetera_server::open_files::raise().map_err(Exit::error)?;
+    cetera_net::open_files::raise().map_err(Exit::error)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(serving).map_err(Exit::error)
 }

@@ -5,11 +5,8 @@
 
 mod discover;
 mod fast_forward;
-mod found;
 mod join;
 mod publish;
-mod urls;
-pub mod wal_dir;
 
 use std::fs::File;
 use std::io::Read as _;
@@ -30,6 +27,8 @@ use cetera_storage::revlog::RevLogOptions;
 use cetera_storage::vfs::{Vfs, real::RealVfs};
 use cetera_storage::wal::WalOptions;
 
+use cetera_config::{found, urls};
+
 use crate::clock;
 use crate::config::{Config, Discovery};
 use crate::inquiry::Inquiry;
@@ -40,8 +39,8 @@ use crate::proposer::Proposer;
 use crate::token_keys;
 use crate::versions;
 
+pub use cetera_config::{Founding, wal_dir};
 pub use fast_forward::FastForward;
-pub use found::Founding;
 pub use publish::publish;
 
 /// What a member runs on.

@@ -19,7 +19,6 @@ pub mod http1;
 mod http2;
 mod listen;
 pub(crate) mod local;
-pub(crate) mod message;
 mod pings;
 mod rewind;
 pub mod thread;
@@ -34,6 +33,7 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 
 pub use self::message::{Assembler, percent_encode, timeout_ms};
+pub(crate) use cetera_net::grpc as message;
 pub use cetera_services::memory;
 
 use self::call::{Call, Calls, Sent};

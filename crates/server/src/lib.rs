@@ -1,38 +1,35 @@
 //! A member in the world: fronts, services, HTTP, configuration, log, metrics, and the program that starts them.
 //!
 //! Everything that touches a socket, a thread, a clock or the environment is here; what a member does with an event is
-//! `cetera-node`'s.
+//! `cetera-node`'s. Configuration, logging, the peer transport and sockets are separate crates, re-exported here.
 
 pub mod bootstrap;
-pub mod clock;
 pub mod compaction;
-pub mod config;
 mod ending;
 #[cfg(feature = "fault-hooks")]
 pub mod faults;
-pub mod flags;
 pub mod front;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod http;
-pub mod inquiry;
-pub mod log;
 pub mod member;
 pub mod metrics;
 pub mod node_thread;
-pub mod open_files;
-mod patience;
 pub mod peer;
 pub mod program;
 pub mod proposer;
-mod remote;
 pub(crate) mod requests;
 pub mod rpc;
 pub mod seam;
-mod socket;
-pub mod tls;
 mod token_keys;
 pub mod versions;
+
+pub use cetera_config::{self as config, flags};
+pub use cetera_log as log;
+pub use cetera_net::{clock, open_files, tls};
+use cetera_net::{patience, socket};
+pub use cetera_peer::inquiry;
+use cetera_peer::remote;
 
 pub use self::http::http_paths;
 pub use program::main;

@@ -5,10 +5,8 @@ mod applies;
 pub(crate) mod clients;
 mod durations;
 pub(crate) mod front;
-mod histogram;
 pub(crate) mod hour;
 mod kept;
-pub(crate) mod peers;
 mod probes;
 pub(crate) mod process;
 mod server;
@@ -20,6 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use cetera_net::histogram::{self, Histogram, family};
 use cetera_node::event::EventBatch;
 use cetera_node::published::Published;
 use cetera_node::tally::Tally;
@@ -28,7 +27,6 @@ use cetera_services::{ClientCalls, Counts, WatchCounts};
 
 pub use front::FrontCounters;
 pub(crate) use front::code_name;
-use histogram::Histogram;
 
 use crate::clock;
 use crate::config::Told;
@@ -65,7 +63,6 @@ pub struct Metrics {
     heartbeats_late: AtomicU64,
     disk_low: AtomicBool,
     clients: clients::ClientRequests,
-    peers: peers::PeerNumbers,
     wal_fsync: Histogram<DISK_BUCKETS>,
     backend_commit: Histogram<DISK_BUCKETS>,
 }
@@ -107,7 +104,6 @@ impl Metrics {
             heartbeats_late: AtomicU64::new(0),
             disk_low: AtomicBool::new(false),
             clients: clients::ClientRequests::new(),
-            peers: peers::PeerNumbers::new(),
             wal_fsync: Histogram::new(DISK_FIRST),
             backend_commit: Histogram::new(DISK_FIRST),
         }
@@ -212,11 +208,6 @@ impl Metrics {
         self.disk_low.store(low, Ordering::Relaxed);
     }
 
-    /// The numbers about another member.
-    pub(crate) fn peer(&self, member: u64) -> Arc<peers::PeerCounters> {
-        self.peers.of(member)
-    }
-
     /// `/health` was answered.
     pub fn health(&self, healthy: bool) {
         let counter = if healthy { &self.health_success } else { &self.health_failures };
@@ -232,17 +223,6 @@ fn metric(out: &mut String, kind: &str, name: &str, help: &str, value: impl Disp
 /// Appends one metric whose one series has labels.
 fn labelled(out: &mut String, kind: &str, name: &str, help: &str, labels: &str, value: impl Display) {
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name}{{{labels}}} {value}");
-}
-
-/// Appends one metric of several series, each with its labels; nothing if there are none.
-fn family(out: &mut String, kind: &str, name: &str, help: &str, series: impl IntoIterator<Item = (String, u64)>) {
-    let mut series = series.into_iter().peekable();
-    if series.peek().is_some() {
-        let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    }
-    for (labels, value) in series {
-        let _ = writeln!(out, "{name}{{{labels}}} {value}");
-    }
 }
 
 /// All metrics in Prometheus text.
@@ -296,7 +276,7 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> S
     let help = "Whether or not a feature is enabled. 1 is enabled, 0 is not.";
     family(out, "gauge", "etcd_server_feature_enabled", help, features);
     metrics.probes.render(out);
-    metrics.peers.render(published, out);
+    cetera_peer::metrics::PEERS.render(published, out);
     metrics.clients.render(out);
     front::render(out, told.extensive);
     process::render(out);

@@ -1,6 +1,12 @@
 //! The encoding of certificates (DER), read as far as they use it. Nothing here trusts a length: whatever does not fit is an
 //! error, and no input makes a read leave its slice.
 
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+
+/// The Unix epoch. `jiff::Timestamp` cannot represent 9999-12-31, the expiry date of certificates that never expire.
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
 /// Tags that certificates use.
 pub(crate) mod tag {
     pub(crate) const BOOLEAN: u8 = 0x01;
@@ -100,19 +106,20 @@ impl<'a> Reader<'a> {
         }
         let (year, rest) = match element.tag {
             tag::UTC_TIME => {
-                let year: i64 = text.get(..2)?.parse().ok()?;
+                let year: i16 = text.get(..2)?.parse().ok()?;
                 (if year < 50 { 2000 + year } else { 1900 + year }, text.get(2..)?)
             }
             tag::GENERALIZED_TIME => (text.get(..4)?.parse().ok()?, text.get(4..)?),
             _ => return None,
         };
-        let two = |at: usize| rest.get(at..at + 2)?.parse::<i64>().ok();
+        let two = |at: usize| rest.get(at..at + 2)?.parse::<i8>().ok();
         let (month, day, hour, minute) = (two(0)?, two(2)?, two(4)?, two(6)?);
         // Old ones leave the seconds out.
         let second = if rest.len() == 8 { 0 } else { two(8)? };
-        let fits = rest.len() <= 10 && (1..=12).contains(&month) && (1..=31).contains(&day);
-        (fits && hour < 24 && minute < 60 && second < 60)
-            .then(|| days(year, month, day) * 86_400 + hour * 3_600 + minute * 60 + second)
+        // Every month accepts days 1 to 31; a day past its end carries over into the next month.
+        let first = DateTime::new(year, month, 1, hour, minute, second, 0).ok()?;
+        (rest.len() <= 10 && (1..=31).contains(&day))
+            .then(|| first.duration_since(EPOCH).as_secs() + i64::from(day - 1) * 86_400)
     }
 
     /// Whether nothing is left.
@@ -121,24 +128,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Days from 1970 to a day of the calendar. Years begin in March here, so that the day that some have more is their last.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    year * 365 + leap_days + (month * 153 + 2) / 5 + day - 1 - 719_468
-}
-
 /// A time for people.
 pub(crate) fn shown_time(seconds: i64) -> String {
-    let (day, rest) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Begins with a year that is not too late.
-    let mut year = 1970 + day.div_euclid(if day < 0 { 365 } else { 366 });
-    while days(year + 1, 1, 1) <= day {
-        year += 1;
-    }
-    let month = (1..=12).rev().find(|month| days(year, *month, 1) <= day).unwrap_or(1);
-    let in_month = day - days(year, month, 1) + 1;
-    format!("{year:04}-{month:02}-{in_month:02} {:02}:{:02}:{:02} UTC", rest / 3_600, rest / 60 % 60, rest % 60)
+    EPOCH.saturating_add(SignedDuration::from_secs(seconds)).strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
 /// An identifier with dots, as tools print it.
@@ -192,6 +184,7 @@ mod tests {
             (tag::UTC_TIME, "491231235959Z", "2049-12-31 23:59:59 UTC"),
             (tag::UTC_TIME, "5002281200Z", "1950-02-28 12:00:00 UTC"),
             (tag::GENERALIZED_TIME, "20240229010203Z", "2024-02-29 01:02:03 UTC"),
+            (tag::GENERALIZED_TIME, "20230231000000Z", "2023-03-03 00:00:00 UTC"),
             (tag::GENERALIZED_TIME, "21000301000000Z", "2100-03-01 00:00:00 UTC"),
             (tag::GENERALIZED_TIME, "99991231235959Z", "9999-12-31 23:59:59 UTC"),
             (tag::GENERALIZED_TIME, "00010101000000Z", "0001-01-01 00:00:00 UTC"),
@@ -199,6 +192,9 @@ mod tests {
             assert_eq!(read(tag, text).map(shown_time).as_deref(), Some(shown), "{text}");
         }
         assert_eq!(read(tag::GENERALIZED_TIME, "20261224012911Z"), Some(1_798_075_751));
+        for bad in ["700100000000Z", "700132000000Z", "700101240000Z", "700101006000Z", "700101000060Z"] {
+            assert_eq!(read(tag::UTC_TIME, bad), None, "{bad}");
+        }
         for bad in ["700101000000", "701301000000Z", "70010100000", "7001010000000Z", "70010100000+Z", "Z", ""] {
             assert_eq!(read(tag::UTC_TIME, bad), None, "{bad}");
         }

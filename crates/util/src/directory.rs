@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
-use cetera_ctl::cli::{Command, Flag, Invocation, misused};
-use cetera_ctl::exit::Exit;
-use cetera_ctl::{json_string, log};
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation, misused};
+use cetera_go::json_string;
+use cetera_log::tool as log;
 
 use crate::failed;
 

@@ -1,8 +1,8 @@
 //! `hashkv`: what a server on this file would answer to HashKV.
 
 use cetera_bolt::snapshot::HashKv;
-use cetera_ctl::cli::{Command, Flag, Invocation, misused};
-use cetera_ctl::exit::Exit;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation, misused};
 
 use crate::print::{Fact, facts};
 use crate::{file_of, open, unreadable};

@@ -18,8 +18,8 @@ use std::io;
 use std::path::Path;
 
 use cetera_bolt::file::Database;
-use cetera_ctl::cli::{Command, Flag, Invocation, run_help};
-use cetera_ctl::exit::Exit;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation, run_help};
 
 const ROOT: Command = Command {
     usage: "etcdutl",
@@ -57,7 +57,7 @@ const HELP: Command =
 /// Runs the command that `args` (without the program's name) ask for. Returns the exit code of the process.
 pub fn main(args: Vec<OsString>) -> i32 {
     let salvages = args.windows(2).any(|words| words[0] == "snapshot" && words[1] == "salvage");
-    cetera_ctl::run(if salvages { &ROOT_WITH_SALVAGE } else { &ROOT }, args)
+    cetera_cli::main(if salvages { &ROOT_WITH_SALVAGE } else { &ROOT }, args)
 }
 
 /// The file that a command is to read.

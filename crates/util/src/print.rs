@@ -1,8 +1,8 @@
 //! How facts about a file look in each output format.
 
-use cetera_ctl::cli::{Invocation, print};
-use cetera_ctl::exit::{BAD_FEATURE, Exit};
-use cetera_ctl::table_text;
+use cetera_cli::exit::{BAD_FEATURE, Exit};
+use cetera_cli::table_text;
+use cetera_cli::{Invocation, print};
 
 /// One fact.
 pub(crate) struct Fact {

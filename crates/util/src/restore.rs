@@ -9,11 +9,12 @@ use cetera_bolt::file::Database;
 use cetera_bolt::import;
 use cetera_bolt::schema::Tables;
 use cetera_bolt::snapshot::check_sum;
-use cetera_ctl::cli::{Command, Flag, Invocation};
-use cetera_ctl::exit::Exit;
-use cetera_ctl::{json_string, log};
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation};
+use cetera_config::Founding;
+use cetera_go::json_string;
+use cetera_log::tool as log;
 use cetera_node::recovery::{self, Start, StartError};
-use cetera_server::bootstrap::Founding;
 use cetera_state::member::Member;
 
 use self::target::Target;

@@ -6,9 +6,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use cetera_bolt::snapshot::Planner;
-use cetera_ctl::cli::{Command, Flag, Invocation};
-use cetera_ctl::exit::Exit;
-use cetera_ctl::log;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation};
+use cetera_log::tool as log;
 use cetera_node::salvage::{self, Options, Salvaged};
 use cetera_services::snapshot_tables;
 use cetera_storage::vfs::{RealVfs, Vfs as _};

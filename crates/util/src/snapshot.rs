@@ -1,9 +1,9 @@
 //! `snapshot status`, and where `snapshot restore` is found.
 
 use cetera_bolt::snapshot::Status;
-use cetera_ctl::bytes_text;
-use cetera_ctl::cli::{Command, Invocation};
-use cetera_ctl::exit::Exit;
+use cetera_cli::bytes_text;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Invocation};
 
 use crate::print::{Fact, facts};
 use crate::{file_of, open, restore, unreadable};

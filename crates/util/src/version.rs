@@ -1,8 +1,8 @@
 //! `version` and `completion`.
 
-use cetera_ctl::cli::{Command, Invocation, misused, print};
-use cetera_ctl::exit::Exit;
-use cetera_ctl::{API_VERSION, VERSION, completion_script};
+use cetera_cli::exit::Exit;
+use cetera_cli::{API_VERSION, VERSION, completion_script};
+use cetera_cli::{Command, Invocation, misused, print};
 
 pub(super) const COMMAND: Command =
     Command { usage: "version", short: "Prints the version of etcdutl", run: Some(version), ..Command::EMPTY };

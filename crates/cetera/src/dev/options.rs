@@ -1,10 +1,12 @@
 //! The command line of `cetera dev`.
 
 use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cetera_server::flags::parse_duration;
+use cetera_cli::{Command, Flag, Values, parse_line};
+use cetera_go::parse_unsigned_duration;
 
 /// `cetera dev --help`.
 pub(super) const HELP: &str = "\
@@ -53,42 +55,53 @@ pub(super) enum Wanted {
     Cluster(Options),
 }
 
-/// Reads it.
+static COMMAND: Command = Command {
+    usage: "dev",
+    flags: &[
+        Flag::text("members", "", ""),
+        Flag::text("data-dir", "", ""),
+        Flag::text("port", "", ""),
+        Flag::text("binary", "", ""),
+        Flag::text("for", "", ""),
+    ],
+    ..Command::EMPTY
+};
+
+/// Parses the arguments. Anything after a request for help is ignored.
 pub(super) fn read(args: Vec<OsString>) -> Result<Wanted, String> {
-    let mut options =
-        Options { members: None, data_dir: None, port: None, binary: None, lifetime: None, flags: Vec::new() };
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        let arg = arg.into_string().map_err(|arg| format!("{arg:?} is not UTF-8"))?;
-        if arg == "--" {
-            options.flags = args.collect();
-            break;
-        }
-        let (name, inline) = match arg.split_once('=') {
-            Some((name, value)) => (name, Some(OsString::from(value))),
-            None => (arg.as_str(), None),
-        };
-        if matches!(name, "-h" | "--help" | "help") {
-            return Ok(Wanted::Help);
-        }
-        if !["--members", "--data-dir", "--port", "--binary", "--for"].contains(&name) {
-            return Err(format!("unknown argument {arg:?}"));
-        }
-        let value = inline.or_else(|| args.next()).ok_or_else(|| format!("{name} needs a value"))?;
-        let text = value.to_string_lossy();
-        let unfit = |what: &str| format!("{name}: {text:?} is not {what}");
-        match name {
-            "--members" => {
-                let count = text.parse().ok().filter(|count| (1..=MAX_MEMBERS).contains(count));
-                options.members = Some(count.ok_or_else(|| unfit("a number from 1 to 9"))?);
-            }
-            "--port" => options.port = Some(text.parse().map_err(|_| unfit("a port"))?),
-            "--for" => options.lifetime = Some(parse_duration(&text).ok_or_else(|| unfit("a duration, as 90s"))?),
-            "--data-dir" => options.data_dir = Some(value.into()),
-            _ => options.binary = Some(value.into()),
-        }
+    let args: Vec<Vec<u8>> = args.into_iter().map(OsString::into_vec).collect();
+    let parse = |end: usize| parse_line(&COMMAND, args[..end].to_vec());
+    // The word does not count if it is the value of a flag or follows `--`.
+    let help = (0..args.len()).find(|&at| {
+        matches!(args[at].split(|byte| *byte == b'=').next(), Some(b"-h" | b"--help" | b"help"))
+            && parse(at).is_ok_and(|before| before.dash.is_none())
+    });
+    let line = parse(help.unwrap_or(args.len()))?;
+    if line.dash.unwrap_or(line.args.len()) > 0 {
+        return Err(format!("unknown argument {:?}", line.arg(0)));
     }
-    Ok(Wanted::Cluster(options))
+    let path = |name| line.flags.changed(name).then(|| line.flags.path(name));
+    let members = |text: &str| text.parse().ok().filter(|count| (1..=MAX_MEMBERS).contains(count));
+    let options = Options {
+        members: value(&line.flags, "members", "a number from 1 to 9", members)?,
+        data_dir: path("data-dir"),
+        port: value(&line.flags, "port", "a port", |text| text.parse().ok())?,
+        binary: path("binary"),
+        lifetime: value(&line.flags, "for", "a duration, as 90s", parse_unsigned_duration)?,
+        flags: line.args.into_iter().map(OsString::from_vec).collect(),
+    };
+    Ok(if help.is_some() || line.flags.changed("help") { Wanted::Help } else { Wanted::Cluster(options) })
+}
+
+/// Parses the value of a flag, if the flag was given. `expected` describes valid values for the error message.
+fn value<T>(
+    flags: &Values,
+    name: &str,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Option<T>, String> {
+    let text = flags.changed(name).then(|| flags.text(name));
+    text.map(|text| parse(text).ok_or_else(|| format!("--{name}: {text:?} is not {expected}"))).transpose()
 }
 
 #[cfg(test)]
@@ -113,12 +126,30 @@ mod tests {
         for (args, part) in [
             (&["--members", "0"][..], "1 to 9"),
             (&["--members", "10"], "1 to 9"),
-            (&["--members"], "needs a value"),
+            (&["--members"], "needs an argument"),
             (&["--port", "70000"], "a port"),
             (&["--for", "soon"], "a duration"),
             (&["3"], "unknown"),
         ] {
             assert!(given(args).unwrap_err().contains(part), "{args:?}");
         }
+    }
+
+    #[test]
+    fn help_ends_the_command_line_unless_it_is_a_value() {
+        for args in [&["help"][..], &["-h", "--unknown"], &["--port=0", "--help=x", "3"]] {
+            assert_eq!(given(args), Ok(Wanted::Help), "{args:?}");
+        }
+        for args in [&["--data-dir", "help"], &["--", "--help"]] {
+            assert!(matches!(given(args), Ok(Wanted::Cluster(_))), "{args:?}");
+        }
+        assert!(given(&["--members", "0", "--help"]).is_err());
+    }
+
+    #[test]
+    fn paths_need_not_be_utf8() {
+        let dir = OsString::from_vec(b"dir\xff".to_vec());
+        let Ok(Wanted::Cluster(options)) = read(vec!["--data-dir".into(), dir.clone()]) else { panic!("rejected") };
+        assert_eq!(options.data_dir, Some(dir.into()));
     }
 }

@@ -2,7 +2,7 @@
 //! last word.
 
 use super::UTILITY;
-use crate::cli::{Command, Invocation, print};
+use crate::cli::{Command, Invocation, completion_script, print};
 use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command {
@@ -35,17 +35,5 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     }
     let shell = invocation.arg(0);
     let unknown = || Exit::error(format!("invalid argument {shell:?} for \"etcdctl completion\""));
-    print(script(&shell, "etcdctl").ok_or_else(unknown)?.as_bytes())
-}
-
-/// Returns the completion script of `program`, or `None` if the shell is not supported.
-pub fn script(shell: &str, program: &str) -> Option<String> {
-    let script = match shell {
-        "bash" => include_str!("completion/etcdctl.bash"),
-        "zsh" => include_str!("completion/etcdctl.zsh"),
-        "fish" => include_str!("completion/etcdctl.fish"),
-        "powershell" => include_str!("completion/etcdctl.ps1"),
-        _ => return None,
-    };
-    Some(script.replace("etcdctl", program))
+    print(completion_script(&shell, "etcdctl").ok_or_else(unknown)?.as_bytes())
 }

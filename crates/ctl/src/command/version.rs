@@ -1,13 +1,8 @@
 //! Implements `version`.
 
 use super::UTILITY;
-use crate::cli::{Command, Invocation, print};
+use crate::cli::{API_VERSION, Command, Invocation, VERSION, print};
 use crate::exit::Exit;
-
-/// The etcd release that this tool is compatible with.
-pub const VERSION: &str = "3.7.4";
-/// The API version of that release.
-pub const API_VERSION: &str = "3.7";
 
 pub(super) const COMMAND: Command = Command {
     usage: "version",

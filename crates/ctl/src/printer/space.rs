@@ -1,6 +1,6 @@
 //! Renders the output of `du`: a total, then one row per folder.
 
-use super::humanize;
+use super::bytes_text;
 use crate::go::json_string;
 use cetera_proto::ceterapb::{Folder, FoldersResponse};
 
@@ -15,8 +15,8 @@ pub(super) fn folders(found: &FoldersResponse) -> impl Iterator<Item = &Folder> 
 
 /// Returns every column except the prefix.
 fn sizes(folder: &Folder) -> [String; 5] {
-    let size = humanize::bytes(folder.bytes + folder.history_bytes);
-    let (live, history) = (humanize::bytes(folder.bytes), humanize::bytes(folder.history_bytes));
+    let size = bytes_text(folder.bytes + folder.history_bytes);
+    let (live, history) = (bytes_text(folder.bytes), bytes_text(folder.history_bytes));
     [size, folder.keys.to_string(), live, folder.history_revisions.to_string(), history]
 }
 

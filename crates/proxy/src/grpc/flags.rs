@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cetera_ctl::cli::{Command, Flag, Invocation, Values};
-use cetera_ctl::exit::Exit;
+use cetera_cli::exit::Exit;
+use cetera_cli::{Command, Flag, Invocation, Values};
 use cetera_discovery::srv::Target;
 use cetera_etcd::Client;
-use cetera_server::log::{Format, Level, configure};
+use cetera_log::{Format, Level, configure};
 use cetera_tls::{Generated, Settings, Tls};
 use tokio::net::TcpListener;
 
@@ -179,7 +179,7 @@ fn tls_to_clients(flags: &Values) -> Result<Option<Tls>, String> {
         hosts: vec![host.to_string()],
         years: flags.uint("self-signed-cert-validity"),
     };
-    let tls = cetera_server::tls::load(Settings {
+    let tls = cetera_net::tls::load(Settings {
         cert: text("cert-file"),
         key: text("key-file"),
         ca: text("trusted-ca-file"),
@@ -202,7 +202,7 @@ fn tls_to_members(flags: &Values) -> Result<Option<Tls>, String> {
     if settings.cert.is_empty() && settings.ca.is_empty() {
         return Ok(None);
     }
-    let tls = cetera_server::tls::load(settings)?;
+    let tls = cetera_net::tls::load(settings)?;
     match tls.common_name() {
         // Members would take it for the user of all who call through the proxy.
         Some(name) if !name.is_empty() => Err(format!("cert has non empty Common Name ({name})")),

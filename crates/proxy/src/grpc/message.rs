@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
-use cetera_server::front::Assembler;
-use cetera_server::seam::{self, PREFIX_BYTES};
+use cetera_net::grpc::Assembler;
+use cetera_services::seam::{self, PREFIX_BYTES};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Empty, Full};
@@ -138,7 +138,7 @@ fn status(end: &Result<(), Status>) -> HeaderMap {
     let code = end.as_ref().err().map_or(Code::Ok, |status| status.code);
     headers.insert("grpc-status", HeaderValue::from(code as u16));
     if let Err(status) = end
-        && let Ok(text) = HeaderValue::try_from(cetera_server::front::percent_encode(&status.message))
+        && let Ok(text) = HeaderValue::try_from(cetera_net::grpc::percent_encode(&status.message))
     {
         headers.insert("grpc-message", text);
     }
@@ -192,7 +192,7 @@ impl hyper::body::Body for Stream {
 /// It cannot be read.
 pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
-    match cetera_server::front::timeout_ms(value.as_bytes()) {
+    match cetera_net::grpc::timeout_ms(value.as_bytes()) {
         Some(ms) => Ok(Some(Duration::from_millis(ms))),
         None => Err(Status::new(Code::Internal, format!("malformed grpc-timeout: {value:?}"))),
     }

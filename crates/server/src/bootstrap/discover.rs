@@ -11,7 +11,6 @@ use super::found;
 use super::urls::{self, Resolve, UrlsMap};
 use crate::config::{Config, Discovery, Url};
 use crate::log;
-use crate::tls;
 
 /// Says that nobody is asked for a cluster that this member knows.
 pub(super) fn ignored(config: &Config) {
@@ -30,7 +29,9 @@ pub(super) fn by_names(config: &Config, domain: &str, suffix: &str, resolve: Res
     log::info!("got bootstrap from DNS for etcd-server", "discovery-srv" = domain, "nodes" = urls::show_map(&map));
     if config.peer_tls.ca.is_empty() && found.iter().any(|target| target.is_secure) {
         // Without an authority of the cluster's own, whoever forges an answer of DNS would have a good certificate too.
-        tls::peer_client().map_err(|error| error.to_string())?.expect_server_name(domain.trim_end_matches('.'));
+        cetera_peer::remote::peer_client()
+            .map_err(|error| error.to_string())?
+            .expect_server_name(domain.trim_end_matches('.'));
     }
     Ok(map)
 }

@@ -60,7 +60,7 @@ pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
 /// Certificates of the peer port, also for what is asked of other members before the transport is there.
 pub(super) fn peer_tls(config: &Config) -> Result<Tls, String> {
     let tls = tls::load(config.peer_tls.clone())?;
-    tls::set_peer_client(&tls);
+    cetera_peer::remote::set_peer_client(&tls);
     Ok(tls)
 }
 

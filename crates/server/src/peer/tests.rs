@@ -16,8 +16,8 @@ use cetera_tls::{Generated, Port, Settings};
 
 use self::fake::Fake;
 use self::group::{Group, LONG_DELETIONS, Timing};
+use super::Kind;
 use super::frame::{FRAME_BYTES_MAX, whole};
-use super::link::Kind;
 use crate::tls;
 
 /// Nothing here takes as long unless it hangs.

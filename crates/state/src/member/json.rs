@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use cetera_go::{JsonStyle, write_json_string};
 use serde_json::{Map, Value};
 
 use super::Member;
@@ -131,23 +132,7 @@ fn write_strings(list: &[String], out: &mut String) {
 
 /// Go escapes what HTML would read as markup, and the two line separators of JavaScript, besides what JSON asks for.
 fn write_string(text: &str, out: &mut String) {
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\0'..'\u{20}' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                out.push_str(&format!("\\u{:04x}", c as u32));
-            }
-            _ => out.push(c),
-        }
-    }
-    out.push('"');
+    write_json_string(text, JsonStyle::Html, |piece| out.push_str(piece));
 }
 
 /// A field that is there and not null; Go ignores the case of names when no exact one is there.

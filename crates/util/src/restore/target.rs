@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cetera_ctl::exit::Exit;
+use cetera_cli::exit::Exit;
+use cetera_config::wal_dir::{WAL, point};
 use cetera_node::recovery::ownership;
-use cetera_server::bootstrap::wal_dir::{WAL, point};
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::{Vfs, real::RealVfs};
 

@@ -23,8 +23,8 @@ use super::{PATIENCE, wait_for};
 use crate::clock;
 use crate::http::peer::PeerEndpoints;
 use crate::node_thread::{NodeHandle, NodeShell, NodeThreads, spawn};
-use crate::peer::dial::PATH;
-use crate::peer::link::Kind;
+use crate::peer::Kind;
+use crate::peer::PATH;
 use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
 use crate::rpc::{RequestIds, Settings};
 use crate::socket::Listener;
@@ -201,7 +201,7 @@ impl Group {
     }
 
     pub(super) fn peers(&self, at: usize) -> &PeersHandle {
-        &self.member(at).peers.handle
+        self.member(at).peers.handle()
     }
 
     pub(super) fn published(&self, at: usize) -> Arc<Published> {

@@ -1,0 +1,13 @@
+# Completes etcdctl in bash.
+_etcdctl() {
+    local typed=${COMP_LINE:0:COMP_POINT} line
+    local -a words
+    read -ra words <<< "$typed"
+    [[ $typed == *[[:space:]] ]] && words+=("")
+    COMPREPLY=()
+    while IFS= read -r line; do
+        # The last line says whether files may follow; without an answer bash offers them.
+        [[ $line == :* ]] || COMPREPLY+=("${line%%$'\t'*}")
+    done < <("${words[0]}" __complete "${words[@]:1}" 2>/dev/null)
+}
+complete -o default -F _etcdctl etcdctl

@@ -1,0 +1,209 @@
+//! Flags and their values.
+
+use cetera_go as go;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// What a flag takes.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Kind {
+    /// Nothing, or `=true`, `=false`.
+    Bool,
+    /// A signed number.
+    Int,
+    /// A number that is not below 0.
+    Uint,
+    /// Text.
+    Text,
+    /// Texts between commas; may be given more than once.
+    Texts,
+    /// `5s`.
+    Duration,
+}
+
+/// A flag.
+#[derive(Copy, Clone, Debug)]
+pub struct Flag {
+    /// Without dashes.
+    pub name: &'static str,
+    /// The short form.
+    pub letter: Option<char>,
+    /// What it takes.
+    pub kind: Kind,
+    /// As it would be written.
+    pub default: &'static str,
+    /// What help says of it.
+    pub usage: &'static str,
+    /// Left out of help.
+    pub hidden: bool,
+}
+
+impl Flag {
+    const fn new(name: &'static str, kind: Kind, default: &'static str, usage: &'static str) -> Flag {
+        Flag { name, letter: None, kind, default, usage, hidden: false }
+    }
+
+    /// One that takes nothing.
+    pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Bool, "false", usage)
+    }
+
+    /// One that takes a signed number.
+    pub const fn int(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Int, default, usage)
+    }
+
+    /// One that takes a number that is not below 0.
+    pub const fn uint(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Uint, default, usage)
+    }
+
+    /// One that takes text.
+    pub const fn text(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Text, default, usage)
+    }
+
+    /// One that takes texts.
+    pub const fn texts(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Texts, default, usage)
+    }
+
+    /// One that takes a duration.
+    pub const fn duration(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
+        Flag::new(name, Kind::Duration, default, usage)
+    }
+
+    /// With this value unless another is given.
+    pub const fn default(mut self, default: &'static str) -> Flag {
+        self.default = default;
+        self
+    }
+
+    /// With a short form.
+    pub const fn letter(mut self, letter: char) -> Flag {
+        self.letter = Some(letter);
+        self
+    }
+
+    /// Left out of help.
+    pub const fn hidden(mut self) -> Flag {
+        self.hidden = true;
+        self
+    }
+
+    /// Why `text` is no value for this flag.
+    fn check(&self, text: &str) -> Result<(), String> {
+        match self.kind {
+            Kind::Bool => go::parse_bool(text).map(drop),
+            Kind::Int => go::parse_int(text, 0).map(drop),
+            Kind::Uint => go::parse_uint(text, 0).map(drop),
+            Kind::Duration => go::parse_duration(text).map(drop),
+            Kind::Text | Kind::Texts => Ok(()),
+        }
+    }
+}
+
+/// The flags a command knows, with their values.
+#[derive(Clone, Debug)]
+pub struct Values {
+    values: BTreeMap<&'static str, Value>,
+}
+
+#[derive(Clone, Debug)]
+struct Value {
+    flag: Flag,
+    text: String,
+    /// The original bytes, if `text` is a lossy conversion of them.
+    raw: Option<Vec<u8>>,
+    changed: bool,
+}
+
+impl Values {
+    /// With their defaults.
+    pub fn new<'f>(flags: impl IntoIterator<Item = &'f Flag>) -> Values {
+        let value = |flag: &Flag| Value { flag: *flag, text: flag.default.to_string(), raw: None, changed: false };
+        Values { values: flags.into_iter().map(|f| (f.name, value(f))).collect() }
+    }
+
+    /// Gives a flag its value, or says what is wrong with it.
+    pub fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let value = self.values.get_mut(name).expect("only flags that were found are set");
+        value.flag.check(text)?;
+        if value.flag.kind == Kind::Texts && value.changed && !value.text.is_empty() {
+            value.text.push(',');
+            value.text.push_str(text);
+        } else {
+            value.text = text.to_string();
+        }
+        value.raw = None;
+        value.changed = true;
+        Ok(())
+    }
+
+    /// Records the original bytes of a value that was just set, if they are not valid UTF-8.
+    pub(crate) fn keep_raw(&mut self, name: &str, raw: &[u8]) {
+        if let (Some(value), Err(_)) = (self.values.get_mut(name), str::from_utf8(raw)) {
+            value.raw = Some(raw.to_vec());
+        }
+    }
+
+    /// Every flag, by name.
+    pub fn all(&self) -> impl Iterator<Item = &Flag> {
+        self.values.values().map(|value| &value.flag)
+    }
+
+    /// The flag of this name.
+    pub fn find(&self, name: &str) -> Option<&Flag> {
+        self.values.get(name).map(|v| &v.flag)
+    }
+
+    /// The flag with this short form.
+    pub fn find_letter(&self, letter: char) -> Option<&Flag> {
+        self.values.values().map(|v| &v.flag).find(|f| f.letter == Some(letter))
+    }
+
+    /// Given on the command line.
+    pub fn changed(&self, name: &str) -> bool {
+        self.values.get(name).is_some_and(|v| v.changed)
+    }
+
+    /// The value as text.
+    pub fn text(&self, name: &str) -> &str {
+        &self.values.get(name).unwrap_or_else(|| panic!("flag {name} is declared")).text
+    }
+
+    /// Returns the value of a long flag as a path. Unlike [`Values::text`], this preserves bytes that are not UTF-8.
+    pub fn path(&self, name: &str) -> PathBuf {
+        let raw = self.values.get(name).and_then(|value| value.raw.as_deref());
+        OsStr::from_bytes(raw.unwrap_or_else(|| self.text(name).as_bytes())).into()
+    }
+
+    /// The value of a flag that takes nothing.
+    pub fn bool(&self, name: &str) -> bool {
+        go::parse_bool(self.text(name)).expect("checked when set")
+    }
+
+    /// The value of a flag that takes a signed number.
+    pub fn int(&self, name: &str) -> i64 {
+        go::parse_int(self.text(name), 0).expect("checked when set")
+    }
+
+    /// The value of a flag that takes a number that is not below 0.
+    pub fn uint(&self, name: &str) -> u64 {
+        go::parse_uint(self.text(name), 0).expect("checked when set")
+    }
+
+    /// The value of a flag that takes a duration.
+    pub fn duration(&self, name: &str) -> Duration {
+        go::parse_duration(self.text(name)).expect("checked when set")
+    }
+
+    /// The values of a flag that takes texts.
+    pub fn texts(&self, name: &str) -> Vec<String> {
+        let text = self.text(name);
+        if text.is_empty() { Vec::new() } else { text.split(',').map(str::to_string).collect() }
+    }
+}

@@ -1,0 +1,51 @@
+//! What the value of a flag must look like, and its one spelling.
+
+use cetera_go::{parse_flag_int, parse_flag_uint};
+use cetera_services::Url;
+
+use super::{Kind, go_duration, parse_duration};
+
+/// The values of [`Kind::Level`].
+const LEVELS: [&str; 7] = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
+
+/// Checks a value's shape and gives it its one spelling, so that it can be compared with a default.
+pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
+    const MALFORMED: &str = "parse error";
+    match kind {
+        Kind::Text => Ok(text.to_string()),
+        Kind::Bool => match text {
+            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_string()),
+            "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_string()),
+            _ => Err(MALFORMED.to_string()),
+        },
+        Kind::Int => parse_flag_int(text).map(|n| n.to_string()).map_err(str::to_string),
+        Kind::Uint => parse_flag_uint(text).map(|n| n.to_string()).map_err(str::to_string),
+        Kind::Duration => parse_duration(text).map(go_duration).ok_or_else(|| MALFORMED.to_string()),
+        Kind::Urls => {
+            if text.is_empty() {
+                return Ok(String::new());
+            }
+            let mut urls = Vec::new();
+            for url in text.split(',') {
+                urls.push(Url::parse(url.trim())?.to_string());
+            }
+            urls.sort();
+            urls.dedup();
+            Ok(urls.join(","))
+        }
+        Kind::List => {
+            let mut words: Vec<&str> = text.split(',').map(str::trim).collect();
+            words.sort_unstable();
+            words.dedup();
+            Ok(words.join(","))
+        }
+        Kind::Choice(choices) if choices.contains(&text) => Ok(text.to_string()),
+        Kind::Choice(choices) => Err(format!("must be one of {choices:?}")),
+        Kind::Level => match text.to_ascii_lowercase().as_str() {
+            "" => Ok("info".to_string()),
+            "warning" => Ok("warn".to_string()),
+            level if LEVELS.contains(&level) => Ok(level.to_string()),
+            _ => Err(format!("must be one of {LEVELS:?}")),
+        },
+    }
+}

@@ -1,0 +1,598 @@
+//! What a member is told at start: flags and environment, checked together and given types.
+//!
+//! [`found`] and [`urls`] interpret `--initial-cluster`, and [`wal_dir`] implements `--wal-dir`. The server and the
+//! offline restore share them.
+
+#![forbid(unsafe_code)]
+
+mod discovery;
+pub mod flags;
+pub mod found;
+mod retention;
+mod tls;
+mod told;
+pub mod urls;
+pub mod wal_dir;
+
+use std::ffi::OsString;
+use std::net::{IpAddr, UdpSocket};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cetera_console::Mode;
+use cetera_gateway::Access;
+use cetera_log::{self as log, Format, Level, Rotation};
+pub use cetera_services::Url;
+use cetera_state::auth::token_options::{JwtOptions, TokenOptions};
+use cetera_tls::Settings;
+
+use crate::flags::{Note, Origin, Stop, Values};
+
+pub use self::discovery::Discovery;
+pub use self::found::Founding;
+pub use self::retention::Retention;
+pub use self::told::Told;
+
+/// The release of etcd whose contract we keep; clients and tools read it as the version.
+pub const VERSION: &str = "3.7.4";
+/// The storage version told by Status and `/version`.
+pub const STORAGE_VERSION: &str = "3.7.0";
+/// What stands for the commit: our own name and version.
+pub const GIT_SHA: &str = concat!("cetera-", env!("CARGO_PKG_VERSION"));
+/// Quota in bytes when the flag is 0 (`DefaultQuotaBytes`).
+pub const QUOTA_DEFAULT_BYTES: u64 = 2 << 30;
+/// `DefaultInitialAdvertisePeerURLs`.
+const PEER_URL_DEFAULT: &str = "http://localhost:2380";
+/// `DefaultAdvertiseClientURLs`.
+const CLIENT_URL_DEFAULT: &str = "http://localhost:2379";
+/// Shortest timeout of reads and writes between members (`rafthttp.ConnReadTimeout`, `ConnWriteTimeout`): less is taken
+/// for this much.
+const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// Time between pings to a client connection, and for their answers, where etcd leaves them to gRPC.
+const GRPC_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60), Duration::from_secs(20));
+/// Longest election timeout accepted, in milliseconds (`maxElectionMs`).
+const ELECTION_MS_MAX: u64 = 50_000;
+/// Costs that bcrypt takes, and the one that stands for any other (`bcrypt.MinCost`, `MaxCost`, `DefaultCost`).
+const BCRYPT_COSTS: RangeInclusive<u32> = 4..=31;
+const BCRYPT_COST_DEFAULT: u32 = 10;
+/// Largest request size accepted without a warning, in bytes (`recommendedMaxRequestBytes`).
+const REQUEST_BYTES_RECOMMENDED: u64 = 10 << 20;
+
+/// Settings of one member.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// `--name`.
+    pub name: String,
+    /// `--data-dir`, or `<name>.etcd`.
+    pub data_dir: PathBuf,
+    /// `--wal-dir`.
+    pub wal_dir: Option<PathBuf>,
+    /// `--listen-peer-urls`.
+    pub listen_peer: Vec<Url>,
+    /// `--listen-client-urls`.
+    pub listen_client: Vec<Url>,
+    /// `--listen-client-http-urls`; when not empty, `listen_client` serves gRPC alone (H-15).
+    pub listen_client_http: Vec<Url>,
+    /// `--listen-metrics-urls`.
+    pub listen_metrics: Vec<Url>,
+    /// `--initial-advertise-peer-urls`, sorted.
+    pub advertise_peer: Vec<String>,
+    /// `--advertise-client-urls`, sorted.
+    pub advertise_client: Vec<String>,
+    /// `--initial-cluster` as it was given: it is read by a first start only (F-9). Empty where `discovery` tells it.
+    pub initial_cluster: String,
+    /// Who tells the initial cluster, if no flag does.
+    pub discovery: Discovery,
+    /// Whether `--initial-cluster-state` is `existing`.
+    pub join_existing: bool,
+    /// `--initial-cluster-token`, or `--discovery-token`.
+    pub initial_cluster_token: String,
+    /// `--quota-backend-bytes` resolved: `None` is no limit.
+    pub quota_bytes: Option<u64>,
+    /// `--nospace-alarm-clears`.
+    pub nospace_alarm_clears: bool,
+    /// `--metrics` and `--feature-gates`.
+    pub told: Told,
+    /// `--audit-log`, and whether it tells of reads.
+    pub audit_log: Option<(PathBuf, bool)>,
+    /// `--warning-apply-duration` and `--warning-unary-request-duration`.
+    pub slow: (Duration, Duration),
+    /// `--max-txn-ops`.
+    pub max_txn_ops: usize,
+    /// `--max-request-bytes`.
+    pub max_request_bytes: usize,
+    /// `--max-concurrent-streams`.
+    pub max_concurrent_streams: u32,
+    /// `--grpc-keepalive-min-time`.
+    pub keepalive_min_time: Duration,
+    /// `--grpc-keepalive-interval`.
+    pub keepalive_interval: Option<Duration>,
+    /// `--grpc-keepalive-timeout`.
+    pub keepalive_timeout: Duration,
+    /// `--heartbeat-interval` in milliseconds.
+    pub heartbeat_ms: u64,
+    /// `--election-timeout` in milliseconds.
+    pub election_ms: u64,
+    /// `--initial-election-tick-advance`.
+    pub election_tick_advance: bool,
+    /// TLS of the client port.
+    pub client_tls: Settings,
+    /// TLS of the peer port.
+    pub peer_tls: Settings,
+    /// `--auth-token`.
+    pub tokens: TokenOptions,
+    /// `--auth-token-ttl`.
+    pub token_ttl: Duration,
+    /// `--bcrypt-cost`.
+    pub bcrypt_cost: u32,
+    /// `--raft-read-timeout`.
+    pub raft_read_timeout: Duration,
+    /// `--raft-write-timeout`.
+    pub raft_write_timeout: Duration,
+    /// `--pre-vote`.
+    pub pre_vote: bool,
+    /// `--stalled-leader-steps-down`.
+    pub stalled_leader_steps_down: bool,
+    /// `--stay-awake`.
+    pub stay_awake: bool,
+    /// `--strict-reconfig-check`.
+    pub strict_reconfig_check: bool,
+    /// `--max-learners`.
+    pub max_learners: usize,
+    /// `--force-new-cluster`.
+    pub force_new_cluster: bool,
+    /// `--auto-compaction-mode` and `--auto-compaction-retention`.
+    pub auto_compaction: Option<Retention>,
+    /// `--enable-grpc-gateway`.
+    pub gateway: bool,
+    /// `--cors` and `--host-whitelist`.
+    pub access: Access,
+    /// `--console` resolved.
+    pub console: Mode,
+    /// `--watch-progress-notify-interval`.
+    pub progress_notify_interval: Duration,
+    /// `--unsafe-no-fsync`.
+    pub unsafe_no_fsync: bool,
+    /// `--log-level`.
+    pub log_level: Level,
+    /// `--log-format`.
+    pub log_format: Format,
+    /// `--log-outputs`.
+    pub log_outputs: Vec<String>,
+    /// `--enable-log-rotation` and `--log-rotation-config-json`.
+    pub log_rotation: Option<Rotation>,
+    /// All flags, for the start-up line.
+    pub flags: Values,
+}
+
+impl Config {
+    /// Reads command line (without the program's name) and environment.
+    ///
+    /// # Errors
+    /// As [`Stop`] says; the text is etcd's where etcd has one.
+    pub fn read(
+        arguments: &[OsString],
+        environment: impl Iterator<Item = (String, String)>,
+        notes: &mut Vec<Note>,
+    ) -> Result<Config, Stop> {
+        let mut values = Values::defaults();
+        values.parse(arguments, notes)?;
+        if values.bool("version") {
+            return Err(Stop::Version);
+        }
+        values.parse_environment(environment, notes)?;
+        values.replace_by_file(notes)?;
+        values.check_effects(notes)?;
+        Config::from_values(values).map_err(Stop::Failure)
+    }
+
+    fn from_values(values: Values) -> Result<Config, String> {
+        let urls = |name: &str| -> Result<Vec<Url>, String> {
+            values.list(name).iter().map(|text| Url::parse(text)).collect()
+        };
+        let name = values.text("name").to_string();
+        let (listen_peer, listen_client) = (urls("listen-peer-urls")?, urls("listen-client-urls")?);
+        let mut advertise_peer = urls("initial-advertise-peer-urls")?;
+        let mut advertise_client = urls("advertise-client-urls")?;
+        advertise_own_address(&mut advertise_peer, &listen_peer, PEER_URL_DEFAULT);
+        advertise_own_address(&mut advertise_client, &listen_client, CLIENT_URL_DEFAULT);
+        let (keepalive_interval, keepalive_timeout) = keepalive(&values);
+        let data_dir = match values.text("data-dir") {
+            "" => PathBuf::from(format!("{name}.etcd")),
+            dir => PathBuf::from(dir),
+        };
+        let discovery = Discovery::read(&values)?;
+        let listen_client_http = urls("listen-client-http-urls")?;
+        let is_near = listen_client.iter().chain(&listen_client_http).all(Url::is_loopback);
+        let console = Mode::parse(values.text("console")).unwrap_or(if is_near { Mode::ReadOnly } else { Mode::Off });
+        let config = Config {
+            client_tls: tls::of_clients(&values, &data_dir, listen_client.iter().chain(&advertise_client))?,
+            peer_tls: tls::of_peers(&values, &data_dir, listen_peer.iter().chain(&advertise_peer))?,
+            data_dir,
+            wal_dir: match values.text("wal-dir") {
+                "" => None,
+                dir => Some(dir.into()),
+            },
+            listen_peer,
+            listen_client,
+            listen_client_http,
+            listen_metrics: urls("listen-metrics-urls")?,
+            initial_cluster: initial_cluster(&values, &name, &advertise_peer),
+            advertise_peer: advertise_peer.iter().map(Url::to_string).collect(),
+            advertise_client: advertise_client.iter().map(Url::to_string).collect(),
+            name,
+            join_existing: values.text("initial-cluster-state") == "existing",
+            initial_cluster_token: discovery.token().unwrap_or(values.text("initial-cluster-token")).to_string(),
+            discovery,
+            told: Told::new(&values),
+            audit_log: match values.text("audit-log") {
+                "" => None,
+                path => Some((path.into(), values.bool("audit-log-reads"))),
+            },
+            slow: (values.duration("warning-apply-duration"), values.duration("warning-unary-request-duration")),
+            quota_bytes: match number::<i64>(&values, "quota-backend-bytes")? {
+                0 => Some(QUOTA_DEFAULT_BYTES),
+                bytes => u64::try_from(bytes).ok(),
+            },
+            nospace_alarm_clears: values.bool("nospace-alarm-clears"),
+            max_txn_ops: number(&values, "max-txn-ops")?,
+            max_request_bytes: number(&values, "max-request-bytes")?,
+            max_concurrent_streams: number(&values, "max-concurrent-streams")?,
+            keepalive_min_time: values.duration("grpc-keepalive-min-time"),
+            keepalive_interval: Some(keepalive_interval),
+            keepalive_timeout,
+            heartbeat_ms: number(&values, "heartbeat-interval")?,
+            election_ms: number(&values, "election-timeout")?,
+            election_tick_advance: values.bool("initial-election-tick-advance"),
+            tokens: TokenOptions::parse(values.text("auth-token"), flags::parse_duration)
+                .map_err(|error| format!("invalid value for flag -auth-token: {error}"))?,
+            token_ttl: Duration::from_secs(number(&values, "auth-token-ttl")?),
+            bcrypt_cost: match number(&values, "bcrypt-cost")? {
+                cost if BCRYPT_COSTS.contains(&cost) => cost,
+                _ => BCRYPT_COST_DEFAULT,
+            },
+            raft_read_timeout: values.duration("raft-read-timeout").max(RAFT_TIMEOUT_MIN),
+            raft_write_timeout: values.duration("raft-write-timeout").max(RAFT_TIMEOUT_MIN),
+            pre_vote: values.bool("pre-vote"),
+            stalled_leader_steps_down: values.bool("stalled-leader-steps-down"),
+            stay_awake: values.bool("stay-awake"),
+            strict_reconfig_check: values.bool("strict-reconfig-check"),
+            max_learners: number(&values, "max-learners")?,
+            force_new_cluster: values.bool("force-new-cluster"),
+            auto_compaction: Retention::parse(
+                values.text("auto-compaction-mode"),
+                values.text("auto-compaction-retention"),
+            )?,
+            gateway: values.bool("enable-grpc-gateway"),
+            access: Access::new(origins(&values)?, values.list("host-whitelist")),
+            console,
+            progress_notify_interval: values.duration("watch-progress-notify-interval"),
+            unsafe_no_fsync: values.bool("unsafe-no-fsync"),
+            log_level: Level::parse(values.text("log-level")).expect("the flag's choices are the levels"),
+            log_format: match values.text("log-format") {
+                "console" => Format::Console,
+                _ => Format::Json,
+            },
+            log_outputs: values.list("log-outputs"),
+            log_rotation: log_rotation(&values)?,
+            flags: values,
+        };
+        config.validate()?;
+        Ok(config)
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        for url in self.listeners() {
+            url.check_bindable()?;
+        }
+        tls::check(self)?;
+        for url in &self.listen_client_http {
+            if self.listen_client.contains(url) {
+                return Err(format!("{url} is given both as --listen-client-urls and as --listen-client-http-urls"));
+            }
+        }
+        if self.heartbeat_ms == 0 {
+            return Err(format!("--heartbeat-interval must be >0 (set to {}ms)", self.heartbeat_ms));
+        }
+        if self.election_ms == 0 {
+            return Err(format!("--election-timeout must be >0 (set to {}ms)", self.election_ms));
+        }
+        if self.heartbeat_ms.saturating_mul(5) > self.election_ms {
+            return Err(format!(
+                "--election-timeout[{}ms] should be at least as 5 times as --heartbeat-interval[{}ms]",
+                self.election_ms, self.heartbeat_ms
+            ));
+        }
+        if self.election_ms > ELECTION_MS_MAX {
+            return Err(format!(
+                "--election-timeout[{}ms] is too long, and should be set less than {ELECTION_MS_MAX}ms",
+                self.election_ms
+            ));
+        }
+        // A file leaves the default.
+        let is_given = |name| !matches!(self.flags.origin(name), Origin::Default | Origin::File);
+        if is_given("listen-client-urls") && !is_given("advertise-client-urls") {
+            return Err("--advertise-client-urls is required when --listen-client-urls is set explicitly".to_string());
+        }
+        Ok(())
+    }
+
+    /// Whether somebody chose the cluster's token.
+    pub fn has_token(&self) -> bool {
+        self.flags.is_set("initial-cluster-token") || self.discovery.token().is_some()
+    }
+
+    /// How long a request may be under way (G-13), in milliseconds.
+    pub fn request_timeout_ms(&self) -> u64 {
+        cetera_node::limits::request_timeout_ms(self.election_ms)
+    }
+
+    /// Every URL this member binds.
+    fn listeners(&self) -> impl Iterator<Item = &Url> {
+        [&self.listen_peer, &self.listen_client, &self.listen_client_http, &self.listen_metrics].into_iter().flatten()
+    }
+
+    /// Says in the log what was noted while reading, and what an operator should know.
+    pub fn log_notes(&self, notes: &[Note]) {
+        notes.iter().for_each(log_note);
+        if self.max_request_bytes as u64 > REQUEST_BYTES_RECOMMENDED {
+            log::warning!(
+                "exceeded recommended request limit",
+                "max-request-bytes" = self.max_request_bytes,
+                "recommended-request-bytes" = REQUEST_BYTES_RECOMMENDED
+            );
+        }
+        if self.flags.is_set("max-snapshots") {
+            log::warning!("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8");
+        }
+        if self.flags.is_set("v2-deprecation") {
+            log::warning!(
+                "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input"
+            );
+        }
+        tls::log_notes(self);
+        if let TokenOptions::Jwt(JwtOptions { unknown, .. }) = &self.tokens
+            && !unknown.is_empty()
+        {
+            log::warning!("unknown JWT options", "keys" = unknown);
+        }
+        if self.flags.number("bcrypt-cost") != Some(self.bcrypt_cost) {
+            log::warning!(
+                "use default bcrypt cost instead of the invalid given cost",
+                "min-cost" = *BCRYPT_COSTS.start(),
+                "max-cost" = *BCRYPT_COSTS.end(),
+                "default-cost" = BCRYPT_COST_DEFAULT,
+                "given-cost" = self.flags.text("bcrypt-cost")
+            );
+        }
+        // Who tries it out at a terminal has one member, and no name for it.
+        if self.name == "default" && self.log_format != Format::Terminal {
+            log::warning!(
+                "it isn't recommended to use default name, please set a value for --name. Note that etcd might run into issue when multiple members have the same default name",
+                "name" = self.name
+            );
+        }
+    }
+}
+
+/// Says one note in the log.
+pub fn log_note(note: &Note) {
+    match note {
+        Note::Used(name, value) => {
+            log::info!("recognized and used environment variable", "variable-name" = name, "variable-value" = value);
+        }
+        Note::Unrecognized(pair) => log::warning!("unrecognized environment variable", "environment-variable" = pair),
+        Note::Shadowed(variable) => {
+            log::warning!("environment variable does not count: its flag was given", "environment-variable" = variable)
+        }
+        Note::FromFile(path) => log::info!(
+            "loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
+            "path" = path
+        ),
+        Note::BesideFile(name) => log::warning!("flag does not count beside a configuration file", "flag-name" = name),
+        Note::UnknownKey(key) => log::warning!("unknown key in the configuration file", "key" = key),
+        Note::Renamed(name, now) => {
+            log::warning!("flag of an earlier release, taken for its successor", "flag-name" = name, "use" = now);
+        }
+        Note::Version(value) => {
+            log::warning!("cannot set special environment variable", "key" = "ETCD_VERSION", "value" = value);
+        }
+        Note::Ignored(name) => log::warning!("flag is no longer supported - ignoring", "flag-name" = name),
+        Note::NoEffect(name, value) => {
+            log::warning!("flag has no effect in this version of cetera yet", "flag-name" = name, "flag-value" = value);
+        }
+    }
+}
+
+/// What `--version` prints.
+pub fn version_text() -> String {
+    let arch = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    };
+    format!(
+        "etcd Version: {VERSION}\nGit SHA: {GIT_SHA}\nGo Version: none\nGo OS/Arch: {}/{arch}\n",
+        std::env::consts::OS
+    )
+}
+
+/// Only one file can be rotated.
+fn log_rotation(values: &Values) -> Result<Option<Rotation>, String> {
+    if !values.bool("enable-log-rotation") {
+        return Ok(None);
+    }
+    let is_file = |output: &String| !matches!(output.as_str(), "default" | "stderr" | "stdout" | "systemd/journal");
+    if values.list("log-outputs").iter().filter(|output| is_file(output)).count() != 1 {
+        let text = "--log-outputs requires a single file path when --log-rotate-config-json is defined";
+        return Err(text.to_string());
+    }
+    Rotation::parse(values.text("log-rotation-config-json")).map(Some)
+}
+
+/// Time between pings, and for their answers: gRPC's defaults, unless both are given (`serveClients`).
+fn keepalive(values: &Values) -> (Duration, Duration) {
+    let given = (values.duration("grpc-keepalive-interval"), values.duration("grpc-keepalive-timeout"));
+    if given.0.is_zero() || given.1.is_zero() { GRPC_KEEPALIVE } else { given }
+}
+
+/// Who may read answers in a browser: URLs, or everybody.
+fn origins(values: &Values) -> Result<Vec<String>, String> {
+    let origin = |text: String| if text == "*" { Ok(text) } else { Url::parse(&text).map(|url| url.to_string()) };
+    values.list("cors").into_iter().map(origin).collect()
+}
+
+fn number<N: std::str::FromStr>(values: &Values, name: &str) -> Result<N, String> {
+    values
+        .number(name)
+        .ok_or_else(|| format!("invalid value {:?} for flag -{name}: value out of range", values.text(name)))
+}
+
+/// A member that listens everywhere and advertises the default, where nobody else would find it, advertises the address
+/// that this machine has towards others, if there is one (`UpdateDefaultClusterFromName`).
+fn advertise_own_address(advertised: &mut [Url], listening: &[Url], default: &str) {
+    if let ([advertised], [first, ..]) = (advertised, listening)
+        && advertised.to_string() == default
+        && first.host == "0.0.0.0"
+        && let Some(host) = own_address()
+    {
+        advertised.host = host.to_string();
+        advertised.port = first.port;
+    }
+}
+
+/// What the default route leads out from. Connecting a datagram socket sends nothing.
+fn own_address() -> Option<IpAddr> {
+    let somewhere: [(&str, (&str, u16)); 2] = [("0.0.0.0:0", ("192.0.2.1", 9)), ("[::]:0", ("2001:db8::1", 9))];
+    somewhere.into_iter().find_map(|(any, elsewhere)| {
+        let socket = UdpSocket::bind(any).ok()?;
+        socket.connect(elsewhere).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    })
+}
+
+/// An untouched default follows the member's own name (F-8), unless discovery tells the cluster.
+fn initial_cluster(values: &Values, name: &str, advertise_peer: &[Url]) -> String {
+    if values.is_set("initial-cluster") {
+        return values.text("initial-cluster").to_owned();
+    }
+    if ["discovery-srv", "discovery-srv-name", "discovery-endpoints"].iter().any(|flag| values.is_set(flag)) {
+        return String::new();
+    }
+    let pairs: Vec<String> = advertise_peer.iter().map(|url| format!("{name}={url}")).collect();
+    pairs.join(",")
+}
+
+/// All flags and values, for the line that tells how the server was started.
+pub fn shown(flags: &Values) -> Vec<(&'static str, String)> {
+    flags
+        .iter()
+        .filter(|(flag, _)| flag.effect != flags::Effect::Ignored)
+        .map(|(flag, text)| (flag.name, flags::shown(flag.name, text)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    pub(crate) fn read(arguments: &[&str]) -> Result<Config, Stop> {
+        let arguments: Vec<OsString> = arguments.iter().map(OsString::from).collect();
+        Config::read(&arguments, std::iter::empty(), &mut Vec::new())
+    }
+
+    #[test]
+    fn defaults() {
+        let config = read(&[]).expect("defaults are valid");
+        assert_eq!(config.data_dir, PathBuf::from("default.etcd"));
+        assert_eq!(config.quota_bytes, Some(2_147_483_648));
+        assert_eq!(config.max_request_bytes, 1_572_864);
+        assert_eq!(config.initial_cluster, "default=http://localhost:2380");
+        assert_eq!(config.keepalive_interval, Some(Duration::from_secs(7200)));
+        assert_eq!((config.heartbeat_ms, config.election_ms), (100, 1000));
+    }
+
+    #[test]
+    fn pings_are_grpcs_unless_both_times_are_given() {
+        let pings = |arguments: &[&str]| {
+            let config = read(arguments).expect("valid");
+            (config.keepalive_interval.map(|interval| interval.as_secs()), config.keepalive_timeout.as_secs())
+        };
+        assert_eq!(pings(&["--grpc-keepalive-timeout=0"]), (Some(7200), 20));
+        assert_eq!(pings(&["--grpc-keepalive-interval=0", "--grpc-keepalive-timeout=5s"]), (Some(7200), 20));
+        assert_eq!(pings(&["--grpc-keepalive-interval=10s", "--grpc-keepalive-timeout=5s"]), (Some(10), 5));
+    }
+
+    #[test]
+    fn the_name_carries_the_default_cluster() {
+        let config = read(&["--name=a", "--initial-advertise-peer-urls=http://10.0.0.1:2380"]).expect("valid");
+        assert_eq!(config.initial_cluster, "a=http://10.0.0.1:2380");
+        assert_eq!(config.data_dir, PathBuf::from("a.etcd"));
+    }
+
+    #[test]
+    fn who_listens_everywhere_advertises_an_address_of_its_own() {
+        let own = own_address().map_or("localhost".to_owned(), |address| address.to_string());
+        let everywhere = "--listen-peer-urls=http://0.0.0.0:1380";
+        let config = read(&["--name=a", everywhere]).expect("valid");
+        let port = if own == "localhost" { 2380 } else { 1380 };
+        assert_eq!(config.advertise_peer, [format!("http://{own}:{port}")]);
+        assert_eq!(config.initial_cluster, format!("a=http://{own}:{port}"));
+        assert_eq!(config.advertise_client, [CLIENT_URL_DEFAULT]);
+        let told = read(&[everywhere, "--initial-advertise-peer-urls=http://10.0.0.1:2380"]).expect("valid");
+        assert_eq!(told.advertise_peer, ["http://10.0.0.1:2380"]);
+    }
+
+    #[test]
+    fn what_does_not_fit_together_is_refused_in_etcds_words() {
+        for (arguments, text) in [
+            (
+                &["--listen-client-urls=http://127.0.0.1:2379"][..],
+                "--advertise-client-urls is required when --listen-client-urls is set explicitly",
+            ),
+            (
+                &["--election-timeout=400"],
+                "--election-timeout[400ms] should be at least as 5 times as --heartbeat-interval[100ms]",
+            ),
+            (
+                &["--election-timeout=50001"],
+                "--election-timeout[50001ms] is too long, and should be set less than 50000ms",
+            ),
+            (
+                &["--enable-log-rotation"],
+                "--log-outputs requires a single file path when --log-rotate-config-json is defined",
+            ),
+            (&["--heartbeat-interval=0"], "--heartbeat-interval must be >0 (set to 0ms)"),
+            (&["--listen-peer-urls=http://example.com:1"], "expected IP in URL for binding (http://example.com:1)"),
+            (
+                &["--max-concurrent-streams=4294967296"],
+                "invalid value \"4294967296\" for flag -max-concurrent-streams: value out of range",
+            ),
+        ] {
+            assert_eq!(read(arguments).expect_err("must stop"), Stop::Failure(text.to_string()), "{arguments:?}");
+        }
+        assert_eq!(read(&["--version", "--name=x"]).expect_err("must stop"), Stop::Version);
+    }
+
+    #[test]
+    fn how_users_log_in() {
+        let config = read(&["--auth-token=simple", "--auth-token-ttl=7", "--bcrypt-cost=4"]).expect("valid");
+        assert_eq!((config.tokens, config.token_ttl.as_secs(), config.bcrypt_cost), (TokenOptions::Simple, 7, 4));
+        assert_eq!(read(&["--auth-token="]).expect("valid").tokens, TokenOptions::Off);
+        assert_eq!(read(&["--bcrypt-cost=3"]).expect("as in etcd").bcrypt_cost, 10);
+        for (token, why) in [("jwt,sign-method=HS256", "needs priv-key"), ("opaque", "no kind of token")] {
+            match read(&[&format!("--auth-token={token}")]) {
+                Err(Stop::Failure(text)) => assert!(text.contains(why), "{text}"),
+                other => panic!("{token}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn version_is_four_lines() {
+        let text = version_text();
+        assert_eq!(text.lines().count(), 4);
+        assert!(text.starts_with("etcd Version: 3.7.4\nGit SHA: cetera-"));
+    }
+}

@@ -1,0 +1,142 @@
+//! What the flags say about TLS.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use cetera_log as log;
+use cetera_tls::{Generated, Port, Settings};
+
+use super::{Config, Url, number};
+use crate::flags::Values;
+
+/// TLS for clients. A certificate that is made is for all `hosts`.
+pub(super) fn of_clients<'a>(
+    values: &Values,
+    data_dir: &Path,
+    hosts: impl Iterator<Item = &'a Url>,
+) -> Result<Settings, String> {
+    let text = |name: &str| values.text(name).to_string();
+    Ok(Settings {
+        port: Port::Client,
+        cert: text("cert-file"),
+        key: text("key-file"),
+        client_cert: text("client-cert-file"),
+        client_key: text("client-key-file"),
+        ca: text("trusted-ca-file"),
+        client_cert_auth: values.bool("client-cert-auth"),
+        crl: text("client-crl-file"),
+        allowed_hostnames: values.list("client-cert-allowed-hostname"),
+        generated: generated(values, "auto-tls", data_dir.join("fixtures/client"), hosts)?,
+        // Who speaks gRPC offers `h2` alone; who offers both wants pages.
+        protocols: &["http/1.1", "h2"],
+        ..common_tls(values)
+    })
+}
+
+/// TLS between members. A certificate that is made is for all `hosts`.
+pub(super) fn of_peers<'a>(
+    values: &Values,
+    data_dir: &Path,
+    hosts: impl Iterator<Item = &'a Url>,
+) -> Result<Settings, String> {
+    let text = |name: &str| values.text(name).to_string();
+    Ok(Settings {
+        port: Port::Peer,
+        cert: text("peer-cert-file"),
+        key: text("peer-key-file"),
+        client_cert: text("peer-client-cert-file"),
+        client_key: text("peer-client-key-file"),
+        ca: text("peer-trusted-ca-file"),
+        client_cert_auth: values.bool("peer-client-cert-auth"),
+        crl: text("peer-crl-file"),
+        allowed_common_names: values.list("peer-cert-allowed-cn"),
+        allowed_hostnames: values.list("peer-cert-allowed-hostname"),
+        check_address: !values.bool("peer-skip-client-san-verification"),
+        generated: generated(values, "peer-auto-tls", data_dir.join("fixtures/peer"), hosts)?,
+        ..common_tls(values)
+    })
+}
+
+/// What both ports have in common.
+fn common_tls(values: &Values) -> Settings {
+    Settings {
+        cipher_suites: values.list("cipher-suites"),
+        min_version: values.text("tls-min-version").to_string(),
+        max_version: values.text("tls-max-version").to_string(),
+        ..Settings::default()
+    }
+}
+
+fn generated<'a>(
+    values: &Values,
+    flag: &str,
+    dir: PathBuf,
+    urls: impl Iterator<Item = &'a Url>,
+) -> Result<Option<Generated>, String> {
+    if !values.bool(flag) {
+        return Ok(None);
+    }
+    let hosts: BTreeSet<String> = urls.map(|url| url.tls_host().to_owned()).collect();
+    let years = number(values, "self-signed-cert-validity")?;
+    Ok(Some(Generated { dir, hosts: hosts.into_iter().collect(), years }))
+}
+
+/// Whether there is a certificate wherever TLS is to be spoken.
+///
+/// # Errors
+/// The URL that has none, and the flags that name one.
+pub(super) fn check(config: &Config) -> Result<(), String> {
+    let secure = |urls: &[Url]| urls.iter().find(|url| url.is_secure()).cloned();
+    if config.client_tls.is_empty() {
+        if let Some(url) = secure(&config.listen_client).or_else(|| secure(&config.listen_client_http)) {
+            return Err(format!(
+                "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
+            ));
+        }
+        if secure(&config.listen_metrics).is_some() {
+            return Err(
+                "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url".to_owned()
+            );
+        }
+    }
+    match secure(&config.listen_peer) {
+        Some(url) if config.peer_tls.is_empty() => Err(format!(
+            "cannot listen on TLS for {}: KeyFile and CertFile are not presented; set --peer-cert-file and \
+             --peer-key-file",
+            url.authority()
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Says in the log which files and flags do nothing, as the URL has no TLS.
+pub(super) fn log_notes(config: &Config) {
+    for url in config.listen_peer.iter().filter(|url| !url.is_secure()) {
+        if !config.peer_tls.cert.is_empty() || !config.peer_tls.key.is_empty() {
+            log::warning!(
+                "scheme is HTTP while key and cert files are present; ignoring key and cert files",
+                "peer-url" = url.to_string()
+            );
+        }
+        if config.peer_tls.client_cert_auth {
+            log::warning!(
+                "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL",
+                "peer-url" = url.to_string()
+            );
+        }
+    }
+    for url in config.listen_client.iter().chain(&config.listen_client_http).filter(|url| !url.is_secure()) {
+        if !config.client_tls.cert.is_empty() || !config.client_tls.key.is_empty() {
+            log::warning!(
+                "scheme is http or unix while key and cert files are present; ignoring key and cert files",
+                "client-url" = url.to_string()
+            );
+        }
+        if config.client_tls.client_cert_auth {
+            log::warning!(
+                "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL",
+                "client-url" = url.to_string()
+            );
+        }
+    }
+}

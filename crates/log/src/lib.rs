@@ -1,0 +1,413 @@
+//! The program's log: one JSON object a line in the shape of etcd's (zap's) logger, so that what reads etcd's log reads
+//! ours.
+//!
+//! A line is written by one call, whole, to every output. The logger never fails its caller: a line that an output
+//! refuses is lost. Nothing here is meant for the hot path.
+
+#![forbid(unsafe_code)]
+
+mod rotation;
+pub mod tool;
+
+use std::fmt::Write as _;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use cetera_etcd::raw::redact_keys;
+use cetera_go::{JsonStyle, format_duration, write_json_string};
+use jiff::tz::Offset;
+use jiff::{Timestamp, ZonedDateTime};
+
+pub use self::rotation::{RotatingFile, Rotation};
+
+/// How grave a line is.
+#[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub enum Level {
+    /// For developers.
+    Debug,
+    /// Normal life.
+    Info,
+    /// Worth a look.
+    Warn,
+    /// Something failed.
+    Error,
+    /// The process is about to end because of it.
+    Fatal,
+}
+
+impl Level {
+    /// Reads a `--log-level` value. `panic` and `fatal` silence all but the gravest.
+    pub fn parse(text: &str) -> Option<Level> {
+        Some(match text {
+            "debug" => Level::Debug,
+            "info" => Level::Info,
+            "warn" => Level::Warn,
+            "error" => Level::Error,
+            "dpanic" | "panic" | "fatal" => Level::Fatal,
+            _ => return None,
+        })
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Level::Debug => "debug",
+            Level::Info => "info",
+            Level::Warn => "warn",
+            Level::Error => "error",
+            Level::Fatal => "fatal",
+        }
+    }
+}
+
+/// How a line is laid out.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Format {
+    /// One JSON object.
+    Json,
+    /// Tab-separated: time, level, caller, message, fields as JSON.
+    Console,
+    /// For a person at a terminal: time of day, message, fields.
+    Terminal,
+}
+
+enum Output {
+    Stderr,
+    Stdout,
+    File(LogFile),
+    Other(Box<dyn FnMut(&str) + Send>),
+}
+
+/// A file that is appended to, or begun anew when it is full.
+pub enum LogFile {
+    /// A file without a size limit.
+    Growing(File),
+    /// A file that is rotated when it reaches its size limit.
+    Rotating(RotatingFile),
+}
+
+impl LogFile {
+    /// Opens `path` for appending, and creates it if necessary.
+    pub fn open(path: &Path, rotation: Option<&Rotation>) -> io::Result<LogFile> {
+        match rotation {
+            Some(rotation) => RotatingFile::open(path, rotation.clone()).map(LogFile::Rotating),
+            None => OpenOptions::new().create(true).append(true).open(path).map(LogFile::Growing),
+        }
+    }
+
+    /// Appends `text`, rotating the file first if necessary.
+    pub fn write(&mut self, text: &str) -> io::Result<()> {
+        match self {
+            LogFile::Growing(file) => file.write_all(text.as_bytes()),
+            LogFile::Rotating(file) => file.write(text),
+        }
+    }
+}
+
+struct Logger {
+    level: Level,
+    format: Format,
+    outputs: Vec<Output>,
+}
+
+static LOGGER: OnceLock<Mutex<Logger>> = OnceLock::new();
+
+fn logger() -> &'static Mutex<Logger> {
+    LOGGER
+        .get_or_init(|| Mutex::new(Logger { level: Level::Info, format: Format::Json, outputs: vec![Output::Stderr] }))
+}
+
+/// Sets level, format and outputs: `default`, `stderr`, `stdout`, `systemd/journal` (written to stderr, which the
+/// journal collects) or file paths, which are appended to, or with `rotation` begun anew when they are full. Until then
+/// lines go to stderr at level info.
+///
+/// # Errors
+/// A file cannot be opened.
+pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Option<&Rotation>) -> io::Result<()> {
+    let mut opened = Vec::new();
+    for output in outputs {
+        opened.push(match output.as_str() {
+            "default" | "stderr" | "systemd/journal" => Output::Stderr,
+            "stdout" => Output::Stdout,
+            path => {
+                let opened = LogFile::open(path.as_ref(), rotation).map(Output::File);
+                opened.map_err(|error| io::Error::new(error.kind(), format!("open {path}: {error}")))?
+            }
+        });
+    }
+    *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs: opened };
+    Ok(())
+}
+
+/// Gives each line to `write`, and to nobody else.
+pub fn hand_to(level: Level, format: Format, write: impl FnMut(&str) + Send + 'static) {
+    let outputs = vec![Output::Other(Box::new(write))];
+    *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs };
+}
+
+/// Writes one line, with private keys redacted. Use the macros `debug!`, `info!`, `warning!`, `error!`, `fatal!` of this module.
+pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
+    let mut logger = logger().lock().unwrap_or_else(|e| e.into_inner());
+    if level < logger.level {
+        return;
+    }
+    let text = render(logger.format, level, &ZonedDateTime::now(), file, line, message, fields);
+    let text = redact_keys(&text);
+    for output in &mut logger.outputs {
+        let _ = match output {
+            Output::Stderr => io::stderr().write_all(text.as_bytes()),
+            Output::Stdout => io::stdout().write_all(text.as_bytes()),
+            Output::File(file) => file.write(&text),
+            Output::Other(write) => {
+                write(&text);
+                Ok(())
+            }
+        };
+    }
+}
+
+fn render(
+    format: Format,
+    level: Level,
+    now: &ZonedDateTime,
+    file: &str,
+    line: u32,
+    message: &str,
+    fields: &[(&str, &dyn Field)],
+) -> String {
+    let mut out = String::with_capacity(160);
+    match format {
+        Format::Json => {
+            out.push_str("{\"level\":\"");
+            out.push_str(level.name());
+            out.push_str("\",\"ts\":\"");
+            timestamp(now, &mut out);
+            let _ = write!(out, "\",\"caller\":\"{}:{line}\",\"msg\":", short(file));
+            quote(message, &mut out);
+            for (name, value) in fields {
+                out.push(',');
+                quote(name, &mut out);
+                out.push(':');
+                value.render(&mut out);
+            }
+            out.push_str("}\n");
+        }
+        Format::Console => {
+            timestamp(now, &mut out);
+            let _ = write!(out, "\t{}\t{}:{line}\t{message}", level.name(), short(file));
+            for (at, (name, value)) in fields.iter().enumerate() {
+                out.push_str(if at == 0 { "\t{" } else { ", " });
+                quote(name, &mut out);
+                out.push_str(": ");
+                value.render(&mut out);
+            }
+            if !fields.is_empty() {
+                out.push('}');
+            }
+            out.push('\n');
+        }
+        Format::Terminal => {
+            let _ = write!(out, "{} {}: {message}", now.strftime("%H:%M:%S"), level.name());
+            for (at, (name, value)) in fields.iter().enumerate() {
+                let _ = write!(out, "{}{name} ", if at == 0 { " (" } else { ", " });
+                value.render(&mut out);
+            }
+            out.push_str(if fields.is_empty() { "\n" } else { ")\n" });
+        }
+    }
+    out
+}
+
+/// The last two components of a path, as zap's short caller: `crates/server/src/front.rs` is `server/front.rs`.
+fn short(file: &str) -> String {
+    let parts: Vec<&str> = file.split('/').filter(|part| *part != "src").collect();
+    parts[parts.len().saturating_sub(2)..].join("/")
+}
+
+/// A moment as Go's JSON writes it, in UTC.
+pub fn rfc3339(since_epoch: Duration) -> String {
+    let since_epoch = since_epoch.try_into().unwrap_or_default();
+    Timestamp::from_duration(since_epoch).unwrap_or_default().to_string()
+}
+
+/// `2006-01-02T15:04:05.000000Z0700` (`logutil.DefaultZapLoggerConfig`): local time with six digits, and `Z` for UTC.
+fn timestamp(now: &ZonedDateTime, out: &mut String) {
+    let offset = if now.offset() == Offset::UTC { "Z" } else { "%z" };
+    let _ = write!(out, "{}", now.strftime(&format!("%Y-%m-%dT%H:%M:%S%.6f{offset}")));
+}
+
+/// A value of a log line.
+pub trait Field {
+    /// Appends the value as JSON.
+    fn render(&self, out: &mut String);
+}
+
+/// Appends a JSON string.
+pub fn quote(text: &str, out: &mut String) {
+    write_json_string(text, JsonStyle::Zap, |piece| out.push_str(piece));
+}
+
+impl Field for str {
+    fn render(&self, out: &mut String) {
+        quote(self, out);
+    }
+}
+
+impl Field for String {
+    fn render(&self, out: &mut String) {
+        quote(self, out);
+    }
+}
+
+impl<T: Field + ?Sized> Field for &T {
+    fn render(&self, out: &mut String) {
+        (**self).render(out);
+    }
+}
+
+impl<T: Field> Field for [T] {
+    fn render(&self, out: &mut String) {
+        out.push('[');
+        for (at, item) in self.iter().enumerate() {
+            if at > 0 {
+                out.push(',');
+            }
+            item.render(out);
+        }
+        out.push(']');
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn render(&self, out: &mut String) {
+        self.as_slice().render(out);
+    }
+}
+
+/// As Go prints a duration.
+impl Field for Duration {
+    fn render(&self, out: &mut String) {
+        quote(&format_duration(*self), out);
+    }
+}
+
+/// Anything printable, as a string: errors, addresses.
+pub struct Shown<T>(pub T);
+
+impl<T: std::fmt::Display> Field for Shown<T> {
+    fn render(&self, out: &mut String) {
+        quote(&self.0.to_string(), out);
+    }
+}
+
+/// An id, as etcd prints members and clusters: lower-case hex without padding (ID-4).
+pub struct Hex(pub u64);
+
+impl Field for Hex {
+    fn render(&self, out: &mut String) {
+        let _ = write!(out, "\"{:x}\"", self.0);
+    }
+}
+
+macro_rules! plain_fields {
+    ($($kind:ty),*) => {$(
+        impl Field for $kind {
+            fn render(&self, out: &mut String) {
+                let _ = write!(out, "{self}");
+            }
+        }
+    )*};
+}
+
+plain_fields!(bool, u16, u32, u64, usize, i32, i64);
+
+/// Logs a message and `"name" = value` fields at the given [`Level`].
+#[macro_export]
+macro_rules! line {
+    ($level:ident, $message:expr $(, $name:literal = $value:expr)* $(,)?) => {
+        $crate::write(
+            $crate::Level::$level,
+            file!(),
+            ::core::line!(),
+            $message,
+            &[$(($name, &$value as &dyn $crate::Field)),*],
+        )
+    };
+}
+
+/// Logs a message and `"name" = value` fields at [`Level::Debug`].
+#[macro_export]
+macro_rules! debug { ($($rest:tt)*) => { $crate::line!(Debug, $($rest)*) }; }
+
+/// Logs a message and `"name" = value` fields at [`Level::Info`].
+#[macro_export]
+macro_rules! info { ($($rest:tt)*) => { $crate::line!(Info, $($rest)*) }; }
+
+/// Logs a message and `"name" = value` fields at [`Level::Warn`].
+#[macro_export]
+macro_rules! warning { ($($rest:tt)*) => { $crate::line!(Warn, $($rest)*) }; }
+
+/// Logs a message and `"name" = value` fields at [`Level::Error`].
+#[macro_export]
+macro_rules! error { ($($rest:tt)*) => { $crate::line!(Error, $($rest)*) }; }
+
+/// Logs a message and `"name" = value` fields at [`Level::Fatal`].
+#[macro_export]
+macro_rules! fatal { ($($rest:tt)*) => { $crate::line!(Fatal, $($rest)*) }; }
+
+#[cfg(test)]
+mod tests {
+    use jiff::tz::TimeZone;
+
+    use super::*;
+
+    fn at(micros: i64, zone: TimeZone) -> ZonedDateTime {
+        Timestamp::from_microsecond(micros).expect("a moment").to_zoned_datetime(zone)
+    }
+
+    #[test]
+    fn timestamps_are_zaps() {
+        let text = |now: &ZonedDateTime| {
+            let mut out = String::new();
+            timestamp(now, &mut out);
+            out
+        };
+        assert_eq!(text(&at(1_795_410_361_993_640, TimeZone::UTC)), "2026-11-23T05:06:01.993640Z");
+        let offset = TimeZone::fixed(Offset::from_seconds(5 * 3_600 + 1_800).expect("an offset"));
+        assert_eq!(text(&at(1_795_410_361_000_000, offset)), "2026-11-23T10:36:01.000000+0530");
+        assert_eq!(rfc3339(Duration::from_millis(1_795_410_361_500)), "2026-11-23T05:06:01.5Z");
+    }
+
+    #[test]
+    fn a_line_is_one_json_object() {
+        let urls = vec!["http://a".to_string()];
+        let line = render(
+            Format::Json,
+            Level::Info,
+            &at(1_000_000, TimeZone::UTC),
+            "crates/server/src/front/http2.rs",
+            7,
+            "say \"hi\"\n",
+            &[("n", &3u64), ("urls", &urls), ("id", &Hex(255)), ("took", &Duration::from_millis(100)), ("up", &true)],
+        );
+        assert_eq!(
+            line,
+            "{\"level\":\"info\",\"ts\":\"1970-01-01T00:00:01.000000Z\",\"caller\":\"front/http2.rs:7\",\"msg\":\"say \\\"hi\\\"\\n\",\
+             \"n\":3,\"urls\":[\"http://a\"],\"id\":\"ff\",\"took\":\"100ms\",\"up\":true}\n"
+        );
+        let line = render(Format::Console, Level::Warn, &at(0, TimeZone::UTC), "src/a.rs", 1, "m", &[("k", &"v")]);
+        assert_eq!(line, "1970-01-01T00:00:00.000000Z\twarn\ta.rs:1\tm\t{\"k\": \"v\"}\n");
+        let line = render(
+            Format::Terminal,
+            Level::Warn,
+            &at(0, TimeZone::UTC),
+            "src/a.rs",
+            1,
+            "m",
+            &[("k", &"v"), ("n", &1u64)],
+        );
+        assert_eq!(line, "00:00:00 warn: m (k \"v\", n 1)\n");
+    }
+}

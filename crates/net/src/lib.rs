@@ -1,0 +1,14 @@
+//! Provides the building blocks that the frontend, the peer transport and the proxies share: sockets, TLS loading, gRPC
+//! framing, timeouts, clocks, the open-file limit and histograms.
+
+#![forbid(unsafe_code)]
+
+pub mod clock;
+#[cfg(feature = "fault-hooks")]
+pub mod faults;
+pub mod grpc;
+pub mod histogram;
+pub mod open_files;
+pub mod patience;
+pub mod socket;
+pub mod tls;

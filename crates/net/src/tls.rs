@@ -1,0 +1,43 @@
+//! TLS of this process's ports: [`cetera_tls`] with its notices in the log.
+
+use std::sync::Arc;
+
+use cetera_log as log;
+use cetera_tls::{Notice, Settings, Tls};
+
+/// Loads what the flags of one port name.
+///
+/// # Errors
+/// One line that says what to change.
+pub fn load(settings: Settings) -> Result<Tls, String> {
+    Tls::load(settings, Arc::new(say))
+}
+
+fn say(notice: &Notice) {
+    match notice {
+        Notice::Reloaded(files) => log::info!("reloaded certificates", "files" = files),
+        Notice::KeptOld(why) => {
+            log::warning!("cannot reload certificates; those loaded before go on counting", "error" = why);
+        }
+        Notice::Ends { file, subject, at, past: false } => {
+            log::warning!(
+                "a certificate ends soon; replace the file",
+                "file" = file,
+                "subject" = subject,
+                "not-after" = at
+            );
+        }
+        Notice::Ends { file, subject, at, past: true } => {
+            log::error!(
+                "a certificate has expired; replace the file",
+                "file" = file,
+                "subject" = subject,
+                "not-after" = at
+            );
+        }
+        Notice::Skipped(suites) => {
+            log::warning!("skipping cipher suites that are not supported", "cipher-suites" = suites.join(","));
+        }
+        Notice::Odd(what) => log::warning!("TLS settings", "note" = *what),
+    }
+}

@@ -1,0 +1,343 @@
+//! The listening side: hyper reads HTTP/1.1, a connection of a peer is upgraded, the rest goes to [`super::PeerHttp`].
+//!
+//! Refusals are etcd's, in its order and words (P-4).
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::os::fd::AsRawFd as _;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cetera_config::VERSION;
+use cetera_log as log;
+use cetera_net::clock;
+use cetera_net::open_files;
+use cetera_net::patience::within;
+use cetera_net::socket::{Either, Listener, Socket, Stream};
+use cetera_node::event::Event;
+use cetera_node::history::History;
+use http::header::{ALLOW, CONNECTION, HeaderMap, HeaderName, HeaderValue, UPGRADE};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::task::spawn_local;
+
+use super::dial::{HISTORY_HEADER, KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
+use super::http::{BODY_BYTES_MAX, json, text};
+use super::link::{End, Kind};
+use super::net::Net;
+use super::one_way::OneWay;
+use super::receive::receive;
+use super::snapshot;
+
+/// The paths that the transport serves itself.
+pub const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];
+/// etcd's response to a caller that is not a member.
+const SENDER_NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "error sender not found\n");
+/// Open connections of the peer port at most; others wait in the listener's backlog.
+const CONNECTIONS_MAX: usize = 4_096;
+/// Pause after a failed accept (out of file descriptors, say), and between looks for a free place.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// How long a caller may take to send a request's headers, and then its body.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Accepts until the thread ends.
+pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
+    let listener = match listener.serve() {
+        Ok(listener) => listener,
+        Err(error) => return log::error!("cannot serve a listener", "error" = log::Shown(error)),
+    };
+    let open = Rc::new(Cell::new(0));
+    let most_files = open_files::for_peers();
+    loop {
+        if open.get() >= CONNECTIONS_MAX {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        }
+        match listener.accept().await {
+            // The system gives the lowest number that is free.
+            Ok(stream) if stream.as_raw_fd() as u64 >= most_files => {
+                log::warning!("refused a connection: there are too many", "open-files" = stream.as_raw_fd());
+                drop(stream);
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+            Ok(stream) => {
+                let (open, net) = (Rc::clone(&open), Rc::clone(&net));
+                open.set(open.get() + 1);
+                spawn_local(async move {
+                    begin(stream, secure, net).await;
+                    open.set(open.get() - 1);
+                });
+            }
+            Err(error) => {
+                log::warning!("failed to accept a connection", "error" = log::Shown(error));
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Serves what was accepted, after the handshake if there has to be one.
+async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
+    let address = socket.peer_address();
+    let ip = address.map(|address| address.ip());
+    if let Either::Left(tcp) = &socket {
+        // Without it the connection works too.
+        let _ = tcp.set_nodelay(true);
+    }
+    if !secure {
+        return match socket {
+            Either::Left(tcp) => serve(tcp, ip, net).await,
+            unix => serve(Stream::Left(unix), None, net).await,
+        };
+    }
+    let Some(acceptor) = net.acceptor() else { return };
+    match acceptor.accept(socket, ip).await {
+        // A certificate names no address that is not known already.
+        Ok(accepted) => serve(Stream::Right(Box::new(accepted.stream.into())), None, net).await,
+        Err(error) => log::warning!(
+            "rejected connection on peer endpoint",
+            "remote-addr" = address.map_or_else(String::new, |address| address.to_string()),
+            "error" = error
+        ),
+    }
+}
+
+/// `ip`: where the caller is, if it may be dialled there.
+async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip: Option<IpAddr>, net: Rc<Net>) {
+    let upgrade: Rc<Cell<Option<Upgrade>>> = Rc::default();
+    let service = service_fn(|request| {
+        let (net, upgrade) = (Rc::clone(&net), Rc::clone(&upgrade));
+        async move { Ok::<_, Infallible>(respond(request, ip, net, &upgrade).await) }
+    });
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
+    // Errors are the caller's: a malformed request was answered, a lost connection cannot be.
+    if builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await.is_ok()
+        && let Some(upgrade) = upgrade.take()
+    {
+        upgrade.run(net).await;
+    }
+}
+
+/// A request that was answered 101.
+struct Upgrade {
+    from: u64,
+    kind: Kind,
+    stream: hyper::upgrade::OnUpgrade,
+}
+
+impl Upgrade {
+    async fn run(self, net: Rc<Net>) {
+        let Ok(stream) = self.stream.await else { return };
+        let (from, kind) = (self.from, self.kind);
+        let (number, close) = net.accepted(from, kind);
+        let end = {
+            let mut receiving = pin!(async {
+                if kind == Kind::Snapshot {
+                    return snapshot::receive(TokioIo::new(stream), from, &net).await;
+                }
+                match stream.downcast::<TokioIo<TcpStream>>() {
+                    Ok(parts) => receive(OneWay::from(parts), from, &net).await,
+                    // Under TLS.
+                    Err(stream) => receive(TokioIo::new(stream), from, &net).await,
+                }
+            });
+            let mut closed = pin!(close.notified());
+            poll_fn(|cx| match receiving.as_mut().poll(cx) {
+                Poll::Pending => closed.as_mut().poll(cx).map(|()| End::Superseded),
+                ready => ready,
+            })
+            .await
+        };
+        net.accepted_ended(from, kind, number, &end);
+        if kind == Kind::Snapshot && !matches!(end, End::Closed) {
+            snapshot::forget(net.snapshots()).await;
+        }
+    }
+}
+
+async fn respond(
+    request: Request<Incoming>,
+    ip: Option<IpAddr>,
+    net: Rc<Net>,
+    upgrade: &Cell<Option<Upgrade>>,
+) -> Response<Full<Bytes>> {
+    let cluster_id = format!("{:x}", net.cluster_id());
+    let mut response = match request.uri().path() {
+        path if !TRANSPORT_PATHS.contains(&path) => handled(request, &net).await,
+        PATH => introduced(request, ip, &net, upgrade),
+        _ => json(probe()),
+    };
+    let headers = response.headers_mut();
+    headers.insert(HeaderName::from_static("x-server-version"), HeaderValue::from_static(VERSION));
+    for (name, value) in [("x-etcd-cluster-id", cluster_id), (HISTORY_HEADER, net.history().to_string())] {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(HeaderName::from_static(name), value);
+        }
+    }
+    response.map(Full::new)
+}
+
+/// P-7.
+fn probe() -> String {
+    format!("{{\"OK\":true,\"Now\":\"{}\"}}\n", log::rfc3339(Duration::from_millis(clock::unix_ms())))
+}
+
+/// Everything that is not ours, on a thread that may block.
+async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
+    let (parts, body) = request.into_parts();
+    let body = match within(READ_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(error)) if error.is::<LengthLimitError>() => {
+            return text(StatusCode::PAYLOAD_TOO_LARGE, "request body too large\n");
+        }
+        Ok(Err(_)) | Err(_) => return text(StatusCode::BAD_REQUEST, "error reading body\n"),
+    };
+    let request = Request::from_parts(parts, body.to_bytes());
+    let Ok(_place) = net.http_places().acquire_owned().await else {
+        return text(StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable\n");
+    };
+    let http = net.http();
+    let answer = tokio::task::spawn_blocking(move || http.respond(&request)).await;
+    answer.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "Internal Server Error\n"))
+}
+
+/// A peer's introduction (P-3): welcome, or refused as etcd refuses a stream.
+fn introduced(
+    mut request: Request<Incoming>,
+    ip: Option<IpAddr>,
+    net: &Rc<Net>,
+    upgrade: &Cell<Option<Upgrade>>,
+) -> Response<Bytes> {
+    if request.method() != Method::GET {
+        let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
+        return response;
+    }
+    let (from, kind) = match check(request.headers(), ip, net) {
+        Ok(known) => known,
+        Err((StatusCode::GONE, _)) => {
+            let mut gone = Response::new(Bytes::new());
+            *gone.status_mut() = StatusCode::GONE;
+            return gone;
+        }
+        Err((status, why)) => return text(status, why),
+    };
+    upgrade.set(Some(Upgrade { from, kind, stream: hyper::upgrade::on(&mut request) }));
+    let mut response = Response::new(Bytes::new());
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    response.headers_mut().insert(UPGRADE, HeaderValue::from_static(PROTOCOL));
+    response
+}
+
+/// Who calls for what, or the answer that says why not.
+fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64, Kind), (StatusCode, &'static str)> {
+    let value = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("");
+    let from = u64::from_str_radix(value("x-server-from"), 16);
+    if !versions_fit(value("x-server-version"), value("x-min-cluster-version")) {
+        log::warning!("failed to check version compatibility", "remote-peer-server-from" = value("x-server-from"));
+        return Err((StatusCode::PRECONDITION_FAILED, "incompatible version\n"));
+    }
+    if value("x-etcd-cluster-id") != format!("{:x}", net.cluster_id()) {
+        log::warning!(
+            "request cluster ID mismatch",
+            "local-member-cluster-id" = log::Hex(net.cluster_id()),
+            "remote-peer-cluster-id" = value("x-etcd-cluster-id"),
+            "remote-peer-server-from" = value("x-server-from")
+        );
+        return Err((StatusCode::PRECONDITION_FAILED, "cluster ID mismatch\n"));
+    }
+    if !net.takes_peers() {
+        return Err((StatusCode::SERVICE_UNAVAILABLE, "not yet\n"));
+    }
+    let Ok(from) = from else { return Err((StatusCode::NOT_FOUND, "invalid from\n")) };
+    let (removed, is_peer) = net.knows(from);
+    let is_for_me = value("x-raft-to") == format!("{:x}", net.member_id());
+    if is_for_me && !is_peer && !removed {
+        net.called_by_stranger();
+    }
+    // The node checks the history of each peer's messages. Any other caller from another history must not become
+    // a peer, or be told of a removal that does not apply to it.
+    let history = History::parse(value(HISTORY_HEADER)).unwrap_or(History::LEGACY);
+    let is_refused = if removed { !is_for_me || !history.accepts_removal_by(net.history()) } else { !is_peer };
+    if let Some(conflict) = net.history().conflict_with(history).filter(|_| is_refused) {
+        log::warning!(
+            "rejected stream from a member of a different cluster history; stop that member",
+            "remote-peer-id-from" = log::Hex(from),
+            "reason" = log::Shown(conflict)
+        );
+        net.tell(Event::PeerForeign(from));
+        if !removed && !headers.contains_key(HISTORY_HEADER) {
+            return Err(SENDER_NOT_FOUND);
+        }
+        return Err((StatusCode::CONFLICT, "cluster history mismatch\n"));
+    }
+    if removed {
+        log::warning!(
+            "rejected stream from remote peer because it was removed",
+            "remote-peer-id-from" = log::Hex(from)
+        );
+        return Err((StatusCode::GONE, ""));
+    }
+    let urls: Vec<String> = value("x-peerurls").split(',').filter(|url| !url.is_empty()).map(str::to_owned).collect();
+    if !is_peer {
+        if !urls.is_empty() {
+            net.learn(from, urls);
+        }
+        log::warning!("failed to find remote peer in cluster", "remote-peer-id-from" = log::Hex(from));
+        return Err(SENDER_NOT_FOUND);
+    }
+    if !is_for_me {
+        log::warning!("ignored streaming request; ID mismatch", "remote-peer-id-header" = value("x-raft-to"));
+        return Err((StatusCode::PRECONDITION_FAILED, "to field mismatch\n"));
+    }
+    net.heard_urls(from, &urls, ip);
+    let speaks = value("upgrade").eq_ignore_ascii_case(PROTOCOL);
+    match headers.get(KIND_HEADER).and_then(|kind| Kind::parse(kind.as_bytes())) {
+        Some(kind) if speaks => Ok((from, kind)),
+        _ => Err((StatusCode::NOT_FOUND, "invalid path\n")),
+    }
+}
+
+/// Neither side is older than what the other talks to (etcd's `checkVersionCompatibility`).
+fn versions_fit(remote: &str, remote_min: &str) -> bool {
+    let minor = |text: &str| {
+        let mut numbers = text.split('.').map(|number| number.parse::<u32>().ok());
+        Some((numbers.next()??, numbers.next()??))
+    };
+    // etcd's answer to a header that is missing.
+    let or_oldest = |text: &str| minor(if text.is_empty() { "2.0.0" } else { text });
+    let (Some(remote), Some(remote_min)) = (or_oldest(remote), or_oldest(remote_min)) else { return false };
+    Some(remote) >= minor(MIN_CLUSTER_VERSION) && minor(VERSION) >= Some(remote_min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::versions_fit;
+
+    #[test]
+    fn versions() {
+        for (remote, min, fits) in [
+            (cetera_config::VERSION, "3.0.0", true),
+            ("3.0.0", "3.0.0", true),
+            ("2.3.0", "2.0.0", false),
+            ("9.0.0", "8.0.0", false),
+            ("9.0.0", "3.7.0", true),
+            ("", "", false),
+            ("x", "3.0.0", false),
+        ] {
+            assert_eq!(versions_fit(remote, min), fits, "{remote} from {min}");
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! A connection to a peer: dialled, introduced, upgraded.
+
+use std::fmt::Write as _;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cetera_config::{Url, VERSION};
+use cetera_net::patience::within;
+use cetera_node::history::History;
+use cetera_tls::Tls;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::link::Kind;
+use super::stream::{PeerStream, look_up};
+
+/// The path that is upgraded.
+pub const PATH: &str = "/cetera/peer";
+/// The protocol it is upgraded to.
+pub(super) const PROTOCOL: &str = "cetera-peer/1";
+/// Which connection of a peer it is.
+pub(super) const KIND_HEADER: &str = "x-cetera-stream";
+/// The sender's history, in requests and responses. Older releases send none.
+pub(super) const HISTORY_HEADER: &str = "x-cetera-history";
+/// Oldest version this one talks to (etcd's `MinClusterVersion`).
+pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
+/// Longest answer to an introduction.
+const ANSWER_BYTES_MAX: usize = 16 << 10;
+
+/// Who dials, and whom.
+#[derive(Clone)]
+pub(super) struct Hello {
+    pub(super) from: u64,
+    pub(super) to: u64,
+    pub(super) cluster_id: u64,
+    pub(super) peer_urls: String,
+    pub(super) kind: Kind,
+    /// How long a dial may take, the introduction included.
+    pub(super) dial_timeout: Duration,
+    /// The connection ends if the peer's kernel acknowledges nothing for this long.
+    pub(super) write_timeout: Duration,
+    /// For peers whose URL is https.
+    pub(super) tls: Option<Tls>,
+}
+
+/// Why there is no connection.
+#[derive(Debug)]
+pub(super) enum DialError {
+    /// Nobody listens there: the process is gone.
+    Refused,
+    /// The group has removed this member.
+    Removed {
+        /// The peer's history was branched from this member's with `--force-new-cluster`.
+        by_force: bool,
+    },
+    /// The peer belongs to another history and does not count this member as one of its own.
+    Foreign,
+    /// Answered, and not with an upgrade.
+    Rejected(u16, String),
+    /// Anything else on the way.
+    Failed(io::Error),
+}
+
+impl From<io::Error> for DialError {
+    fn from(error: io::Error) -> DialError {
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => DialError::Refused,
+            _ => DialError::Failed(error),
+        }
+    }
+}
+
+impl std::fmt::Display for DialError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Refused => f.write_str("connection refused"),
+            Self::Removed { by_force: true } => {
+                f.write_str("the peer was started with --force-new-cluster, which removed this member")
+            }
+            Self::Removed { by_force: false } => {
+                f.write_str("the member has been permanently removed from the cluster")
+            }
+            Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
+            Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
+            Self::Failed(error) => error.fmt(f),
+        }
+    }
+}
+
+/// Connects to `url` and introduces itself.
+pub(super) async fn in_time(url: &Url, hello: &Hello, history: History) -> Result<PeerStream, DialError> {
+    let addresses = look_up(url).await?;
+    let late = |_| Err(DialError::Failed(io::ErrorKind::TimedOut.into()));
+    within(hello.dial_timeout, dial(url, &addresses, hello, history)).await.unwrap_or_else(late)
+}
+
+async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: History) -> Result<PeerStream, DialError> {
+    let Hello { tls, dial_timeout, write_timeout, .. } = hello;
+    let mut stream = PeerStream::connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
+    stream.write_all(introduction(url, hello, history).as_bytes()).await?;
+    stream.flush().await?;
+    let (head, body) = answer(&mut stream).await?;
+    let named = history_in(&head);
+    let theirs = named.unwrap_or(History::LEGACY);
+    match status(&head) {
+        // An older release does not check the history of the messages that it receives.
+        Some(101) if named.is_none() && history.conflict_with(theirs).is_some() => Err(DialError::Foreign),
+        Some(101) if body.is_empty() => Ok(stream),
+        Some(410) if history.accepts_removal_by(theirs) => {
+            Err(DialError::Removed { by_force: history.conflict_with(theirs).is_some() })
+        }
+        Some(409 | 410) => Err(DialError::Foreign),
+        Some(code) => {
+            Err(DialError::Rejected(code, String::from_utf8_lossy(&body).lines().next().unwrap_or("").to_owned()))
+        }
+        None => Err(DialError::Failed(io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))),
+    }
+}
+
+fn introduction(url: &Url, hello: &Hello, history: History) -> String {
+    let mut text = format!("GET {PATH} HTTP/1.1\r\nHost: {}\r\n", url.authority());
+    let _ = write!(
+        text,
+        "Connection: Upgrade\r\nUpgrade: {PROTOCOL}\r\n{KIND_HEADER}: {}\r\nX-Server-From: {:x}\r\n\
+         X-Server-Version: {VERSION}\r\nX-Min-Cluster-Version: {MIN_CLUSTER_VERSION}\r\nX-Etcd-Cluster-ID: {:x}\r\n\
+         X-Raft-To: {:x}\r\nX-PeerURLs: {}\r\n{HISTORY_HEADER}: {history}\r\n\r\n",
+        hello.kind.name(),
+        hello.from,
+        hello.cluster_id,
+        hello.to,
+        hello.peer_urls,
+    );
+    text
+}
+
+/// Head and body of the answer; of a body only what came with the head.
+async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
+    let mut read = Vec::new();
+    loop {
+        if let Some(end) = read.windows(4).position(|window| window == b"\r\n\r\n") {
+            let body = read.split_off(end + 4);
+            return Ok((read, body));
+        }
+        if read.len() >= ANSWER_BYTES_MAX {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "an answer without an end"));
+        }
+        if stream.take((ANSWER_BYTES_MAX - read.len()) as u64).read_buf(&mut read).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+}
+
+/// The history that the head of a response names.
+fn history_in(head: &[u8]) -> Option<History> {
+    let head = String::from_utf8_lossy(head);
+    let value = head.lines().filter_map(|line| line.split_once(':')).find(|(name, _)| *name == HISTORY_HEADER);
+    value.and_then(|(_, value)| History::parse(value.trim()))
+}
+
+fn status(head: &[u8]) -> Option<u16> {
+    let line = std::str::from_utf8(head.split(|byte| *byte == b'\r').next()?).ok()?;
+    line.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()
+}
