@@ -1,5 +1,7 @@
 //! Runs the development tasks. `cargo xtask help` lists them.
 
+#![forbid(unsafe_code)]
+
 mod check;
 mod circles;
 mod compat;

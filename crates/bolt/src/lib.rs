@@ -11,6 +11,8 @@
 //! and locates the problem, in time bounded by the file's length. The crate never modifies a file in place, starts a
 //! thread or uses the network.
 
+#![forbid(unsafe_code)]
+
 pub mod file;
 pub mod import;
 pub mod schema;

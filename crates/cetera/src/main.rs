@@ -2,6 +2,8 @@
 //! a link named `etcdutl`, works on files while no server runs on them; `cetera gateway` and `cetera grpc-proxy` stand
 //! between clients and members; `cetera dev` is a cluster on this machine.
 
+#![deny(unsafe_code)]
+
 mod dev;
 
 use std::ffi::OsString;

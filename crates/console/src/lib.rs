@@ -3,6 +3,8 @@
 //! `cargo xtask console --write` builds the files from `console/` and compresses them, so the server sends them as they
 //! are. This crate does no I/O and does not depend on an HTTP library.
 
+#![forbid(unsafe_code)]
+
 use std::sync::LazyLock;
 
 /// The console's access mode, set by `--console`.

@@ -1,5 +1,7 @@
 //! Implements `cetera ctl`, with the commands, flags, output and exit codes of `etcdctl` 3.7.
 
+#![forbid(unsafe_code)]
+
 mod cli;
 mod command;
 mod connect;

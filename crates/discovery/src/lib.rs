@@ -2,6 +2,8 @@
 //!
 //! Both only ask. What is done with an answer, and what of it is told in a log, is up to who asks.
 
+#![forbid(unsafe_code)]
+
 #[cfg(any(test, feature = "fault-hooks"))]
 pub mod name_server;
 pub mod srv;

@@ -64,6 +64,7 @@
 //! - `naming` (default): service discovery with `Client::service`. Depends on `serde_json`.
 //! - `tonic`: load-balanced `tonic` channels with `Service::channel`. Implies `naming`.
 
+#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod blocking;

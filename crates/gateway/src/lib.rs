@@ -11,6 +11,8 @@
 //! Nothing here reads a clock or waits. Time and memory grow with the length of the input and with nothing else, and
 //! input nests as deep as it wants without using the stack.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod base64;
 mod call;

@@ -8,6 +8,8 @@
 //! socket, and never starts a thread, reads a clock or syncs a file on its own. It exposes background work as jobs to
 //! run on other threads and as bounded steps to run on the writer's thread.
 
+#![forbid(unsafe_code)]
+
 mod browse;
 mod checkpoint;
 mod encode;

@@ -19,12 +19,10 @@ const KEPT_MAX: u64 = 4_096;
 /// One line, if the limit is too low to serve.
 pub fn raise() -> Result<u64, String> {
     let before = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: before.maximum, maximum: before.maximum };
-    let current = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => before.maximum,
-        // Then as many as there are.
-        Err(_) => before.current,
-    };
+    // macOS reports an unlimited hard limit, but may reject a soft limit above its `OPEN_MAX`.
+    let candidates = [before.maximum, before.current.map(|current| current.max(10_240))];
+    let accepted = |&current: &Option<u64>| setrlimit(Resource::Nofile, Rlimit { current, ..before }).is_ok();
+    let current = candidates.into_iter().find(accepted).unwrap_or(before.current);
     match current.unwrap_or(u64::MAX) {
         limit if limit <= RESERVED => Err(format!(
             "the limit of open files is {limit}, and {RESERVED} are needed before the first client is served; raise it"

@@ -9,6 +9,8 @@
 //! Invariant: this crate uses no async runtime, socket, RPC library or clock, and accesses files only through the
 //! storage crate's file system trait. A whole cluster can therefore run inside a test from one seed.
 
+#![forbid(unsafe_code)]
+
 mod checkpoints;
 mod compaction;
 pub mod event;

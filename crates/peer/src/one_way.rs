@@ -11,7 +11,6 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 use hyper::upgrade::Parts;
 use hyper_util::rt::TokioIo;
-use rustix::net::sockopt;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -38,7 +37,8 @@ impl AsyncRead for OneWay {
         }
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
         // After each read, as the kernel forgets it. Without it messages come a little later.
-        let _ = sockopt::set_tcp_quickack(&self.stream, false);
+        #[cfg(target_os = "linux")]
+        let _ = rustix::net::sockopt::set_tcp_quickack(&self.stream, false);
         Poll::Ready(Ok(()))
     }
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use cetera_config::Url;
 use cetera_net::socket::{Either, Socket, Stream, in_order};
 use cetera_tls::Tls;
-use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -23,6 +22,7 @@ pub(super) struct PeerStream(Stream);
 impl PeerStream {
     /// Connects to `url`, whose host has these `addresses`; that may take `timeout`, of which each address has its share. The
     /// connection ends if the peer's kernel acknowledges nothing for `write_timeout`.
+    #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
     pub(super) async fn connect(
         url: &Url,
         addresses: &[SocketAddr],
@@ -35,8 +35,11 @@ impl PeerStream {
         } else {
             let stream = reach(addresses, timeout).await?;
             stream.set_nodelay(true)?;
-            let millis = u32::try_from(write_timeout.as_millis()).unwrap_or(u32::MAX);
-            sockopt::set_tcp_user_timeout(&stream, millis).map_err(io::Error::from)?;
+            #[cfg(target_os = "linux")]
+            rustix::net::sockopt::set_tcp_user_timeout(
+                &stream,
+                write_timeout.as_millis().try_into().unwrap_or(u32::MAX),
+            )?;
             Either::Left(stream)
         };
         if !url.is_secure() {

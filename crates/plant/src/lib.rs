@@ -3,6 +3,8 @@
 //! Each injection site calls [`is_planted`]. Without the `plants` feature, that function is the constant `false` and
 //! the bug is compiled out. With the feature, each thread can enable one bug at a time.
 
+#![forbid(unsafe_code)]
+
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
         /// An injected bug.

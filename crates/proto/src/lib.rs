@@ -4,6 +4,7 @@
 //! encodes messages by hand. Every `bytes` field is a [`bytes::Bytes`] that shares the buffer it was decoded from. The
 //! crate has no protocol logic and builds without an async runtime, sockets or an RPC library.
 
+#![forbid(unsafe_code)]
 #![allow(unreachable_pub)] // generated code
 
 pub mod services;

@@ -3,6 +3,8 @@
 //!
 //! Neither keeps anything on a disk, and neither is ever a reason to wait: what a client sends is with a member at once.
 
+#![forbid(unsafe_code)]
+
 /// One line of the log: its level, its message, and fields.
 macro_rules! say {
     ($($line:tt)*) => { cetera_log::line!($($line)*) };

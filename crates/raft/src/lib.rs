@@ -19,6 +19,8 @@
 //! * **Snapshots** are files, and the group sees only their metadata. The caller reports when one is ready to send and
 //!   when one has been received.
 
+#![forbid(unsafe_code)]
+
 mod admission;
 pub mod convert;
 mod entry;

@@ -3,6 +3,8 @@
 //!
 //! A seed produces the same sequence in every build, because seeds that exposed a bug are recorded and replayed.
 
+#![forbid(unsafe_code)]
+
 /// A deterministic random number generator.
 ///
 /// ```

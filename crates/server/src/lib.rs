@@ -3,6 +3,8 @@
 //! Everything that touches a socket, a thread, a clock or the environment is here; what a member does with an event is
 //! `cetera-node`'s. Configuration, logging, the peer transport and sockets are separate crates, re-exported here.
 
+#![deny(unsafe_code)]
+
 pub mod bootstrap;
 pub mod compaction;
 mod ending;

@@ -7,6 +7,8 @@
 //! [`RpcServices`] routes each RPC to its service. Each service is one type in a module of the same name, with its own
 //! type for the wait states of its RPCs.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod admission;
 pub mod asked;

@@ -11,6 +11,8 @@
 //! Responses are encoded once, without their header. The crate neither decides what to propose nor sends responses.
 //! Requests are checked with [`validate`] before they are proposed, and reads go directly to a [`cetera_mvcc::View`].
 
+#![forbid(unsafe_code)]
+
 pub mod alarm;
 mod apply;
 pub mod auth;

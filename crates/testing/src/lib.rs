@@ -38,6 +38,7 @@
 //!
 //! The server is a single-member cluster that other members cannot join. All servers in a process share their metrics.
 
+#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod example;

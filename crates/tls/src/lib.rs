@@ -8,6 +8,8 @@
 //! rustls speaks the protocol, with aws-lc beneath it, which knows all curves that Go does. Nothing here logs: an operator's
 //! news go to whoever calls [`Tls::load`].
 
+#![forbid(unsafe_code)]
+
 mod accept;
 mod address;
 mod cert;

@@ -4,6 +4,8 @@
 //! etcd 3 and believes nothing of them. Never writes to a file that it reads, and gives a directory that it makes its name
 //! only when all of it is there.
 
+#![forbid(unsafe_code)]
+
 mod directory;
 mod hashkv;
 mod print;

@@ -1,5 +1,7 @@
 //! Runs one worker of a distributed cron. Start any number of them with `cetera-cron [ENDPOINTS]`.
 
+#![forbid(unsafe_code)]
+
 mod command;
 mod job;
 mod tick;

@@ -3,6 +3,8 @@
 //! A [`history::History`] records what the clients of one run observed, in the simulator or against real processes. The
 //! checkers use only that history and know nothing about the server.
 
+#![forbid(unsafe_code)]
+
 mod answer;
 mod call;
 mod client;

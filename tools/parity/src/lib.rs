@@ -10,6 +10,8 @@
 //!
 //! [`script`] describes the file format, and [`session`] lists the commands.
 
+#![forbid(unsafe_code)]
+
 pub mod diff;
 pub mod process;
 pub mod render;

@@ -6,6 +6,8 @@
 //! operator actions instead. Separately, [`crash`] cuts a single member's power at chosen disk operations, and compares
 //! the recovered state with a reference that never crashed.
 
+#![forbid(unsafe_code)]
+
 pub mod actors;
 mod cast;
 mod checks;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::plan::{self, Place, Plan};
 
@@ -205,7 +205,11 @@ impl Member {
 
 /// Makes the kernel kill the command's process when this process exits for any reason. Spawn the command on the main
 /// thread, because the signal is sent when the spawning thread exits.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
 pub(super) fn tied(command: &mut Command) -> &mut Command {
+    use rustix::process::{getpid, getppid, set_parent_process_death_signal};
+
     let parent = getpid();
     // SAFETY: the closure runs between fork and exec and only makes two system calls, both async-signal-safe.
     unsafe {
@@ -215,6 +219,12 @@ pub(super) fn tied(command: &mut Command) -> &mut Command {
             if getppid() == Some(parent) { Ok(()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
         })
     }
+}
+
+/// Does nothing: only Linux has a parent-death signal. Members are still stopped when `cetera dev` exits normally.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn tied(command: &mut Command) -> &mut Command {
+    command
 }
 
 impl Drop for Member {

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cetera_tls::{Acceptor, Tls};
-use rustix::net::sockopt;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 use super::http1::Serving;
@@ -25,6 +24,7 @@ use crate::socket::{Either, Listener, Loose, Stream};
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// Bytes that a socket may hold which it has not sent: enough to keep the network busy until this thread writes more. What is
 /// behind them can still be passed by a short answer.
+#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 256 << 10;
 /// Pause after a failed accept (out of file descriptors, say).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -139,15 +139,19 @@ impl Door {
 
 /// Small answers leave at once; a client that vanished without a word is noticed, also while it has something to read
 /// (grpc-go's server sets `TCP_USER_TIMEOUT` the same).
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 fn prepare(stream: &TcpStream, options: &Http2Options) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
-    if options.keepalive_interval.is_some() {
-        sockopt::set_tcp_user_timeout(stream, options.keepalive_timeout.as_millis().try_into().unwrap_or(u32::MAX))?;
+    let socket = SockRef::from(stream);
+    #[cfg(target_os = "linux")]
+    {
+        socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+        if options.keepalive_interval.is_some() {
+            // The kernel takes a signed 32-bit number of milliseconds.
+            socket.set_tcp_user_timeout(Some(options.keepalive_timeout.min(Duration::from_millis(i32::MAX as u64))))?;
+        }
     }
-    sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, TCP_KEEPALIVE)?;
-    Ok(sockopt::set_tcp_keepintvl(stream, TCP_KEEPALIVE)?)
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(TCP_KEEPALIVE).with_interval(TCP_KEEPALIVE))
 }
 
 #[cfg(test)]

@@ -8,13 +8,10 @@
 //! Other machines wake in no time, and nothing is gained. Which one this is shows in the writes themselves: now and
 //! then some are made with a processor awake, and as many without.
 
-use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
-
-use rustix::thread::sched_getaffinity;
 
 use crate::log;
 
@@ -164,9 +161,10 @@ impl Drop for Awake {
 
 /// Processors that the process may use; none if it has less time than they have: what is spent on staying awake would be
 /// missing elsewhere.
+#[cfg(target_os = "linux")]
 fn processors() -> usize {
-    let allowed = sched_getaffinity(None).map_or(0, |set| set.count() as usize);
-    let worth = thread::available_parallelism().map_or(0, NonZero::get);
+    let allowed = rustix::thread::sched_getaffinity(None).map_or(0, |set| set.count() as usize);
+    let worth = thread::available_parallelism().map_or(0, usize::from);
     if worth < allowed { 0 } else { allowed }
 }
 
@@ -186,6 +184,8 @@ fn stay_awake(epoch: Instant, until: &AtomicU64) {
 
 /// Puts this thread into the class that runs only where nothing else would. The lowest priority of the usual class is not
 /// enough: the kernel takes a processor that it keeps awake for a busy one, and wakes another.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
 fn give_way() -> std::io::Result<()> {
     let priority: libc::c_int = 0;
     // The system call itself: musl has a function for it that always fails.
@@ -194,6 +194,17 @@ fn give_way() -> std::io::Result<()> {
         0 => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
     }
+}
+
+/// Returns zero, which disables this module: it needs Linux's `SCHED_IDLE`.
+#[cfg(not(target_os = "linux"))]
+fn processors() -> usize {
+    0
+}
+
+#[cfg(not(target_os = "linux"))]
+fn give_way() -> std::io::Result<()> {
+    Err(std::io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]
