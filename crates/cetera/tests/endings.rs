@@ -196,7 +196,7 @@ fn damage_is_told_with_file_and_offset() {
     let at = bytes.windows(4).position(|window| window == b"key3").expect("it was written");
     bytes[at] ^= 1;
     std::fs::write(&names[0], &bytes).expect("written");
-    refused(&data, &["is damaged at offset", &names[0].display().to_string()]);
+    refused(&data, &["is corrupt at offset", &names[0].display().to_string()]);
 }
 
 /// The revision log cannot make its next file: the member has to end, and must neither hang nor lose a write.

@@ -223,7 +223,7 @@ fn later_records(source: &Source, after: i64, problems: &mut Vec<String>) -> Vec
         match scanned {
             Ok(None) => {}
             Ok(Some(offset)) => problems.push(format!(
-                "{} is damaged at offset {offset}: records from there on may be missing",
+                "{} is corrupt at offset {offset}: records from there on may be missing",
                 stored.path.display()
             )),
             Err(error) => problems.push(failed(&stored.path, &error)),

@@ -417,9 +417,10 @@ impl Group {
             // The commit index in a heartbeat never exceeds what this member has acknowledged.
             eraftpb::MessageType::MsgHeartbeat if message.term >= self.term() && message.commit > self.last_index() => {
                 self.broken = Some(format!(
-                    "member {:x} knows that entry {} is here, and the log ends at {}: the disk has lost what it had synced, or \
-                     this is an old copy of the data directory; give the member its own data back, or replace it: member \
-                     remove, member add, then --initial-cluster-state=existing on an empty data directory",
+                    "leader {:x} reports that this member acknowledged entry {}, but the local log ends at {}: the \
+                     disk lost synced writes, or this is an old copy of the data directory; put the member's current \
+                     data directory back, or replace the member: member remove, member add, then start with \
+                     --initial-cluster-state=existing on an empty data directory",
                     message.from,
                     message.commit,
                     self.last_index()

@@ -73,7 +73,7 @@ impl fmt::Display for CheckpointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Damaged { path, offset } => write!(f, "{}: checkpoint is damaged at offset {offset}", path.display()),
+            Self::Damaged { path, offset } => write!(f, "{}: checkpoint is corrupt at offset {offset}", path.display()),
             Self::NewerFormat { path, format } => {
                 write!(f, "{}: checkpoint format {format} is newer than the supported format {FORMAT}", path.display())
             }
@@ -480,7 +480,7 @@ mod tests {
         let reader = open_newest(vfs.clone(), Path::new(DIR)).unwrap().unwrap();
         assert_eq!(
             reader.skipped()[0].to_string(),
-            "/c/checkpoint-0000000000000007: checkpoint is damaged at offset 24"
+            "/c/checkpoint-0000000000000007: checkpoint is corrupt at offset 24"
         );
         memory.fail(Fault::once(Op::Read, FaultError::Eio));
         assert!(matches!(open_newest(vfs.clone(), Path::new(DIR)), Err(CheckpointError::Io { .. })));

@@ -205,7 +205,7 @@ impl fmt::Display for WalError {
             Self::Failed => write!(f, "wal: stopped after a failed write or sync"),
             Self::Exists(path) => write!(f, "wal: {} already contains a log", path.display()),
             Self::Damaged { file, offset, reason } => {
-                write!(f, "wal: {} is damaged at offset {offset}: {reason}", file.display())
+                write!(f, "wal: {} is corrupt at offset {offset}: {reason}", file.display())
             }
             Self::Gap { expected, found: 0 } => write!(f, "wal: entries from index {expected} are missing"),
             Self::Gap { expected, found } => {

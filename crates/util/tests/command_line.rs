@@ -153,10 +153,10 @@ fn a_bad_file_leaves_nothing() {
     };
     let end = bytes.len() - SUM_BYTES;
     check(b"", &[], "snapshot missing hash but --skip-hash-check=false");
-    check(b"", &["--skip-hash-check"], "not a database of etcd");
+    check(b"", &["--skip-hash-check"], "not an etcd database");
     check(&bytes[..end], &[], "snapshot missing hash but --skip-hash-check=false");
-    check(&bytes[..end / 2], &["--skip-hash-check"], "the file is cut off");
-    check(&vec![b'x'; 8_192], &["--skip-hash-check"], "not a database of etcd");
+    check(&bytes[..end / 2], &["--skip-hash-check"], "the file is truncated");
+    check(&vec![b'x'; 8_192], &["--skip-hash-check"], "not an etcd database");
     let mut flipped = bytes.clone();
     flipped[end - 5_000] ^= 1;
     check(&flipped, &[], "expected sha256");

@@ -301,7 +301,7 @@ def replace_after_rollback(cluster: Cluster) -> None:
     steps.run("systemctl stop", m2)
     steps.run("tar ", m2)
     m2.start(m2.unit)
-    cluster.follow("backup.md#never-roll-back-a-single-member").await_log("knows that entry", m2)
+    cluster.follow("backup.md#never-roll-back-a-single-member").await_log("acknowledged entry", m2)
     assert m2.process and m2.process.wait(DEADLINE_S) != 0
     m2.process = None
     replace(cluster, m2)

@@ -68,12 +68,12 @@ impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ReadError::Io { offset, error } => write!(f, "cannot read at offset {offset}: {error}"),
-            ReadError::Foreign { is: Some(is), .. } => write!(f, "not a database of etcd, but {is}"),
-            ReadError::Foreign { flaw, is: None } => write!(f, "not a database of etcd: {flaw}"),
+            ReadError::Foreign { is: Some(is), .. } => write!(f, "not an etcd database, but {is}"),
+            ReadError::Foreign { flaw, is: None } => write!(f, "not an etcd database: {flaw}"),
             ReadError::CutOff { bytes, needed } => {
-                write!(f, "the file is cut off: expected at least {needed} bytes, found {bytes}")
+                write!(f, "the file is truncated: expected at least {needed} bytes, found {bytes}")
             }
-            ReadError::Page { page, flaw } => write!(f, "page {page} is damaged: {flaw}"),
+            ReadError::Page { page, flaw } => write!(f, "page {page} is corrupt: {flaw}"),
             ReadError::Row { bucket, key, flaw } => {
                 write!(f, "bucket {bucket}, key {}: {flaw}", key.escape_ascii())
             }

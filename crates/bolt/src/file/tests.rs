@@ -213,9 +213,9 @@ fn the_last_finished_transaction_counts() {
 #[test]
 fn foreign_files_are_named() {
     let text = |bytes: &[u8]| read(bytes).unwrap_err().to_string();
-    assert_eq!(text(b""), "not a database of etcd, but an empty file");
-    assert_eq!(text(b"\x1f\x8b\x08\0"), "not a database of etcd, but a gzip file; decompress it first");
-    assert_eq!(text(&[7; 9_000]), "not a database of etcd: bbolt header not found");
+    assert_eq!(text(b""), "not an etcd database, but an empty file");
+    assert_eq!(text(b"\x1f\x8b\x08\0"), "not an etcd database, but a gzip file; decompress it first");
+    assert_eq!(text(&[7; 9_000]), "not an etcd database: bbolt header not found");
 }
 
 #[test]

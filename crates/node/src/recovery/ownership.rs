@@ -244,7 +244,7 @@ fn read_binding(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Binding>, String> {
     let Some(bytes) = read_file(vfs, &path).map_err(|error| failed(&path, &error))? else { return Ok(None) };
     let [salt, member, cluster, epoch, a, b, c, d] = decode(&bytes).ok_or_else(|| {
         format!(
-            "{} is damaged; nothing was changed. If the write-ahead log is known to belong to this data directory, delete \
+            "{} is corrupt; nothing was changed. If the write-ahead log is known to belong to this data directory, delete \
              this file and member/wal/{OWNER_FILE}",
             path.display()
         )

@@ -203,7 +203,7 @@ fn a_stopped_member_is_read_as_far_as_it_is_intact() {
     files(vfs, "/data/member/checkpoint").keys().for_each(|path| vfs.flip(path, 30, 1));
     let (found, problems) = read(vfs, "/data");
     assert_eq!(found.len(), 300);
-    assert!(problems.contains("authentication is off") && problems.contains("damaged at offset 32"), "{problems}");
+    assert!(problems.contains("authentication is off") && problems.contains("corrupt at offset 32"), "{problems}");
 }
 
 #[test]

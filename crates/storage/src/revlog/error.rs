@@ -51,7 +51,7 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogError::Io { file, action, source } => write!(f, "revision log: {action} {file}: {source}"),
-            LogError::Damaged { file, offset } => write!(f, "revision log: {file} is damaged at offset {offset}"),
+            LogError::Damaged { file, offset } => write!(f, "revision log: {file} is corrupt at offset {offset}"),
             LogError::Missing { file } => write!(f, "revision log: {file} is missing"),
             LogError::Short { file, expected, found } => {
                 write!(f, "revision log: {file} is truncated: expected {expected} bytes, found {found}")
