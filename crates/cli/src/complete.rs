@@ -1,15 +1,15 @@
-//! What may stand next on a command line, for the scripts that shells complete with.
+//! Computes candidates for the shell completion scripts.
 
 use super::parse::{find, first_word, known_flags};
 use super::{Command, Flag, Kind};
 
-/// The word that asks for this. Cobra's scripts use it too.
+/// The hidden command that requests completions, as in Cobra.
 pub(super) const WORD: &[u8] = b"__complete";
-/// The last lines of an answer, as Cobra's scripts read them: files may stand here too, or not.
+/// Cobra's directives, which end the output and say whether to complete file names.
 const FILES: &str = ":0\n";
 const NO_FILES: &str = ":4\n";
 
-/// Values of flags that take one of a few.
+/// The values of enumerated flags.
 const VALUES: [(&str, &[&str]); 5] = [
     ("write-out", &["fields", "json", "protobuf", "simple", "table"]),
     ("load", &["s", "m", "l", "xl"]),
@@ -18,11 +18,11 @@ const VALUES: [(&str, &[&str]); 5] = [
     ("sort-by", &["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"]),
 ];
 
-/// What may stand in the place of the last word: each on a line, with a tab and what it is.
+/// Returns the completions of the last word, one per line, each followed by a tab and a description.
 pub fn answer(root: &'static Command, mut words: Vec<Vec<u8>>) -> String {
     let last = words.pop().unwrap_or_default();
     let last = String::from_utf8_lossy(&last).into_owned();
-    // So PowerShell passes an empty word on.
+    // PowerShell passes an empty word as `""`.
     let last = if last == "\"\"" { "" } else { last.as_str() };
     let before = words.last().map(|word| String::from_utf8_lossy(word).into_owned());
     let (path, rest) = find(root, words);

@@ -1,50 +1,50 @@
-//! How a command ends that does not end well (contract T-4, T-5).
+//! Defines the exit codes of failed commands (contract T-4, T-5).
 
 use std::error::Error;
 use std::fmt::Display;
 use std::io;
 
-/// An exit code, and what stderr says after `Error: `.
+/// An exit code and an error message.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Exit {
-    /// Of the process.
+    /// The process's exit code.
     pub code: i32,
-    /// None: all is said.
+    /// The text printed after `Error: `, or `None` to print nothing.
     pub text: Option<String>,
 }
 
-/// What has no code of its own.
+/// A general error.
 pub const ERROR: i32 = 1;
-/// No way to the cluster.
+/// The cluster is unreachable.
 pub const BAD_CONNECTION: i32 = 2;
-/// For `txn` and `watch`.
+/// Invalid input to `txn` or `watch`.
 pub const INVALID_INPUT: i32 = 3;
 /// A valid flag with an unsupported value.
 pub const BAD_FEATURE: i32 = 4;
-/// A connection, or a signal, ended it.
+/// A lost connection or a signal interrupted the command.
 pub const INTERRUPTED: i32 = 5;
-/// Wrong arguments.
+/// Invalid arguments.
 pub const BAD_ARGS: i32 = 128;
-/// What a shell shows of a program that was ended by SIGPIPE.
+/// The code that a shell reports for SIGPIPE.
 pub const READER_GONE: i32 = 141;
 
 impl Exit {
-    /// With this code and text.
+    /// Exits with `code` and a message.
     pub fn new(code: i32, text: impl Display) -> Exit {
         Exit { code, text: Some(text.to_string()) }
     }
 
-    /// With [`ERROR`].
+    /// Exits with [`ERROR`].
     pub fn error(text: impl Display) -> Exit {
         Exit::new(ERROR, text)
     }
 
-    /// With [`BAD_ARGS`].
+    /// Exits with [`BAD_ARGS`].
     pub fn bad_args(text: impl Display) -> Exit {
         Exit::new(BAD_ARGS, text)
     }
 
-    /// All is said already.
+    /// Exits without a message.
     pub fn silent(code: i32) -> Exit {
         Exit { code, text: None }
     }

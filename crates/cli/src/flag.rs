@@ -1,4 +1,4 @@
-//! Flags and their values.
+//! Declares flags and stores their values.
 
 use cetera_go as go;
 use std::collections::BTreeMap;
@@ -7,37 +7,37 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What a flag takes.
+/// A flag's value type.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
-    /// Nothing, or `=true`, `=false`.
+    /// No value, `=true` or `=false`.
     Bool,
-    /// A signed number.
+    /// A signed integer.
     Int,
-    /// A number that is not below 0.
+    /// An unsigned integer.
     Uint,
-    /// Text.
+    /// A string.
     Text,
-    /// Texts between commas; may be given more than once.
+    /// A comma-separated list. The flag may be repeated.
     Texts,
-    /// `5s`.
+    /// A duration such as `5s`.
     Duration,
 }
 
-/// A flag.
+/// A flag's declaration.
 #[derive(Copy, Clone, Debug)]
 pub struct Flag {
-    /// Without dashes.
+    /// The long name, without dashes.
     pub name: &'static str,
     /// The short form.
     pub letter: Option<char>,
-    /// What it takes.
+    /// The value type.
     pub kind: Kind,
-    /// As it would be written.
+    /// The default, in command-line syntax.
     pub default: &'static str,
-    /// What help says of it.
+    /// The help text.
     pub usage: &'static str,
-    /// Left out of help.
+    /// Whether help omits the flag.
     pub hidden: bool,
 }
 
@@ -46,55 +46,54 @@ impl Flag {
         Flag { name, letter: None, kind, default, usage, hidden: false }
     }
 
-    /// One that takes nothing.
+    /// Declares a boolean flag.
     pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Bool, "false", usage)
     }
 
-    /// One that takes a signed number.
+    /// Declares a signed integer flag.
     pub const fn int(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Int, default, usage)
     }
 
-    /// One that takes a number that is not below 0.
+    /// Declares an unsigned integer flag.
     pub const fn uint(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Uint, default, usage)
     }
 
-    /// One that takes text.
+    /// Declares a string flag.
     pub const fn text(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Text, default, usage)
     }
 
-    /// One that takes texts.
+    /// Declares a list flag.
     pub const fn texts(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Texts, default, usage)
     }
 
-    /// One that takes a duration.
+    /// Declares a duration flag.
     pub const fn duration(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Duration, default, usage)
     }
 
-    /// With this value unless another is given.
+    /// Sets the default.
     pub const fn default(mut self, default: &'static str) -> Flag {
         self.default = default;
         self
     }
 
-    /// With a short form.
+    /// Sets the short form.
     pub const fn letter(mut self, letter: char) -> Flag {
         self.letter = Some(letter);
         self
     }
 
-    /// Left out of help.
+    /// Hides the flag from help.
     pub const fn hidden(mut self) -> Flag {
         self.hidden = true;
         self
     }
 
-    /// Why `text` is no value for this flag.
     fn check(&self, text: &str) -> Result<(), String> {
         match self.kind {
             Kind::Bool => go::parse_bool(text).map(drop),
@@ -106,7 +105,7 @@ impl Flag {
     }
 }
 
-/// The flags a command knows, with their values.
+/// A command's flags and their values. The typed getters panic on an undeclared flag.
 #[derive(Clone, Debug)]
 pub struct Values {
     values: BTreeMap<&'static str, Value>,
@@ -122,13 +121,13 @@ struct Value {
 }
 
 impl Values {
-    /// With their defaults.
+    /// Initializes `flags` to their defaults.
     pub fn new<'f>(flags: impl IntoIterator<Item = &'f Flag>) -> Values {
         let value = |flag: &Flag| Value { flag: *flag, text: flag.default.to_string(), raw: None, changed: false };
         Values { values: flags.into_iter().map(|f| (f.name, value(f))).collect() }
     }
 
-    /// Gives a flag its value, or says what is wrong with it.
+    /// Validates and sets a value.
     pub fn set(&mut self, name: &str, text: &str) -> Result<(), String> {
         let value = self.values.get_mut(name).expect("only flags that were found are set");
         value.flag.check(text)?;
@@ -150,27 +149,27 @@ impl Values {
         }
     }
 
-    /// Every flag, by name.
+    /// Lists the flags, sorted by name.
     pub fn all(&self) -> impl Iterator<Item = &Flag> {
         self.values.values().map(|value| &value.flag)
     }
 
-    /// The flag of this name.
+    /// Finds a flag by name.
     pub fn find(&self, name: &str) -> Option<&Flag> {
         self.values.get(name).map(|v| &v.flag)
     }
 
-    /// The flag with this short form.
+    /// Finds a flag by its short form.
     pub fn find_letter(&self, letter: char) -> Option<&Flag> {
         self.values.values().map(|v| &v.flag).find(|f| f.letter == Some(letter))
     }
 
-    /// Given on the command line.
+    /// Returns whether the flag was set explicitly.
     pub fn changed(&self, name: &str) -> bool {
         self.values.get(name).is_some_and(|v| v.changed)
     }
 
-    /// The value as text.
+    /// Returns a value as text.
     pub fn text(&self, name: &str) -> &str {
         &self.values.get(name).unwrap_or_else(|| panic!("flag {name} is declared")).text
     }
@@ -181,27 +180,27 @@ impl Values {
         OsStr::from_bytes(raw.unwrap_or_else(|| self.text(name).as_bytes())).into()
     }
 
-    /// The value of a flag that takes nothing.
+    /// Returns a boolean value.
     pub fn bool(&self, name: &str) -> bool {
         go::parse_bool(self.text(name)).expect("checked when set")
     }
 
-    /// The value of a flag that takes a signed number.
+    /// Returns a signed integer value.
     pub fn int(&self, name: &str) -> i64 {
         go::parse_int(self.text(name), 0).expect("checked when set")
     }
 
-    /// The value of a flag that takes a number that is not below 0.
+    /// Returns an unsigned integer value.
     pub fn uint(&self, name: &str) -> u64 {
         go::parse_uint(self.text(name), 0).expect("checked when set")
     }
 
-    /// The value of a flag that takes a duration.
+    /// Returns a duration value.
     pub fn duration(&self, name: &str) -> Duration {
         go::parse_duration(self.text(name)).expect("checked when set")
     }
 
-    /// The values of a flag that takes texts.
+    /// Returns a list value.
     pub fn texts(&self, name: &str) -> Vec<String> {
         let text = self.text(name);
         if text.is_empty() { Vec::new() } else { text.split(',').map(str::to_string).collect() }

@@ -1,13 +1,12 @@
-//! What `--help` says.
+//! Formats `--help` output.
 
 use super::{Command, Flag, Kind};
 use std::collections::BTreeMap;
 
-/// Follows the help of every command.
 const OPTIONS_HINT: &str =
     "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
 
-/// The help of the last command of `path`.
+/// Formats the help of the last command in `path`.
 pub(super) fn help(path: &[&'static Command]) -> String {
     if path[0].is_terse {
         return usage(path);
@@ -17,7 +16,7 @@ pub(super) fn help(path: &[&'static Command]) -> String {
     format!("{}\n\n{}{OPTIONS_HINT}", about.trim_end(), usage(path))
 }
 
-/// Its usage, as shown after an error too.
+/// Formats the usage, which is also shown after an error.
 pub(super) fn usage(path: &[&'static Command]) -> String {
     let command = path[path.len() - 1];
     let parents: String = path[..path.len() - 1].iter().map(|c| format!("{} ", c.name())).collect();
@@ -54,7 +53,7 @@ pub(super) fn usage(path: &[&'static Command]) -> String {
     text + "\n"
 }
 
-/// The flags of the root, which no other help shows.
+/// Lists the root's global flags.
 pub fn options(root: &Command) -> String {
     let all: Vec<&Flag> = root.persistent.iter().collect();
     format!("The following options can be passed to any command:\n\n{}", flag_usages(&all, None))
@@ -64,7 +63,7 @@ fn visible(flags: impl Iterator<Item = &'static Flag>) -> Vec<&'static Flag> {
     flags.filter(|f| !f.hidden).collect()
 }
 
-/// Children by name, in their groups.
+/// Lists the subcommands by group and name.
 fn children(command: &Command) -> String {
     let mut sorted: Vec<&Command> = command.children.iter().collect();
     sorted.sort_by_key(|c| c.name());
@@ -83,7 +82,7 @@ fn children(command: &Command) -> String {
     text
 }
 
-/// One line a flag, by name, aligned. The help flag is in every command but the root's.
+/// Lists flags sorted by name and aligned. `help_for` adds `--help`.
 fn flag_usages(flags: &[&Flag], help_for: Option<&str>) -> String {
     let mut lines: BTreeMap<&str, (String, String)> = flags.iter().map(|f| (f.name, (left(f), right(f)))).collect();
     if let Some(command) = help_for {

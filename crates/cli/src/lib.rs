@@ -1,4 +1,4 @@
-//! Commands and flags, parsed and explained as Go's cobra does it, texts included.
+//! Parses command lines and prints help as Go's Cobra does, with the same messages.
 
 #![forbid(unsafe_code)]
 
@@ -29,37 +29,37 @@ pub const VERSION: &str = "3.7.4";
 /// The API version of that release.
 pub const API_VERSION: &str = "3.7";
 
-/// What a command does.
+/// A command's handler.
 pub type Run = fn(&Invocation) -> Result<(), Exit>;
 
-/// One command of the tree.
+/// A node in the command tree.
 pub struct Command {
-    /// Its name and what it takes: `get [options] <key> [range_end]`.
+    /// The name and arguments, such as `get [options] <key> [range_end]`.
     pub usage: &'static str,
-    /// One line.
+    /// A one-line description.
     pub short: &'static str,
-    /// More lines, or nothing.
+    /// An optional longer description.
     pub long: &'static str,
-    /// How it is called, line by line, or nothing.
+    /// Optional examples, one per line.
     pub example: &'static str,
-    /// The group it is listed under by its parent, or nothing.
+    /// The group under which the parent lists this command, if any.
     pub group: &'static str,
-    /// The groups of its children, in the order of help.
+    /// The subcommand groups, in help order.
     pub groups: &'static [&'static str],
-    /// Its own flags.
+    /// The command's own flags.
     pub flags: &'static [Flag],
-    /// Flags it shares with its children.
+    /// Flags that subcommands inherit.
     pub persistent: &'static [Flag],
-    /// What it does; a command without this only has children.
+    /// The handler; `None` if the command only has subcommands.
     pub run: Option<Run>,
-    /// Its children, in the order in which they are suggested.
+    /// The subcommands, in suggestion order.
     pub children: &'static [Command],
-    /// Of a root: help is the usage alone, and what is wrong with a call is said once more behind it, as etcdutl does.
+    /// On a root, selects etcdutl's style: help shows only the usage, and an error is repeated after the usage.
     pub is_terse: bool,
 }
 
 impl Command {
-    /// Nothing set.
+    /// The defaults, for struct update syntax.
     pub const EMPTY: Command = Command {
         usage: "",
         short: "",
@@ -74,12 +74,12 @@ impl Command {
         is_terse: false,
     };
 
-    /// The first word of its usage.
+    /// Returns the first word of the usage.
     pub fn name(&self) -> &'static str {
         self.usage.split(' ').next().unwrap_or_default()
     }
 
-    /// The child of this name, or the only one whose name starts so (contract T-3).
+    /// Finds a subcommand by name or unique prefix (contract T-3).
     fn child(&self, name: &[u8]) -> Option<&Command> {
         if let Some(exact) = self.children.iter().find(|c| c.name().as_bytes() == name) {
             return Some(exact);
@@ -96,14 +96,13 @@ pub fn main(root: &'static Command, args: Vec<OsString>) -> i32 {
         Ok(()) => 0,
         Err(Exit { code, text: None }) => code,
         Err(Exit { code, text: Some(text) }) => {
-            // Nothing is left to do about a closed stderr.
             let _ = writeln!(std::io::stderr(), "Error: {}", redact_keys(&text));
             code
         }
     }
 }
 
-/// Finds the command, reads its flags and runs it.
+/// Finds the command, parses its flags and runs it.
 pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     if let Some((first, words)) = args.split_first()
         && first == complete::WORD
@@ -129,27 +128,26 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     }
 }
 
-/// `help [command]`.
+/// Runs `help [command]`.
 pub fn run_help(invocation: &Invocation) -> Result<(), Exit> {
     let root = invocation.path[0];
     let (path, rest) = find(root, invocation.args.clone());
     if path.len() == 1 && !rest.is_empty() {
         let topic: Vec<_> = rest.iter().map(|a| format!("`{}`", String::from_utf8_lossy(a))).collect();
-        // Nothing is left to do about a closed stderr.
         let _ = write!(std::io::stderr(), "Unknown help topic [{}]\n{}", topic.join(" "), help::usage(&path));
         return Ok(());
     }
     print(help::help(&path).as_bytes())
 }
 
-/// To stdout, at once.
+/// Writes to stdout and flushes.
 pub fn print(bytes: &[u8]) -> Result<(), Exit> {
     let mut out = std::io::stdout().lock();
     out.write_all(bytes)?;
     Ok(out.flush()?)
 }
 
-/// The command was not called as it must be: says why, and how it is called.
+/// Prints a usage error and the command's usage, and fails.
 pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
     fail(invocation.path[0], error, &format!("{}\n", help::usage(&invocation.path)))
 }
@@ -157,12 +155,11 @@ pub fn misused(invocation: &Invocation, error: &str) -> Result<(), Exit> {
 fn fail(root: &Command, error: &str, usage: &str) -> Result<(), Exit> {
     let error = redact_keys(error);
     let again = if root.is_terse { format!("Error: {error}\n") } else { String::new() };
-    // Nothing is left to do about a closed stderr.
     let _ = std::io::stderr().write_all(format!("Error: {error}\n{usage}{again}").as_bytes());
     Err(Exit::silent(ERROR))
 }
 
-/// Reads a command line without running it, for fuzz targets: the words, or what is wrong, with the help it would print.
+/// Parses a command line without running it, for fuzzing. Returns the arguments, or the error and help text.
 pub fn read(root: &'static Command, args: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, String> {
     let (path, rest) = find(root, args);
     if path.len() == 1

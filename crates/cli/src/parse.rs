@@ -1,25 +1,25 @@
-//! From arguments to a command with flags and words.
+//! Parses arguments into a command, flags and positional arguments.
 
 use super::{Command, Flag, Kind, Values};
 use cetera_go as go;
 
-/// The flag every command has. Each shows it under its own name.
+/// Every command has this flag; its help text is generated.
 const HELP: Flag = Flag::bool("help", "").letter('h');
 
-/// A command as it was called.
+/// A parsed command line.
 pub struct Invocation {
-    /// From the root to the command itself.
+    /// The commands from the root to the selected one.
     pub path: Vec<&'static Command>,
-    /// Its flags, and those of its ancestors.
+    /// The flags, including inherited ones.
     pub flags: Values,
-    /// The words that are not flags.
+    /// The positional arguments.
     pub args: Vec<Vec<u8>>,
-    /// How many of them stood before `--`, if it was there.
+    /// The number of arguments before `--`, if present.
     pub dash: Option<usize>,
 }
 
 impl Invocation {
-    /// Reads the flags of the last command of `path`.
+    /// Parses the flags of the last command in `path`.
     pub fn parse(
         path: Vec<&'static Command>,
         args: Vec<Vec<u8>>,
@@ -30,27 +30,27 @@ impl Invocation {
         }
     }
 
-    /// The words, as text.
+    /// Returns a positional argument as text.
     pub fn arg(&self, index: usize) -> String {
         String::from_utf8_lossy(&self.args[index]).into_owned()
     }
 }
 
-/// Reads the flags in `args` for one command on its own, as for a line typed into it.
+/// Parses `args` for a standalone command, as in interactive mode.
 pub fn parse_line(command: &'static Command, args: Vec<Vec<u8>>) -> Result<Invocation, String> {
     let path = vec![command];
     let (flags, args, dash) = parse_flags(known_flags(&path), args)?;
     Ok(Invocation { path, flags, args, dash })
 }
 
-/// A command's own flags and those its ancestors share.
+/// Returns a command's own and inherited flags.
 pub(super) fn known_flags(path: &[&'static Command]) -> Values {
     let shared = path.iter().flat_map(|c| c.persistent);
     let own = path.last().into_iter().flat_map(|c| c.flags);
     Values::new(shared.chain(own).chain([&HELP]))
 }
 
-/// Walks down the tree along the words of `args`. Returns the path and what is left of them.
+/// Resolves subcommands. Returns their path and the remaining arguments.
 pub fn find(root: &'static Command, args: Vec<Vec<u8>>) -> (Vec<&'static Command>, Vec<Vec<u8>>) {
     let mut path = vec![root];
     let mut rest = args;
@@ -63,7 +63,7 @@ pub fn find(root: &'static Command, args: Vec<Vec<u8>>) -> (Vec<&'static Command
     (path, rest)
 }
 
-/// The first word of `args` that is no flag and no flag's value.
+/// Returns the first positional argument.
 pub(super) fn first_word<'a>(path: &[&'static Command], args: &'a [Vec<u8>]) -> Option<&'a [u8]> {
     word_position(path, args).map(|at| &args[at][..])
 }
@@ -91,7 +91,7 @@ fn word_position(path: &[&'static Command], args: &[Vec<u8>]) -> Option<usize> {
 
 type Parsed = (Values, Vec<Vec<u8>>, Option<usize>);
 
-/// pflag's rules: flags anywhere before `--`, letters joined, `=` optional except after flags without a value.
+/// Follows pflag: flags may appear anywhere before `--`, short flags combine, and only boolean values require `=`.
 fn parse_flags(mut values: Values, args: Vec<Vec<u8>>) -> Result<Parsed, String> {
     let mut words = Vec::new();
     let mut args = args.into_iter();

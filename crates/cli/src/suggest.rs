@@ -1,9 +1,9 @@
-//! What was meant by a command nobody knows.
+//! Suggests alternatives to an unknown command.
 
 use super::Command;
 use cetera_go as go;
 
-/// How many edits away a name may be.
+/// The maximum edit distance of a suggestion.
 const DISTANCE: usize = 2;
 
 pub(super) fn unknown_command(root: &Command, typed: &str) -> String {
@@ -19,7 +19,7 @@ pub(super) fn unknown_command(root: &Command, typed: &str) -> String {
     text
 }
 
-/// Levenshtein's.
+/// Returns the Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

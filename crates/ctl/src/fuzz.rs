@@ -1,5 +1,4 @@
-//! What fuzz targets need of this crate's insides: its parsers and output formats without a terminal or a cluster.
-//! Behind the feature `fuzz`, which no program enables.
+//! Exposes the parsers and output formats to fuzz targets. Only they enable the `fuzz` feature.
 
 use cetera_proto::etcdserverpb::{
     AlarmResponse, DeleteRangeResponse, LeaseTimeToLiveResponse, MemberListResponse, PutResponse, RangeResponse,
@@ -10,36 +9,36 @@ use prost::{DecodeError, Message};
 
 use crate::printer::{Format, Output as Answer};
 
-/// A line of a typed transaction, read as a condition and as an operation.
+/// Parses a line of `txn` input as both a comparison and an operation.
 pub fn txn_line(line: &[u8]) -> (Option<Compare>, Option<Op>) {
     crate::command::txn::read_line(line)
 }
 
-/// A line split into arguments.
+/// Splits a line into arguments.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Fails on an invalid escape.
 pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     crate::go::argify(line)
 }
 
-/// A command line read and not run: the words that are no flags, or what is wrong.
+/// Parses a command line without running it, and returns the positional arguments.
 ///
 /// # Errors
-/// The text that would be printed.
+/// Returns the text that would be printed.
 pub fn command_line(args: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, String> {
     crate::cli::read(&crate::command::ROOT, args)
 }
 
-/// A text as Go's `%q` prints it.
+/// Quotes `bytes` like Go's `%q`.
 pub fn quote(bytes: &[u8]) -> String {
     crate::go::quote(bytes)
 }
 
-/// Decodes an answer of the `kind`-th type and prints it in every format; what the formats give.
+/// Decodes a response of the type that `kind` selects, and returns it in every output format.
 ///
 /// # Errors
-/// The bytes are no such answer.
+/// Fails if the bytes cannot be decoded.
 pub fn show(kind: u8, bytes: &[u8]) -> Result<Vec<Vec<u8>>, DecodeError> {
     Ok(match kind % 11 {
         0 => all(&Answer::Get(&RangeResponse::decode(bytes)?)),

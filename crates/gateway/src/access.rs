@@ -1,16 +1,16 @@
-//! Who may ask over HTTP: `--cors` and `--host-whitelist`.
+//! Enforces `--cors` and `--host-whitelist`.
 
 use std::collections::BTreeSet;
 
 use crate::text::quote;
 
-/// The headers that tell a browser what other origins may do, but for the origin itself (H-11).
+/// The CORS response headers, except for the origin (H-11).
 pub const CORS: [(&str, &str); 2] = [
     ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"),
     ("Access-Control-Allow-Headers", "accept, content-type, authorization"),
 ];
 
-/// The two lists. An empty one, and one with `*` in it, allows all.
+/// The origin and host allowlists. A list that is empty or contains `*` allows everything.
 #[derive(Clone, Debug, Default)]
 pub struct Access {
     origins: BTreeSet<String>,
@@ -18,7 +18,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// Origins are URLs as browsers send them, hosts are names or addresses without a port.
+    /// Creates the allowlists from origin URLs and from hosts without a port.
     pub fn new(
         origins: impl IntoIterator<Item = impl Into<String>>,
         hosts: impl IntoIterator<Item = impl Into<String>>,
@@ -27,7 +27,7 @@ impl Access {
         Access { origins, hosts: hosts.into_iter().map(Into::into).collect() }
     }
 
-    /// The value of `Access-Control-Allow-Origin` for a request with this `Origin`. None: the answer has none of the headers.
+    /// Returns the `Access-Control-Allow-Origin` value for `origin`, or `None` to omit all CORS headers.
     pub fn allowed_origin<'a>(&self, origin: Option<&'a str>) -> Option<&'a str> {
         if self.origins.contains("*") {
             return Some("*");
@@ -36,13 +36,13 @@ impl Access {
         allows(&self.origins, origin).then_some(origin)
     }
 
-    /// Whether this origin is in the list by its name. Browsers leave out the port that a scheme has anyway, the list does not.
+    /// Returns whether `origin` is listed explicitly. Browsers omit a default port, but the list includes it.
     pub fn names_origin(&self, origin: &str) -> bool {
         let port = if origin.starts_with("https:") { 443 } else { 80 };
         self.origins.contains(origin) || self.origins.contains(&format!("{origin}:{port}"))
     }
 
-    /// Whether a request without TLS may name this host (H-12). If not, it is answered 421 and [`misdirected`].
+    /// Returns whether a plaintext request may use `host` (H-12). If not, respond with 421 and [`misdirected`].
     pub fn allows_host(&self, host: &str) -> bool {
         allows(&self.hosts, hostname(host))
     }
@@ -52,7 +52,7 @@ fn allows(list: &BTreeSet<String>, name: &str) -> bool {
     list.is_empty() || list.contains("*") || list.contains(name)
 }
 
-/// A host without its port, if it has one; brackets of an IPv6 address go with it.
+/// Strips the port, if any, along with the brackets of an IPv6 address.
 fn hostname(host: &str) -> &str {
     let Some((name, port)) = host.rsplit_once(':') else { return host };
     if port.contains(']') {
@@ -65,7 +65,7 @@ fn hostname(host: &str) -> &str {
     }
 }
 
-/// What a client hears that named another host: how to let it in.
+/// Returns the response body for a rejected host.
 pub fn misdirected(host: &str) -> String {
     let host = quote(hostname(host).as_bytes());
     format!(

@@ -1,4 +1,4 @@
-//! Base64 as Go reads it: line ends anywhere, both alphabets, bits that count for nothing may be set.
+//! Handles base64 as leniently as Go does: line breaks, either alphabet and nonzero trailing bits are accepted.
 
 use base64::Engine as _;
 use base64::alphabet::{self, Alphabet};
@@ -43,14 +43,13 @@ fn is_line_break(byte: u8) -> bool {
     matches!(byte, b'\r' | b'\n')
 }
 
-/// Appends what a field's text stands for; false if it is not base64. The URL alphabet is meant if one of its characters is
-/// there, and padding if the length is a multiple of four.
+/// Decodes a field into `out`, detecting the alphabet. Returns false if it is invalid.
 pub(crate) fn decode(text: &[u8], out: &mut Vec<u8>) -> bool {
     let url = text.iter().any(|byte| matches!(byte, b'-' | b'_'));
     if url { &URL } else { &STANDARD }.decode(text, out)
 }
 
-/// The same of a header's value, in the standard alphabet; or at which byte Go finds it wrong.
+/// Decodes a header in the standard alphabet, or returns the error offset that Go reports.
 pub(crate) fn decode_header(text: &[u8]) -> Result<Vec<u8>, usize> {
     let mut out = Vec::new();
     if STANDARD.decode(text, &mut out) { Ok(out) } else { Err(error_offset(text)) }
@@ -76,7 +75,7 @@ fn error_offset(text: &[u8]) -> usize {
     rest.next().map_or(text.len(), |(at, _)| at)
 }
 
-/// Appends bytes in the standard alphabet, padded.
+/// Appends `bytes` in the standard alphabet, with padding.
 pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     out.resize(start + bytes.len().div_ceil(3) * 4, 0);

@@ -1,4 +1,4 @@
-//! One call's messages in JSON.
+//! Converts an RPC's messages between JSON and protobuf.
 
 use cetera_proto::services::Method;
 
@@ -6,7 +6,7 @@ use crate::schema::{Path, Schema};
 use crate::status::Status;
 use crate::{request, response};
 
-/// The call behind an HTTP path.
+/// The RPC behind an HTTP path.
 #[derive(Copy, Clone)]
 pub struct Call {
     pub(crate) path: &'static Path,
@@ -19,30 +19,30 @@ impl std::fmt::Debug for Call {
 }
 
 impl Call {
-    /// Its HTTP path.
+    /// Returns the HTTP path.
     pub fn path(self) -> &'static str {
         self.path.path
     }
 
-    /// Its gRPC method.
+    /// Returns the gRPC method.
     pub fn method(self) -> &'static Method {
         self.path.method
     }
 
-    /// The call's message out of a value that [`Values`](crate::Values) cut from the body. A body without any value is an
-    /// empty message.
+    /// Converts a value from [`Values`](crate::Values) to a request message. A body without values means an empty
+    /// message.
     pub fn request(self, json: &[u8]) -> Result<Vec<u8>, Status> {
         request::decode(Schema::get(), self.path.request, json).map_err(Status::invalid)
     }
 
-    /// The body that tells what the call answered.
+    /// Converts a response message to a JSON body.
     pub fn response(self, message: &[u8]) -> Result<Vec<u8>, Status> {
         let mut out = Vec::with_capacity(message.len() / 2 * 3 + 128);
         self.put(message, false, &mut out)?;
         Ok(out)
     }
 
-    /// Appends the line that tells one answer of a stream.
+    /// Appends a streamed response as one line.
     pub fn line(self, message: &[u8], out: &mut Vec<u8>) -> Result<(), Status> {
         let begun = out.len();
         out.extend_from_slice(b"{\"result\":");
@@ -51,7 +51,7 @@ impl Call {
         Ok(())
     }
 
-    /// A request as a client writes it in JSON, for programs that make the same calls both ways.
+    /// Converts a request message to JSON, for programs that test both protocols.
     pub fn shown(self, request: &[u8]) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         response::encode(Schema::get(), self.path.request, request, false, &mut out).ok().map(|()| out)

@@ -1,15 +1,14 @@
-//! etcd's JSON gateway without its sockets: which HTTP request is which gRPC call, and the same messages as JSON and as
-//! protobuf.
+//! Implements etcd's JSON gateway without I/O: maps HTTP requests to RPCs, and converts between JSON and protobuf.
 //!
-//! [`route`] finds the call of a request. [`Values`] cuts the request's body into JSON values, and [`Call::request`] turns
-//! each into the call's message. [`Call::response`] and [`Call::line`] write what the call answers, [`Status`] what went
-//! wrong, [`Metadata`] holds what headers say to the call, and [`Access`] who may ask.
+//! [`route`] finds the RPC, [`Values`] splits the body into JSON values, and [`Call::request`] converts each to a
+//! message. [`Call::response`], [`Call::line`] and [`Status`] encode the result. [`Metadata`] maps headers, and
+//! [`Access`] checks origins and hosts.
 //!
-//! The bytes are those of etcd 3.7.4, the texts of errors included; where Go's libraries write either of two forms, chosen
-//! by a hash of the program, it is the one without extra spaces. `tests/recorded` holds a real etcd's answers.
+//! Output and errors match etcd 3.7.4 byte for byte (see `tests/recorded`). Where Go varies whitespace by a hash of the
+//! binary, this crate uses the form without extra spaces.
 //!
-//! Nothing here reads a clock or waits. Time and memory grow with the length of the input and with nothing else, and
-//! input nests as deep as it wants without using the stack.
+//! This crate never reads a clock or blocks. Time and memory depend only on input length, and nested input uses no
+//! stack.
 
 #![forbid(unsafe_code)]
 

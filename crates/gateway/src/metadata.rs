@@ -1,4 +1,4 @@
-//! What a request's headers say to the call behind it, and what the answer's say.
+//! Maps HTTP headers to gRPC metadata.
 
 use std::time::Duration;
 
@@ -8,21 +8,20 @@ use cetera_proto::wire::grpc_unit_ns;
 use crate::base64;
 use crate::status::Status;
 
-/// The header of every answer that is no error, and of a stream from its first line on (J-9).
+/// The header of every successful response, and of a stream once it has sent a line (J-9).
 pub const ANSWERED: (&str, &str) = ("Grpc-Metadata-Content-Type", "application/grpc");
 
-/// Of headers, the call hears of `Authorization`, `Grpc-Metadata-*` and `Grpc-Timeout` (J-8). etcd passes more on, which
-/// nothing reads.
+/// The `Authorization`, `Grpc-Metadata-*` and `Grpc-Timeout` headers (J-8). etcd forwards more, but never reads them.
 #[derive(Debug, Default, Eq, PartialEq)]
 pub struct Metadata {
-    /// Names in lower case, and their values, in the order of the headers.
+    /// Lowercase names and their values, in header order.
     pub pairs: Vec<(String, Bytes)>,
-    /// How long the call may take; zero if its time is over already.
+    /// The RPC's timeout; zero if it has already expired.
     pub timeout: Option<Duration>,
 }
 
 impl Metadata {
-    /// Takes all headers, with names in any case.
+    /// Extracts the metadata from headers. Names are case-insensitive.
     pub fn of<'a>(headers: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Result<Metadata, Status> {
         let mut metadata = Metadata::default();
         let mut timeout = None;
@@ -62,7 +61,7 @@ impl Metadata {
     }
 }
 
-/// A number and a unit. Zero is no limit; less is a time that is over. None: neither.
+/// Parses a `grpc-timeout`. Zero means no limit, and a negative value has already expired.
 fn timeout_of(text: &[u8]) -> Option<Option<Duration>> {
     let (unit, number) = text.split_last()?;
     let number: i64 = std::str::from_utf8(number).ok()?.parse().ok()?;
@@ -74,7 +73,7 @@ fn timeout_of(text: &[u8]) -> Option<Option<Duration>> {
     })
 }
 
-/// A header's name as Go writes it.
+/// Capitalizes a header name as Go does.
 fn canonical(name: &str) -> String {
     let word = |word: &str| {
         let (first, rest) = word.split_at(usize::from(!word.is_empty()));

@@ -1,9 +1,8 @@
-//! Whole numbers out of JSON's numbers, by the rules of Go's protobuf library: `1.5e1` is one, `1.5` is not.
+//! Parses JSON numbers as integers, as Go's `protojson` does: `1.5e1` is valid, but `1.5` is not.
 
-/// Digits of the largest number there is.
+/// The number of digits in `u64::MAX`.
 const DIGITS_MAX: usize = 20;
 
-/// A number's digits before and after the point, and its exponent as written.
 struct Parts<'a> {
     negative: bool,
     whole: &'a [u8],
@@ -11,7 +10,7 @@ struct Parts<'a> {
     exponent: &'a [u8],
 }
 
-/// The whole number that a JSON number is, if it is one. The range of the field is the caller's to check.
+/// Parses an integer. The caller checks the field's range.
 pub(crate) fn integer(text: &[u8]) -> Option<i128> {
     let (parts, _) = parts(text)?;
     let Parts { negative, whole, fraction, exponent } = parts;
@@ -39,8 +38,7 @@ pub(crate) fn integer(text: &[u8]) -> Option<i128> {
     Some(if negative { -value } else { value })
 }
 
-/// The same of a number in a string. What follows the number counts for nothing if it begins with a character that ends a
-/// number: Go reads one token.
+/// Parses an integer in a string. Go reads one token, so any text after a delimiter is ignored.
 pub(crate) fn quoted_integer(text: &str) -> Option<i128> {
     if text.trim().len() != text.len() {
         return None;
@@ -50,7 +48,7 @@ pub(crate) fn quoted_integer(text: &str) -> Option<i128> {
     if ended { integer(&text.as_bytes()[..len]) } else { None }
 }
 
-/// Whether a byte goes on with the word or number before it.
+/// Returns whether `byte` continues a token.
 fn is_of_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'+' | b'.' | b'_')
 }
@@ -63,13 +61,13 @@ fn sum<'a>(digits: impl Iterator<Item = &'a u8>) -> Option<i128> {
     Some(value)
 }
 
-/// A number at the front of a text, and its length.
+/// Splits the number at the start of `text`, and returns its length.
 fn parts(text: &[u8]) -> Option<(Parts<'_>, usize)> {
     let digits = |from: usize| text[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
     let negative = text.first() == Some(&b'-');
     let mut at = usize::from(negative);
     let whole = match text.get(at)? {
-        // Nothing follows a leading zero.
+        // No digit may follow a leading zero.
         b'0' => {
             at += 1;
             &text[at..at]

@@ -1,7 +1,7 @@
-//! A request's JSON as protobuf: what a call takes.
+//! Converts JSON requests to protobuf.
 //!
-//! Fields are written in the order in which they come, without the ones that have their default value. The rules and the
-//! complaints are those of Go's `protojson`, which is told to ignore fields and names that it does not know (J-11).
+//! Fields are written in input order, and defaults are omitted. Rules and errors match Go's `protojson`, configured to
+//! discard unknown fields and enum names (J-11).
 
 use cetera_proto::wire::{put_varint, varint_len};
 
@@ -10,7 +10,7 @@ use crate::number::{integer, quoted_integer};
 use crate::schema::{Field, Kind, Schema};
 use crate::token::{Token, Tokens, unescaped};
 
-/// A text that [`crate::scan`] found to be one JSON value, as a message.
+/// Converts a JSON value that [`crate::scan`] has validated.
 pub(crate) fn decode(schema: &Schema, message: usize, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut reader = Reader { schema, tokens: Tokens::new(json), out: Nested::default(), scratch: Vec::new() };
     reader.out.bytes.reserve(json.len());
@@ -18,11 +18,11 @@ pub(crate) fn decode(schema: &Schema, message: usize, json: &[u8]) -> Result<Vec
     Ok(reader.out.finish())
 }
 
-/// Something that is not read to its end.
+/// An unfinished container.
 enum Open {
-    /// A message, with the fields that it had, its oneof if that is taken, and where it begins in the output.
+    /// `seen` is a bitmap of fields, and `taken` says whether the oneof is set.
     Message { which: usize, seen: u32, taken: bool, begun: Option<Begun> },
-    /// A list of messages.
+    /// A repeated message field.
     List { number: u32, which: usize },
 }
 
@@ -34,8 +34,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads the outermost message. What is open inside it stands in a list of its own, not on the stack: a request may
-    /// nest as deep as JSON may.
+    /// Reads the top-level message. An explicit stack keeps deep nesting from overflowing the thread's.
     fn message(&mut self, which: usize) -> Result<(), String> {
         let mut open = Vec::new();
         self.expect(b'{')?;
@@ -68,7 +67,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Reads a field of a message, but of messages in it only the beginning.
+    /// Reads a field. A nested message or list of messages is only opened.
     fn field(&mut self, which: usize, seen: &mut u32, taken: &mut bool) -> Result<Option<Open>, String> {
         let name = self.tokens.next()?;
         let Some((place, field)) = self.schema.message(which).named(&unescaped(name.raw)) else {
@@ -109,7 +108,7 @@ impl Reader<'_> {
         if let Kind::Message(which) = field.kind {
             return Ok(Some(Open::List { number: field.number, which }));
         }
-        // Numbers stand together behind one key.
+        // Repeated numbers are packed.
         let packed = !matches!(field.kind, Kind::Bytes | Kind::String) && self.tokens.peek() != b']';
         let begun = packed.then(|| self.out.begin(field.number));
         while self.tokens.peek() != b']' {
@@ -127,7 +126,6 @@ impl Reader<'_> {
         if token.first() == bracket { Ok(()) } else { Err(self.tokens.unexpected(token)) }
     }
 
-    /// Reads a value that is no message, and writes it if it is more than the field's default.
     fn scalar(&mut self, field: &Field) -> Result<(), String> {
         let token = self.tokens.next()?;
         let written = match field.kind {
@@ -170,7 +168,7 @@ impl Reader<'_> {
         Err(self.tokens.error(token, &what))
     }
 
-    /// The value of a field that is a varint.
+    /// Parses a varint field.
     fn number(&self, kind: Kind, token: Token<'_>) -> Number {
         let is_number = matches!(token.first(), b'-' | b'0'..=b'9');
         let in_range = |min: i128, max: i128| {
@@ -180,7 +178,7 @@ impl Reader<'_> {
                 _ => None,
             };
             match value {
-                // The same bits, whatever the sign.
+                // Negative values are encoded as two's complement.
                 Some(value) if (min..=max).contains(&value) => Number::Is(value as u64),
                 _ => Number::Wrong,
             }
@@ -208,19 +206,19 @@ impl Reader<'_> {
 
 enum Number {
     Is(u64),
-    /// A name that this version does not know: as if it were not there.
+    /// An unknown enum name, which is ignored.
     Unknown,
     Wrong,
 }
 
-/// Protobuf whose messages get their lengths at the end: only then they are known.
+/// A protobuf writer that inserts length prefixes at the end, when they are known.
 #[derive(Default)]
 struct Nested {
-    /// All bytes but the lengths.
+    /// The output without length prefixes.
     bytes: Vec<u8>,
-    /// Where a length belongs, in the order of their places.
+    /// The prefixes, ordered by offset.
     lengths: Vec<Length>,
-    /// Bytes that the known lengths take.
+    /// The encoded size of the finished prefixes.
     taken: usize,
 }
 
@@ -229,9 +227,9 @@ struct Length {
     value: usize,
 }
 
-/// A message whose end is to come.
+/// An unfinished message.
 struct Begun {
-    /// Where its key stands.
+    /// The offset of its tag.
     at: usize,
     length: usize,
     taken: usize,
@@ -251,7 +249,7 @@ impl Nested {
         self.taken += varint_len(length.value as u64);
     }
 
-    /// Ends a list of numbers. An empty one, whose names were all unknown, was never there.
+    /// Ends a packed list, or removes it if all of its enum names were unknown.
     fn end_list(&mut self, begun: Begun) {
         if self.lengths[begun.length].at == self.bytes.len() {
             self.lengths.pop();

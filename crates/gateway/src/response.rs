@@ -1,4 +1,4 @@
-//! What a call answers, as JSON: fields in the order of their declaration, without those that have their default value.
+//! Converts protobuf responses to JSON. Fields are written in declaration order, and defaults are omitted.
 
 use cetera_proto::wire::take_varint;
 
@@ -6,15 +6,13 @@ use crate::base64;
 use crate::schema::{Field, Kind, Message, Schema};
 use crate::text::put_string;
 
-/// Messages in messages. Answers have some more levels than the nested transaction they answer, and no request with more
-/// than a hundred is decoded.
+/// The nesting limit. A response is a few levels deeper than its transaction, and requests are limited to 100.
 const DEPTH_MAX: usize = 256;
 
-/// What is no message of that type.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) struct Malformed;
 
-/// Appends a message. `html` is for the lines of streams, see [`put_string`].
+/// Appends `message` as JSON. See [`put_string`] for `html`.
 pub(crate) fn encode(
     schema: &Schema,
     which: usize,
@@ -31,7 +29,6 @@ struct Writer<'a> {
     out: &'a mut Vec<u8>,
 }
 
-/// A field's value as it came.
 #[derive(Copy, Clone)]
 enum Value<'a> {
     Number(u64),
@@ -45,7 +42,7 @@ impl Writer<'_> {
         let mut rest = sorted.as_deref().unwrap_or(message);
         let fields = &self.schema.message(which).fields;
         let (mut next, mut first) = (0, true);
-        // The list that the next value may go on with.
+        // The repeated field whose array is open.
         let mut list = None;
         self.out.push(b'{');
         while !rest.is_empty() {
@@ -92,7 +89,7 @@ impl Writer<'_> {
                 put_string(text, self.html, self.out);
             }
             (_, Value::Number(number)) => self.number(field.kind, number)?,
-            // Numbers of a list, behind one key.
+            // A packed list.
             (_, Value::Bytes(mut packed)) if field.list => {
                 while let Some(number) = take_varint(&mut packed) {
                     self.number(field.kind, number)?;
@@ -113,7 +110,7 @@ impl Writer<'_> {
         match kind {
             Kind::Bool => self.out.extend_from_slice(if number == 0 { b"false" } else { b"true" }),
             Kind::Uint32 => self.digits(number & u64::from(u32::MAX)),
-            // What JavaScript could not hold is written as a string.
+            // 64-bit integers are quoted, because JavaScript numbers cannot hold them.
             Kind::Int64 | Kind::Uint64 => {
                 self.out.push(b'"');
                 let negative = kind == Kind::Int64 && (number as i64) < 0;
@@ -154,11 +151,10 @@ impl Writer<'_> {
     }
 }
 
-/// Whether a field is as good as not there.
 fn is_default(field: &Field, value: Value<'_>) -> bool {
     let empty = match value {
         Value::Number(number) => number == 0,
-        // An empty message is there, and so is an empty text of a list; a list of numbers is not.
+        // Empty messages and empty strings in lists count as present; empty packed lists do not.
         Value::Bytes(bytes) => bytes.is_empty() && !matches!(field.kind, Kind::Message(_)),
     };
     let texts = matches!(field.kind, Kind::Bytes | Kind::String);
@@ -174,14 +170,13 @@ fn take_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Value<'a>), Malformed> {
             let len = take_varint(rest).and_then(|len| usize::try_from(len).ok()).ok_or(Malformed)?;
             Value::Bytes(rest.split_off(..len).ok_or(Malformed)?)
         }
-        // No message of etcd's has a field of another kind.
+        // etcd uses no other wire types.
         _ => return Err(Malformed),
     };
     Ok((number, value))
 }
 
-/// The same message with its fields in the order of their declaration, if they are not already. Of a field that is no list,
-/// the last one counts.
+/// Sorts fields into declaration order, or returns `None` if they already are. The last value of a singular field wins.
 fn in_order(schema: &Schema, which: usize, message: &[u8]) -> Result<Option<Vec<u8>>, Malformed> {
     let fields = schema.message(which);
     let mut rest = message;

@@ -1,25 +1,25 @@
-//! Which call a request asks for.
+//! Maps HTTP requests to RPCs.
 
 use crate::call::Call;
 use crate::schema::Schema;
 use crate::status::Status;
 
-/// Under which the calls are that etcd does not have.
+/// The path prefix of Cetera's own RPCs.
 const OURS: &str = "/cetera/v1/";
 
-/// Where a request goes.
+/// The result of routing a request.
 #[derive(Debug)]
 pub enum Route {
-    /// To a call.
+    /// Invoke an RPC.
     Call(Call),
-    /// To this path and with the same query: 307.
+    /// Redirect (307) to this path, keeping the query.
     Redirect(String),
-    /// Nowhere: an error in JSON.
+    /// Respond with a JSON error.
     Refused(Status),
 }
 
-/// The route of a request with this path, as it was sent; None if the path is not the gateway's. `form` is whether its `Content-Type` says that it is a form, and
-/// `override_method` its header `X-HTTP-Method-Override`, which counts in forms alone (J-12).
+/// Routes a request by its raw path, or returns `None` if the path is outside the gateway. `override_method` is the
+/// `X-HTTP-Method-Override` header, which applies only if the content type is a form (J-12).
 pub fn route(method: &str, path: &str, form: bool, override_method: Option<&str>) -> Option<Route> {
     let path = unescaped(path)?;
     let path = match path.strip_prefix("/v3beta/") {
@@ -47,12 +47,12 @@ pub fn route(method: &str, path: &str, form: bool, override_method: Option<&str>
     Some(Route::Call(Call { path: &paths[found] }))
 }
 
-/// Lists every call of the gateway, once for each of its paths.
+/// Lists every RPC, once for each of its paths.
 pub fn calls() -> impl Iterator<Item = Call> {
     Schema::get().paths.iter().map(|path| Call { path })
 }
 
-/// A path without its percent signs; None if one of them is no escape, or what comes out is no text.
+/// Percent-decodes a path. Returns `None` on an invalid escape or invalid UTF-8.
 fn unescaped(path: &str) -> Option<String> {
     if !path.contains('%') {
         return Some(path.to_owned());
@@ -71,7 +71,7 @@ fn unescaped(path: &str) -> Option<String> {
     String::from_utf8(out).ok()
 }
 
-/// A path without empty and dotted parts.
+/// Resolves empty, `.` and `..` segments.
 fn clean(path: &str) -> String {
     let mut parts = Vec::new();
     for part in path.split('/') {

@@ -1,29 +1,27 @@
-//! Where a JSON value ends, and the first byte that makes it none: Go's `encoding/json` scanner, its words included.
+//! Validates a JSON value and finds its end, with the errors of Go's `encoding/json` scanner.
 //!
-//! A [`Scan`] takes a value in any pieces and keeps a byte for each open bracket.
+//! A [`Scan`] is incremental and stores one byte per open bracket.
 
 use crate::text::{plain_len, quote_char};
 
-/// Brackets open at once; one more is an error.
 const DEPTH_MAX: usize = 10_000;
 
-/// What is expected next, or what the last byte was in the middle of.
 #[derive(Copy, Clone, Debug, PartialEq)]
 enum State {
     Value,
-    /// Or `]`.
+    /// A value or `]`.
     FirstElement,
     Key,
-    /// Or `}`.
+    /// A key or `}`.
     FirstKey,
     AfterKey,
     AfterValue,
     String,
     Escape,
-    /// Of four hexadecimal digits, that many are still to come.
+    /// The number of digits left in a `\u` escape.
     Hex(u8),
     Minus,
-    /// A number may end here; after a zero no digit comes.
+    /// After a leading zero, which no digit may follow.
     Zero,
     Digits,
     Dot,
@@ -35,22 +33,19 @@ enum State {
     Literal(&'static str, &'static str),
 }
 
-/// What became of some bytes.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) enum Scanned {
-    /// The value goes on.
     More,
-    /// The value ended; that many of the bytes belong to it.
+    /// The value ended after this many bytes.
     End(usize),
 }
 
-/// A JSON value on its way in.
 #[derive(Debug)]
 pub(crate) struct Scan {
     state: State,
     /// The open brackets.
     open: Vec<u8>,
-    /// Whether the string under way is a key.
+    /// Whether the current string is a key.
     key: bool,
 }
 
@@ -59,13 +54,13 @@ impl Scan {
         Scan { state: State::Value, open: Vec::new(), key: false }
     }
 
-    /// Whether the value may end where it is: a number, of which nobody knows that it ended before something else comes.
+    /// Returns whether this is a top-level number, which has no terminator and may end here.
     pub(crate) fn may_end(&self) -> bool {
         let number = matches!(self.state, State::Zero | State::Digits | State::Fraction | State::Exponent);
         number && self.open.is_empty()
     }
 
-    /// Takes the next bytes, or says in Go's words why they do not go on as JSON.
+    /// Scans the next chunk.
     pub(crate) fn feed(&mut self, bytes: &[u8]) -> Result<Scanned, String> {
         let mut at = 0;
         while let Some(&byte) = bytes.get(at) {
@@ -86,7 +81,7 @@ impl Scan {
         Ok(Scanned::More)
     }
 
-    /// Whether a number does.
+    /// Returns whether `byte` continues the current number.
     fn goes_on(&self, byte: u8) -> bool {
         match byte {
             b'0'..=b'9' => self.state != State::Zero,
@@ -156,7 +151,7 @@ impl Scan {
         Ok(())
     }
 
-    /// After a value in an object or an array.
+    /// Handles the byte after a value in an object or array.
     fn after(&mut self, byte: u8) -> Result<(), String> {
         let object = self.open.last() == Some(&b'{');
         match (byte, object) {
@@ -174,7 +169,7 @@ impl Scan {
         self.state = State::AfterValue;
     }
 
-    /// In the middle of a number, an escape or a literal.
+    /// Handles a byte within a number, escape or literal.
     fn inside(&mut self, byte: u8) -> Result<(), String> {
         self.state = match (self.state, byte) {
             (State::Escape, b'b' | b'f' | b'n' | b'r' | b't' | b'\\' | b'/' | b'"') => State::String,
@@ -209,7 +204,7 @@ impl Scan {
                 }
                 (expected, _) => return refuse(byte, &format!("in literal {word} (expecting '{expected}')")),
             },
-            // A number that ended, inside an object or an array.
+            // A number ended inside an object or array.
             _ => return self.after(byte),
         };
         Ok(())

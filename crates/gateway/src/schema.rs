@@ -1,22 +1,20 @@
-//! The messages of etcd's calls: names, numbers and types of their fields, as etcd declares them.
+//! Describes the messages and HTTP paths of the gateway.
 //!
-//! Read once from `schema.txt`, which holds etcd's own descriptors, and from `browse.txt` for calls that etcd does not have. Names
-//! and order are part of the JSON.
+//! The schema is parsed once from `schema.txt` (etcd's descriptors) and `browse.txt` (Cetera's own RPCs). Field names
+//! and order are visible in the JSON.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use cetera_proto::services::{self, Method};
 
-/// All that is known of messages and paths.
 pub(crate) struct Schema {
     messages: Vec<Message>,
     enums: Vec<Enum>,
-    /// In the order of their paths.
+    /// Sorted by path.
     pub(crate) paths: Vec<Path>,
 }
 
-/// An HTTP path and its call.
 pub(crate) struct Path {
     pub(crate) path: &'static str,
     pub(crate) method: &'static Method,
@@ -24,26 +22,24 @@ pub(crate) struct Path {
     pub(crate) response: usize,
 }
 
-/// A message's fields, in the order of their declaration: that is their order in JSON.
+/// A message's fields in declaration order, which is also their JSON order.
 #[derive(Default)]
 pub(crate) struct Message {
     pub(crate) fields: Vec<Field>,
 }
 
-/// A field.
 pub(crate) struct Field {
     pub(crate) number: u32,
-    /// The name in the `.proto` file, which is written and read.
+    /// The `.proto` name, used in input and output.
     pub(crate) name: &'static str,
-    /// The name in lower camel case, which is read too.
+    /// The lowerCamelCase name, also accepted in input.
     pub(crate) json_name: &'static str,
     pub(crate) kind: Kind,
     pub(crate) list: bool,
-    /// The full name of the oneof it belongs to. Such a field is there or not, whatever its value.
+    /// The full name of the enclosing oneof. Such a field is written even if it has the default value.
     pub(crate) oneof: Option<&'static str>,
 }
 
-/// A field's type.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Kind {
     Bool,
@@ -52,13 +48,12 @@ pub(crate) enum Kind {
     Uint64,
     Bytes,
     String,
-    /// Which one of the schema's.
+    /// An index into `Schema::enums`.
     Enum(usize),
-    /// Which one of the schema's.
+    /// An index into `Schema::messages`.
     Message(usize),
 }
 
-/// The names of numbers.
 #[derive(Default)]
 pub(crate) struct Enum {
     values: Vec<(i32, &'static str)>,
@@ -75,14 +70,14 @@ impl Enum {
 }
 
 impl Message {
-    /// The field of this JSON name, and its place.
+    /// Finds a field and its index by either name.
     pub(crate) fn named(&self, name: &str) -> Option<(usize, &Field)> {
         let found = self.fields.iter().position(|field| field.json_name == name);
         let place = found.or_else(|| self.fields.iter().position(|field| field.name == name))?;
         Some((place, &self.fields[place]))
     }
 
-    /// The place of the field with this number. They mostly come in order: `guess` is looked at first.
+    /// Finds a field's index by number. Fields usually arrive in order, so `guess` is tried first.
     pub(crate) fn numbered(&self, number: u32, guess: usize) -> Option<usize> {
         match self.fields.get(guess) {
             Some(field) if field.number == number => Some(guess),
@@ -92,7 +87,6 @@ impl Message {
 }
 
 impl Schema {
-    /// The one there is.
     pub(crate) fn get() -> &'static Schema {
         static SCHEMA: LazyLock<Schema> =
             LazyLock::new(|| parse(concat!(include_str!("../schema.txt"), include_str!("../browse.txt"))));
@@ -108,7 +102,7 @@ impl Schema {
     }
 }
 
-/// Reads a text that is a part of this program; a test reads it too.
+/// Parses the built-in schema. A test verifies that this does not panic.
 fn parse(text: &'static str) -> Schema {
     let mut types = HashMap::new();
     let (mut messages, mut enums) = (0, 0);
@@ -131,7 +125,7 @@ fn parse(text: &'static str) -> Schema {
         let words: Vec<&'static str> = line.split_ascii_whitespace().collect();
         match words[..] {
             ["call", call, request, response, ref paths @ ..] => {
-                let method = services::method(call).expect("the schema has calls of this server only");
+                let method = services::method(call).expect("every RPC in the schema exists");
                 let (request, response) = (message(request), message(response));
                 schema.paths.extend(paths.iter().map(|path| Path { path, method, request, response }));
             }
@@ -158,7 +152,7 @@ fn parse(text: &'static str) -> Schema {
                 };
                 schema.messages.last_mut().expect("a message begins with its name").fields.push(field);
             }
-            _ => panic!("the schema has the line {line:?}"),
+            _ => panic!("invalid schema line {line:?}"),
         }
     }
     schema.paths.sort_by_key(|path| path.path);

@@ -1,13 +1,13 @@
-//! How a call that failed is answered.
+//! Converts gRPC errors to HTTP responses.
 
 use crate::text::put_string;
 
-/// What went wrong: a code and a text of gRPC's.
+/// A gRPC error.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Status {
-    /// gRPC's number, from 1.
+    /// The nonzero gRPC status code.
     pub code: u32,
-    /// What the client is told.
+    /// The error message.
     pub message: String,
 }
 
@@ -27,17 +27,16 @@ const UNAVAILABLE: u32 = 14;
 const UNAUTHENTICATED: u32 = 16;
 
 impl Status {
-    /// A status that a call ended with.
+    /// Creates a status.
     pub fn new(code: u32, message: impl Into<String>) -> Status {
         Status { code, message: message.into() }
     }
 
-    /// The client sent something wrong.
     pub(crate) fn invalid(message: impl Into<String>) -> Status {
         Status::new(INVALID_ARGUMENT, message)
     }
 
-    /// The time that the client gave is over.
+    /// Returns the status for an expired timeout.
     pub fn deadline_exceeded() -> Status {
         Status::new(DEADLINE_EXCEEDED, "context deadline exceeded")
     }
@@ -50,17 +49,16 @@ impl Status {
         Status::new(UNIMPLEMENTED, "Method Not Allowed")
     }
 
-    /// A body holds more than any message may.
     pub(crate) fn too_large(limit: usize) -> Status {
-        Status::new(RESOURCE_EXHAUSTED, format!("a JSON value of the request is longer than {limit} bytes"))
+        Status::new(RESOURCE_EXHAUSTED, format!("a JSON value in the request exceeds {limit} bytes"))
     }
 
-    /// This server's own call answered what is no message: a bug.
+    /// The server's own response could not be decoded, which is a bug.
     pub(crate) fn malformed() -> Status {
-        Status::new(INTERNAL, "the answer could not be read")
+        Status::new(INTERNAL, "failed to decode the response")
     }
 
-    /// The status of the HTTP answer (J-4).
+    /// Returns the HTTP status code (J-4).
     pub fn http(&self) -> u16 {
         match self.code {
             0 => 200,
@@ -78,19 +76,19 @@ impl Status {
         }
     }
 
-    /// The text of the header `WWW-Authenticate`, which an answer of 401 has, but for a stream's.
+    /// Returns the `WWW-Authenticate` header for a 401 response. Streams omit it.
     pub fn authenticate(&self) -> Option<&str> {
         (self.code == UNAUTHENTICATED).then_some(&self.message)
     }
 
-    /// The body, if the call was no stream or did not become one.
+    /// Returns the body for a unary RPC, or for a stream that never started.
     pub fn body(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.put(false, &mut out);
         out
     }
 
-    /// The last line of a stream. If it is the first too, the answer's status is [`http`](Status::http), else it was 200.
+    /// Returns a stream's last line. If it is also the first, the HTTP status is [`http`](Status::http) instead of 200.
     pub fn line(&self) -> Vec<u8> {
         let mut out = b"{\"error\":".to_vec();
         self.put(true, &mut out);

@@ -1,4 +1,4 @@
-//! The codec beside a real etcd's answers (`tests/recorded`, its README has the format).
+//! Compares the codec with responses recorded from etcd (see `tests/recorded/README.md`).
 
 use std::path::Path;
 
@@ -8,24 +8,24 @@ use crate::schema::Schema;
 use crate::{ANSWERED, Access, CORS, Call, Metadata, Route, Status, Values, misdirected, route};
 use cetera_proto::services::Kind;
 
-/// Longer than any value that was recorded.
+/// Larger than any recorded value.
 const VALUE_MAX: usize = 8 << 20;
 
-/// A request, and what was recorded of it.
+/// A request and its recorded response.
 #[derive(Default)]
 struct Block {
-    /// Where it stands, for messages.
+    /// The block's location, for failure messages.
     name: String,
     method: String,
     path: String,
     headers: Vec<(String, Vec<u8>)>,
     body: Vec<u8>,
-    /// The lines of the answer: a word and the rest.
+    /// The response lines, split after the first word.
     answer: Vec<(String, Vec<u8>)>,
 }
 
 impl Block {
-    /// All that the answer says about something.
+    /// Returns the response lines that start with `word`.
     fn all(&self, word: &str) -> Vec<&[u8]> {
         self.answer.iter().filter(|line| line.0 == word).map(|line| &line.1[..]).collect()
     }
@@ -45,7 +45,6 @@ impl Block {
         values.map(|value| String::from_utf8(value.to_vec()).unwrap()).next()
     }
 
-    /// The whole body of the answer.
     fn answered_body(&self) -> Vec<u8> {
         let mut out = Vec::new();
         for (word, text) in &self.answer {
@@ -127,7 +126,7 @@ fn scripts() -> Vec<std::path::PathBuf> {
     paths
 }
 
-/// Sees that an answer is an error's, and that the body is the same byte for byte.
+/// Checks that the recorded response is this error, byte for byte.
 fn check_refused(block: &Block, status: &Status, body: Vec<u8>) {
     assert_eq!(block.text("answer"), status.http().to_string(), "{}", block.name);
     if block.method != "HEAD" {
@@ -139,7 +138,7 @@ fn shown(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Plays a request; the call that answered it, if one did.
+/// Replays a request, and returns the RPC that handled it, if any.
 fn check(block: &Block, access: &Access) -> Option<&'static str> {
     let host = block.header("host").unwrap_or("127.0.0.1");
     if !access.allows_host(host) {
@@ -185,7 +184,7 @@ fn check_call(block: &Block, call: Call) {
     let bidi = call.method().kind == Kind::Bidi;
     let mut messages = Vec::new();
     match read(call, &block.body, bidi, &mut messages) {
-        // A stream whose request goes wrong just gets no more of them.
+        // On a bidirectional stream, an invalid request only ends the input.
         Err(status) if !bidi => return check_refused(block, &status, status.body()),
         _ => {}
     }
@@ -202,7 +201,7 @@ fn check_call(block: &Block, call: Call) {
     check_answer(block, call, metadata.timeout.is_some());
 }
 
-/// Turns a body into messages, until something is wrong.
+/// Converts a body to messages, up to the first error.
 fn read(call: Call, body: &[u8], bidi: bool, messages: &mut Vec<Vec<u8>>) -> Result<(), Status> {
     let mut values = Values::new(VALUE_MAX);
     values.push(Bytes::copy_from_slice(body));
@@ -220,7 +219,7 @@ fn read(call: Call, body: &[u8], bidi: bool, messages: &mut Vec<Vec<u8>>) -> Res
     Ok(())
 }
 
-/// Go sorts fields by their numbers. We leave them in the order in which they came, which means the same.
+/// Go sorts fields by number. Cetera keeps the input order, which is equivalent.
 fn check_sent(block: &Block, call: Call, messages: &[Vec<u8>]) {
     let sent = block.all("sent");
     if let Some(status) = block.status().filter(|status| status.message.contains("larger than max")) {
@@ -284,7 +283,7 @@ fn the_same_bytes_as_etcd() {
     }
     for path in Schema::get().paths.iter().filter(|path| path.path.starts_with("/v3/")) {
         let [successes, errors] = calls.get(path.path).copied().unwrap_or_default();
-        // A promotion takes a second member.
+        // Promotion needs a second member.
         assert!(successes > 0 || path.path == "/v3/cluster/member/promote", "no success of {}", path.path);
         assert!(errors > 0 || path.method.kind == Kind::Bidi, "no error of {}", path.path);
     }

@@ -1,10 +1,10 @@
-//! Texts as Go writes them: quoted in messages, and as JSON strings.
+//! Quotes and scans text as Go does, for error messages and JSON strings.
 
 use std::fmt::Write as _;
 
 use cetera_go::{JsonStyle, write_json_string};
 
-/// A byte in single quotes, as Go's JSON scanner names it: as if it were a character of Latin-1.
+/// Quotes a byte as a Latin-1 character, as Go's JSON scanner does.
 pub(crate) fn quote_char(byte: u8) -> String {
     match byte {
         b'\'' => r"'\''".to_owned(),
@@ -18,7 +18,7 @@ pub(crate) fn quote_char(byte: u8) -> String {
     }
 }
 
-/// Go's `%q`.
+/// Quotes `bytes` like Go's `%q`.
 pub(crate) fn quote(bytes: &[u8]) -> String {
     let mut out = String::from("\"");
     for chunk in bytes.utf8_chunks() {
@@ -41,24 +41,24 @@ fn escape(char: char, out: &mut String) {
         '\x0b' => out.push_str(r"\v"),
         ' '..='~' => out.push(char),
         '\0'..'\u{80}' => hexadecimal(char as u8, out),
-        // Rust's notion of what can be printed is Go's but for a few characters that newer versions of Unicode brought.
+        // Rust and Go agree on printable characters, except for a few recent Unicode additions.
         _ if char != '\u{a0}' && char != '\u{ad}' && char.escape_debug().len() == 1 => out.push(char),
-        _ if char < '\u{10000}' => write!(out, "\\u{:04x}", char as u32).expect("a string takes all"),
-        _ => write!(out, "\\U{:08x}", char as u32).expect("a string takes all"),
+        _ if char < '\u{10000}' => write!(out, "\\u{:04x}", char as u32).expect("a String never fails"),
+        _ => write!(out, "\\U{:08x}", char as u32).expect("a String never fails"),
     }
 }
 
 fn hexadecimal(byte: u8, out: &mut String) {
-    write!(out, "\\x{byte:02x}").expect("a string takes all");
+    write!(out, "\\x{byte:02x}").expect("a String never fails");
 }
 
-/// Appends a JSON string. In the lines of a stream, characters that HTML could take for its own are escaped too.
+/// Appends a JSON string. Streams set `html`, which also escapes HTML characters.
 pub(crate) fn put_string(text: &str, html: bool, out: &mut Vec<u8>) {
     let style = if html { JsonStyle::Html } else { JsonStyle::Plain };
     write_json_string(text, style, |piece| out.extend_from_slice(piece.as_bytes()));
 }
 
-/// How many bytes at the front mean nothing in a JSON string: no quote, no backslash, no control character.
+/// Counts the bytes before the first quote, backslash or control character.
 pub(crate) fn plain_len(bytes: &[u8]) -> usize {
     const ONES: u64 = u64::MAX / 255;
     const HIGH: u64 = ONES << 7;
@@ -66,7 +66,7 @@ pub(crate) fn plain_len(bytes: &[u8]) -> usize {
     let mut len = 0;
     for eight in eights {
         let word = u64::from_le_bytes(*eight);
-        // The highest bit of each byte that is below another, or equal to it. Bits above the first hit may be wrong.
+        // These set the high bit of each matching byte. Only the first match is reliable.
         let below = |limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word;
         let equal = |byte: u8| {
             let zero = word ^ (ONES * u64::from(byte));
@@ -82,7 +82,7 @@ pub(crate) fn plain_len(bytes: &[u8]) -> usize {
     bytes[len..].iter().position(special).map_or(bytes.len(), |at| len + at)
 }
 
-/// Line and column of a place in a text, from 1; a column is a character, or a byte that belongs to none.
+/// Returns the 1-based line and column of offset `at`. Each character or invalid byte is one column.
 pub(crate) fn position(text: &[u8], at: usize) -> (usize, usize) {
     let before = &text[..at];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;

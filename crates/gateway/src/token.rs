@@ -1,32 +1,28 @@
-//! Reads the pieces of a text that is known to be JSON ([`crate::scan`]), with the complaints of Go's protobuf library.
+//! Tokenizes JSON that [`crate::scan`] has validated, with the errors of Go's `protojson`.
 
 use std::borrow::Cow;
 
 use crate::text::{plain_len, position, quote};
 
-/// A place in a JSON text.
 pub(crate) struct Tokens<'a> {
     text: &'a [u8],
     at: usize,
 }
 
-/// A piece. Commas and colons stand where they must, and are no pieces.
+/// A string, number, literal or bracket. Commas and colons are skipped.
 #[derive(Copy, Clone, Debug)]
 pub(crate) struct Token<'a> {
-    /// As written: a whole string, number or word, or a bracket.
     pub(crate) raw: &'a [u8],
     pub(crate) at: usize,
 }
 
 impl Token<'_> {
-    /// Its first byte, which tells what it is.
     pub(crate) fn first(self) -> u8 {
         self.raw[0]
     }
 
-    /// As written, for a message.
     pub(crate) fn shown(&self) -> &str {
-        std::str::from_utf8(self.raw).expect("strings were found to be UTF-8, the rest is ASCII")
+        std::str::from_utf8(self.raw).expect("strings were validated as UTF-8, the rest is ASCII")
     }
 }
 
@@ -35,7 +31,7 @@ impl<'a> Tokens<'a> {
         Tokens { text, at: 0 }
     }
 
-    /// The first byte of the next piece. There is one until the value has ended.
+    /// Returns the first byte of the next token. Panics past the end of the value.
     pub(crate) fn peek(&mut self) -> u8 {
         while matches!(self.text[self.at], b' ' | b'\t' | b'\r' | b'\n' | b',' | b':') {
             self.at += 1;
@@ -43,7 +39,7 @@ impl<'a> Tokens<'a> {
         self.text[self.at]
     }
 
-    /// The next piece. A string must be UTF-8 and its surrogates paired.
+    /// Returns the next token, rejecting invalid UTF-8 and unpaired surrogates.
     pub(crate) fn next(&mut self) -> Result<Token<'a>, String> {
         let first = self.peek();
         let (at, rest) = (self.at, &self.text[self.at..]);
@@ -59,7 +55,7 @@ impl<'a> Tokens<'a> {
         Ok(Token { raw: &rest[..len], at })
     }
 
-    /// Goes past a whole value.
+    /// Skips a whole value.
     pub(crate) fn skip(&mut self) -> Result<(), String> {
         let mut open = 0;
         loop {
@@ -90,7 +86,7 @@ impl<'a> Tokens<'a> {
         match std::str::from_utf8(whole) {
             Ok(_) if !escaped => {}
             Ok(_) => self.check_surrogates(whole.len())?,
-            // Whatever is wrong first counts.
+            // Report the earlier of the two errors.
             Err(error) => {
                 self.check_surrogates(error.valid_up_to())?;
                 return Err(self.syntax_error(self.at, "invalid UTF-8 in string"));
@@ -99,7 +95,7 @@ impl<'a> Tokens<'a> {
         Ok(whole.len())
     }
 
-    /// Looks at the escapes in the first `until` bytes of the string that begins here.
+    /// Checks the escapes in the first `until` bytes of the current string.
     fn check_surrogates(&self, until: usize) -> Result<(), String> {
         let text = &self.text[self.at..];
         let mut at = 1;
@@ -123,7 +119,6 @@ impl<'a> Tokens<'a> {
         Ok(())
     }
 
-    /// A complaint about a piece that has no place here.
     pub(crate) fn unexpected(&self, token: Token<'_>) -> String {
         self.syntax_error(token.at, &format!("unexpected token {}", token.shown()))
     }
@@ -133,24 +128,23 @@ impl<'a> Tokens<'a> {
         format!("proto: syntax error (line {line}:{column}): {what}")
     }
 
-    /// A complaint about what a piece means.
     pub(crate) fn error(&self, token: Token<'_>, what: &str) -> String {
         let (line, column) = position(self.text, token.at);
         format!("proto: (line {line}:{column}): {what}")
     }
 }
 
-/// The UTF-16 unit of an escape `\u1234` at the front.
+/// Parses a leading `\u1234` escape as a UTF-16 code unit.
 fn unit(text: &[u8]) -> Option<u16> {
     let digits = text.strip_prefix(b"\\u")?.get(..4)?;
-    // `from_str_radix` takes a sign.
+    // `from_str_radix` would accept a sign.
     let all = digits.iter().all(u8::is_ascii_hexdigit);
     u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok().filter(|_| all)
 }
 
-/// What a string says. It is one that [`Tokens::next`] gave.
+/// Unescapes a string that [`Tokens::next`] returned.
 pub(crate) fn unescaped(raw: &[u8]) -> Cow<'_, str> {
-    let inside = std::str::from_utf8(&raw[1..raw.len() - 1]).expect("strings were found to be UTF-8");
+    let inside = std::str::from_utf8(&raw[1..raw.len() - 1]).expect("strings were validated as UTF-8");
     let Some(first) = inside.find('\\') else { return Cow::Borrowed(inside) };
     let mut out = String::with_capacity(inside.len());
     let mut rest = inside;
@@ -167,7 +161,7 @@ pub(crate) fn unescaped(raw: &[u8]) -> Cow<'_, str> {
             b'u' => {
                 let units = [unit(&rest.as_bytes()[at..]), unit(&rest.as_bytes()[at + 6..])];
                 let char = char::decode_utf16(units.into_iter().flatten()).next().and_then(Result::ok);
-                let char = char.expect("escapes were found to be characters");
+                let char = char.expect("escapes were validated");
                 len = 6 * char.len_utf16();
                 char
             }

@@ -1,37 +1,36 @@
-//! A request's body, cut into its JSON values.
+//! Splits a request body into JSON values.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::scan::{Scan, Scanned};
 use crate::status::Status;
 
-/// The JSON values of a body that comes in pieces of any size. A call that is no stream takes the first, and what follows
-/// does not matter; a stream takes each as soon as it is whole.
+/// Yields the JSON values of a body that arrives in chunks. A unary RPC uses the first and ignores the rest; a stream
+/// uses each as soon as it is complete.
 #[derive(Debug)]
 pub struct Values {
     scan: Scan,
-    /// The beginning of a value whose end is to come.
+    /// The start of an incomplete value.
     begun: BytesMut,
-    /// What was not looked at yet.
+    /// Unscanned input.
     rest: Bytes,
     value_max: usize,
-    /// Why there are no more.
     failed: Option<Status>,
 }
 
 impl Values {
-    /// Values of at most `value_max` bytes each; a longer one is an error as soon as it is.
+    /// Creates a splitter that fails as soon as a value exceeds `value_max` bytes.
     pub fn new(value_max: usize) -> Values {
         Values { scan: Scan::new(), begun: BytesMut::new(), rest: Bytes::new(), value_max, failed: None }
     }
 
-    /// Takes the next piece. Call [`next`](Values::next) until it is None before there is another.
+    /// Adds a chunk. Call [`next`](Values::next) until it returns `None` before adding another.
     pub fn push(&mut self, piece: Bytes) {
-        debug_assert!(self.rest.is_empty(), "the last piece was not used up");
+        debug_assert!(self.rest.is_empty(), "the previous chunk was not consumed");
         self.rest = piece;
     }
 
-    /// The next value that is whole, None if more has to come, or why this is no JSON: then nothing comes after it.
+    /// Returns the next complete value, or `None` if more input is needed. Errors are permanent.
     #[allow(clippy::should_implement_trait)] // None is not the end
     pub fn next(&mut self) -> Result<Option<Bytes>, Status> {
         if let Some(status) = &self.failed {
@@ -66,7 +65,7 @@ impl Values {
         Ok(Some(std::mem::take(&mut self.begun).freeze()))
     }
 
-    /// After the last piece: a number that ends with the body, None if there was nothing more, or that something is missing.
+    /// Ends the body, and returns a trailing number if there is one. Fails if a value is incomplete.
     pub fn end(&mut self) -> Result<Option<Bytes>, Status> {
         if let Some(status) = &self.failed {
             return Err(status.clone());
@@ -86,7 +85,7 @@ impl Values {
 mod tests {
     use super::*;
 
-    /// All values of a body in pieces of a length, and the error that ends them.
+    /// Splits a body fed in fixed-size chunks, and returns its values and any error.
     fn values(body: &str, len: usize, value_max: usize) -> (Vec<String>, Option<String>) {
         let mut values = Values::new(value_max);
         let mut found = Vec::new();
@@ -142,7 +141,7 @@ mod tests {
             assert_eq!(values(&body, len, 7).0.len(), 100);
             let (found, error) = values(&body, len, 6);
             assert!(found.is_empty());
-            assert_eq!(error.unwrap(), "a JSON value of the request is longer than 6 bytes");
+            assert_eq!(error.unwrap(), "a JSON value in the request exceeds 6 bytes");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Go's notation of durations.
+//! Parses and formats durations in Go's notation.
 
 use std::time::Duration;
 
@@ -52,12 +52,11 @@ pub fn parse_unsigned_duration(text: &str) -> Option<Duration> {
     parse_duration(text).ok().filter(|_| !text.starts_with('-'))
 }
 
-/// The digits behind a point, as nanoseconds of a unit. Each fraction is rounded down by itself, as in Go: what is
-/// printed must read as the same.
+/// Converts fractional digits to nanoseconds. Rounds down as Go does, so that formatted durations round-trip.
 fn part_of(fraction: &str, scale: u64) -> u64 {
     let (mut digits, mut power) = (0u64, 1f64);
     for digit in fraction.bytes() {
-        // What does not fit any more is too small to count.
+        // The remaining digits are insignificant.
         let Some(more) = digits.checked_mul(10).and_then(|n| n.checked_add(u64::from(digit - b'0'))) else { break };
         if more > i64::MAX as u64 {
             break;
@@ -68,7 +67,7 @@ fn part_of(fraction: &str, scale: u64) -> u64 {
     (digits as f64 * (scale as f64 / power)) as u64
 }
 
-/// Prints as Go's `time.Duration`: `1h0m0s`, `1.5s`, `300ms`, `0s`.
+/// Formats a duration as Go does: `1h0m0s`, `1.5s`, `300ms`, `0s`.
 pub fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     if nanos == 0 {
@@ -88,7 +87,7 @@ pub fn format_duration(duration: Duration) -> String {
     }
 }
 
-/// `value / scale` with as many decimals as it takes.
+/// Formats `value / scale` without trailing zeros.
 fn decimal(value: u128, scale: u128) -> String {
     let width = scale.ilog10() as usize;
     let fraction = value % scale;

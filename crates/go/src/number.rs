@@ -63,7 +63,7 @@ fn unsigned(text: &str, base: u32) -> Result<u64, &'static str> {
         [b'0', _, ..] => (8, &text[1..]),
         _ => (10, text),
     };
-    // An underscore stands between two digits; a base prefix counts as one.
+    // An underscore must separate two digits; a base prefix counts as a digit.
     let has_prefix = digits.len() < text.len();
     let mut after_digit = has_prefix;
     let mut value: Option<u64> = Some(0);
@@ -76,7 +76,7 @@ fn unsigned(text: &str, base: u32) -> Result<u64, &'static str> {
             continue;
         }
         let digit = c.to_digit(base).ok_or(SYNTAX)?;
-        // All digits are looked at, so that what is no number is not called too large.
+        // Continue after overflow, so that a syntax error takes precedence.
         value = value.and_then(|value| value.checked_mul(u64::from(base))?.checked_add(u64::from(digit)));
         after_digit = true;
     }

@@ -1,8 +1,8 @@
-//! Quoted strings: `strconv.Quote` and the `%q` of `fmt.Sscanf`.
+//! Quotes and unquotes strings as `strconv.Quote` and `fmt.Sscanf`'s `%q` do.
 
 use std::fmt::Write;
 
-/// As `%q` prints a string: printable runes as they are, the rest escaped, bytes that are not UTF-8 as `\x..`.
+/// Quotes `bytes` like `%q`, escaping unprintable characters and invalid UTF-8.
 pub fn quote(bytes: &[u8]) -> String {
     let mut out = String::from("\"");
     for chunk in bytes.utf8_chunks() {
@@ -18,19 +18,19 @@ pub fn quote(bytes: &[u8]) -> String {
                 '\t' => out.push_str("\\t"),
                 '\x0b' => out.push_str("\\v"),
                 c if is_printable(c) => out.push(c),
-                c if (c as u32) < 0x80 => write!(out, "\\x{:02x}", c as u32).expect("a string takes all"),
-                c if (c as u32) < 0x10000 => write!(out, "\\u{:04x}", c as u32).expect("a string takes all"),
-                c => write!(out, "\\U{:08x}", c as u32).expect("a string takes all"),
+                c if (c as u32) < 0x80 => write!(out, "\\x{:02x}", c as u32).expect("a String never fails"),
+                c if (c as u32) < 0x10000 => write!(out, "\\u{:04x}", c as u32).expect("a String never fails"),
+                c => write!(out, "\\U{:08x}", c as u32).expect("a String never fails"),
             }
         }
         for byte in chunk.invalid() {
-            write!(out, "\\x{byte:02x}").expect("a string takes all");
+            write!(out, "\\x{byte:02x}").expect("a String never fails");
         }
     }
     out + "\""
 }
 
-/// Go's `IsPrint`, near enough: no controls, no separators but the space, no format characters, nothing private.
+/// Approximates Go's `IsPrint`: excludes control, format and private-use characters, and all separators but space.
 fn is_printable(c: char) -> bool {
     !c.is_control()
         && (c == ' ' || !c.is_whitespace())
@@ -39,8 +39,7 @@ fn is_printable(c: char) -> bool {
             | 0x2060..=0x206f | 0xe000..=0xf8ff | 0xfeff | 0xfff0..=0xfffb | 0xfffe..=0xffff | 0xe0000..=0x10ffff)
 }
 
-/// Reads a quoted string at the start of `text`, between `"` with escapes or between backquotes without. Returns
-/// its content and what follows. None if there is no such string.
+/// Parses a leading double-quoted or backquoted string. Returns its content and the rest of `text`.
 pub fn scan_quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     match text.first()? {
         b'`' => {
@@ -66,7 +65,7 @@ pub fn scan_quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
-/// Reads what follows a backslash.
+/// Decodes the escape after a backslash.
 fn unescape<'t>(text: &'t [u8], out: &mut Vec<u8>) -> Option<&'t [u8]> {
     let (&kind, rest) = text.split_first()?;
     let simple = match kind {

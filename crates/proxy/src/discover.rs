@@ -1,4 +1,4 @@
-//! Members by their SRV records in DNS, for those who pass on to them.
+//! Discovers the endpoints of a proxy from DNS SRV records.
 
 use std::time::Duration;
 
@@ -7,17 +7,15 @@ use cetera_discovery::srv::{Names, Service, Target};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a member may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What flags say about discovery.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Discovery {
-    /// `--discovery-srv`; empty without.
+    /// `--discovery-srv`; empty disables discovery.
     pub(crate) domain: String,
     /// `--discovery-srv-name`.
     pub(crate) service_name: String,
-    /// `--insecure-discovery`: also members without TLS, and without asking whether they are there.
+    /// `--insecure-discovery`: accepts plaintext endpoints and skips the connection check.
     pub(crate) insecure: bool,
 }
 
@@ -30,7 +28,7 @@ impl Discovery {
         }
     }
 
-    /// The members that DNS names. None of them: nothing was asked for, or none of them will do.
+    /// Returns the usable endpoints, or none if discovery is disabled.
     pub(crate) async fn run(&self) -> Result<Vec<Target>, String> {
         if self.domain.is_empty() {
             return Ok(Vec::new());
@@ -62,20 +60,18 @@ impl Discovery {
     }
 }
 
-/// Who may be talked to without `--insecure-discovery`.
 async fn check(target: &Target) -> Result<(), String> {
     if !target.is_secure {
-        return Err("it is insecure; --insecure-discovery would take it".to_string());
+        return Err("the endpoint does not use TLS; set --insecure-discovery to allow it".to_string());
     }
     connect(target).await.map(drop)
 }
 
-/// Connects to a member, or says why not.
 pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let connecting = TcpStream::connect((target.host.as_str(), target.port));
     match timeout(CONNECT_TIMEOUT, connecting).await {
         Ok(connected) => connected.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no answer within {CONNECT_TIMEOUT:?}")),
+        Err(_) => Err(format!("connection timed out after {CONNECT_TIMEOUT:?}")),
     }
 }
 

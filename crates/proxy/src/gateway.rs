@@ -1,5 +1,5 @@
-//! `etcd gateway start`: a port at which clients reach any member. Bytes are passed on as they are, TLS included, so
-//! nothing here knows what they mean.
+//! Implements `etcd gateway start`, a TCP proxy in front of a cluster. It forwards bytes unchanged and does not
+//! terminate TLS.
 
 mod pick;
 
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use crate::discover::{Discovery, connect};
 use pick::Remotes;
 
-/// After an accept that failed, for want of descriptors mostly.
+/// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) const COMMAND: Command = Command {
@@ -34,7 +34,7 @@ pub(crate) const COMMAND: Command = Command {
             Flag::text("discovery-srv", "", "DNS domain used to bootstrap initial cluster"),
             Flag::text("discovery-srv-name", "", "service name to query when using DNS discovery"),
             Flag::bool("insecure-discovery", "accept insecure SRV records"),
-            Flag::text("trusted-ca-file", "", "accepted as etcd has it; members are not asked for certificates"),
+            Flag::text("trusted-ca-file", "", "accepted for etcd compatibility; member certificates are not verified"),
             Flag::texts("endpoints", "127.0.0.1:2379", "comma separated etcd cluster endpoints"),
             Flag::duration("retry-delay", "1m0s", "duration of delay before retrying failed endpoints"),
         ],
@@ -63,10 +63,10 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
     })
 }
 
-/// An endpoint as people write it, with or without a scheme.
+/// Parses an endpoint, with or without a scheme.
 ///
 /// # Errors
-/// It has no port, or one that is none.
+/// Fails if the port is missing or invalid.
 pub fn parse_endpoint(text: &str) -> Result<Target, String> {
     let malformed = || format!("error parsing endpoint {text:?}");
     let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
@@ -77,7 +77,7 @@ pub fn parse_endpoint(text: &str) -> Result<Target, String> {
     Ok(Target { host: host.to_string(), port, priority: 0, weight: 0, is_secure: scheme == "https" })
 }
 
-/// A gateway that led to itself would connect to itself until it had no descriptor left.
+/// Rejects a gateway that is its own endpoint, which would loop until it ran out of file descriptors.
 async fn refuse_itself(listen: &str, targets: &[Target]) -> Result<(), String> {
     let own =
         lookup_host(listen).await.map_err(|error| format!("failed to validate listen address: {listen}: {error}"))?;
@@ -96,11 +96,8 @@ async fn refuse_itself(listen: &str, targets: &[Target]) -> Result<(), String> {
     Ok(())
 }
 
-/// Passes on what comes to `listener`. An endpoint that takes no connection is left out until it takes one again, for
-/// which it is tried each `retry_delay`.
-///
-/// # Errors
-/// Never ends without one.
+/// Forwards connections from `listener` forever. An unreachable endpoint is skipped, and probed every `retry_delay`
+/// until it recovers.
 pub async fn serve(listener: TcpListener, targets: Vec<Target>, retry_delay: Duration) -> Result<(), String> {
     let addresses: Vec<String> = targets.iter().map(Target::address).collect();
     say!(Info, "ready to proxy client requests", "endpoints" = addresses);
@@ -131,13 +128,12 @@ struct Gateway {
 impl Gateway {
     async fn pass_on(self: Arc<Gateway>, mut client: TcpStream) {
         let Some(mut member) = self.connect().await else { return };
-        // Requests and answers are short, and somebody waits for each.
         let _ = client.set_nodelay(true).and_then(|()| member.set_nodelay(true));
-        // Either side may leave at any time.
+        // Either side may disconnect at any time.
         let _ = copy_bidirectional(&mut client, &mut member).await;
     }
 
-    /// A connection to the endpoint whose turn it is. None: no endpoint takes one.
+    /// Connects to the next reachable endpoint, if any.
     async fn connect(&self) -> Option<TcpStream> {
         loop {
             let remote = self.remotes.pick(&mut self.rng.lock().unwrap_or_else(PoisonError::into_inner))?;

@@ -1,8 +1,7 @@
-//! `etcd grpc-proxy start`: a port that takes etcd's calls and passes them on to members.
+//! Implements `etcd grpc-proxy start`, which forwards RPCs to members.
 //!
-//! Watches on the same keys are one at a member, and renewals of leases share a stream. All other calls go to the
-//! member whose turn it is, with the caller's own token, and their messages are not looked at unless there is a
-//! namespace.
+//! Watches on the same keys are coalesced, and lease keep-alives share a stream. Other RPCs are balanced across members
+//! with the caller's own token, and are decoded only to apply a namespace.
 
 mod call;
 mod caller;
@@ -38,27 +37,27 @@ use message::Body;
 pub use pages::http_paths;
 use pages::{COUNTS, Pages};
 
-/// After an accept that failed, for want of descriptors mostly.
+/// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// How a proxy behaves.
+/// Proxy settings.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// What all keys of its clients begin with at the members.
+    /// The prefix added to every client key.
     pub namespace: String,
-    /// What clients are told the members are; empty: the members.
+    /// The address that MemberList returns; if empty, it lists the real members.
     pub advertised: String,
-    /// Under which all proxies of a kind register; empty: none does.
+    /// The key prefix under which proxies register; empty disables registration.
     pub prefix: String,
-    /// How long a proxy that is gone stands there.
+    /// The TTL of the registration.
     pub ttl: Duration,
-    /// Pings to clients that are silent; zero: none.
+    /// The idle time before a client is pinged; zero disables pings.
     pub ping_after: Duration,
-    /// How long a ping may go unanswered.
+    /// The timeout of a ping.
     pub ping_timeout: Duration,
-    /// Calls that one client may have open.
+    /// The maximum number of concurrent streams per connection.
     pub max_streams: u32,
-    /// Each call stands in the log.
+    /// Whether to log every RPC.
     pub log_calls: bool,
 }
 
@@ -77,11 +76,11 @@ struct Proxy {
     options: Options,
 }
 
-/// A proxy, and how to begin it.
+/// A gRPC proxy.
 pub struct GrpcProxy(Arc<Proxy>);
 
 impl GrpcProxy {
-    /// A proxy that calls members through `client`. `tls` is for their metrics.
+    /// Creates a proxy that forwards through `client`. `tls` is used to fetch members' metrics.
     pub fn new(client: Client, tls: Option<Tls>, options: Options) -> GrpcProxy {
         let members = Members::new(client.clone(), options.advertised.clone(), options.prefix.clone());
         GrpcProxy(Arc::new(Proxy {
@@ -93,14 +92,14 @@ impl GrpcProxy {
         }))
     }
 
-    /// Registers the proxy, if there is a prefix, until the future is dropped.
+    /// Keeps the proxy registered until the future is dropped. Does nothing without a prefix.
     pub async fn register(&self) {
         if !self.0.options.prefix.is_empty() {
             self.0.members.register(self.0.options.ttl).await;
         }
     }
 
-    /// Serves what comes to `listener`, for ever. With `tls`, callers speak it.
+    /// Serves connections from `listener` forever, over TLS if `tls` is set.
     pub async fn serve(&self, listener: TcpListener, tls: Option<Tls>) {
         self.listen(listener, tls, Serving::CallsAndPages).await;
     }
@@ -121,7 +120,6 @@ impl GrpcProxy {
                     continue;
                 }
             };
-            // Requests and answers are short, and somebody waits for each.
             let _ = stream.set_nodelay(true);
             let (proxy, acceptor) = (Arc::clone(&self.0), acceptor.clone());
             tokio::spawn(async move {
@@ -136,7 +134,7 @@ impl GrpcProxy {
 }
 
 impl Proxy {
-    /// Serves one connection until it ends. Its first bytes tell HTTP/2 from HTTP/1.1.
+    /// Serves one HTTP/2 or HTTP/1.1 connection.
     async fn converse<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         self: Arc<Proxy>,
         stream: S,
@@ -155,7 +153,7 @@ impl Proxy {
             let proxy = Arc::clone(&self);
             async move { Ok::<_, Infallible>(proxy.answer(request, serving).await) }
         });
-        // A client may leave at any time, and in any way.
+        // A client may disconnect at any time.
         let _ = builder.serve_connection(TokioIo::new(stream), service).await;
     }
 

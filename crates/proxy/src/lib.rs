@@ -1,11 +1,9 @@
-//! What stands between clients and members: `etcd gateway`, which passes bytes on, and `etcd grpc-proxy`, which passes
-//! calls on.
+//! Implements `etcd gateway`, a TCP proxy, and `etcd grpc-proxy`, a gRPC proxy.
 //!
-//! Neither keeps anything on a disk, and neither is ever a reason to wait: what a client sends is with a member at once.
+//! Neither stores client data on disk or delays requests.
 
 #![forbid(unsafe_code)]
 
-/// One line of the log: its level, its message, and fields.
 macro_rules! say {
     ($($line:tt)*) => { cetera_log::line!($($line)*) };
 }
@@ -24,23 +22,23 @@ use cetera_cli::exit::Exit;
 
 static ROOT: Command = Command {
     usage: "etcd",
-    short: "between clients and members: one port for all of them",
+    short: "Run a proxy in front of a cluster",
     children: &[gateway::COMMAND, grpc::COMMAND],
     is_terse: true,
     ..Command::EMPTY
 };
 
-/// Whether `word`, the first of a command line, is for [`main`].
+/// Returns whether `word` is a subcommand that [`main`] handles.
 pub fn knows(word: &str) -> bool {
     ROOT.children.iter().any(|command| command.name() == word)
 }
 
-/// Runs the command that `args` (without the program's name) ask for. Returns the exit code of the process.
+/// Runs the command that `args` (without the program name) select, and returns the exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
     cetera_cli::main(&ROOT, args)
 }
 
-/// Runs a proxy until it fails. It has no state to put in order: a signal ends the process as it is.
+/// Runs a proxy until it fails. It has no state to flush, so it needs no signal handler.
 fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     say!(Info, "Running: ", "args" = args);
@@ -49,7 +47,7 @@ fn run(serving: impl Future<Output = Result<(), String>>) -> Result<(), Exit> {
     runtime.block_on(serving).map_err(Exit::error)
 }
 
-/// Tells systemd, for units of the type `notify`, that clients are served now.
+/// Reports readiness to systemd (`Type=notify`).
 fn tell_systemd() {
     if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
         say!(Error, "failed to notify systemd for readiness", "error" = error.to_string());

@@ -1,5 +1,5 @@
-//! `defrag` and `migrate`. A data directory of Cetera needs neither: it gives its space back by itself, and its format is
-//! none of etcd's. Scripts that call them for every member go on; whoever expects more is told what to do.
+//! Implements `defrag` and `migrate` as no-ops, so that existing scripts keep working. Cetera reclaims space
+//! automatically and has its own format; migrating to another etcd version fails with instructions.
 
 use std::path::Path;
 
@@ -34,7 +34,7 @@ pub(super) const MIGRATE: Command = Command {
     ..Command::EMPTY
 };
 
-/// The version of etcd whose storage a Cetera has, as far as clients can see.
+/// The storage version that Cetera reports.
 const STORAGE: (u64, u64) = (3, 7);
 
 fn defrag(invocation: &Invocation) -> Result<(), Exit> {
@@ -44,7 +44,7 @@ fn defrag(invocation: &Invocation) -> Result<(), Exit> {
     let dir = invocation.flags.text("data-dir");
     ours(Path::new(dir)).map_err(|why| Exit::error(format!("Failed to defragment etcd data[{dir}] ({why})")))?;
     let fields = [("data-dir", json_string(dir.as_bytes()))];
-    log::line("info", None, "nothing to defragment: the server gives space back by itself", &fields);
+    log::line("info", None, "nothing to defragment: the server reclaims space automatically", &fields);
     Ok(())
 }
 
@@ -65,29 +65,29 @@ fn migrate(invocation: &Invocation) -> Result<(), Exit> {
     ours(Path::new(dir)).map_err(Exit::error)?;
     if version != STORAGE {
         return Err(Exit::error(format!(
-            "{dir}: the data is in Cetera's own format, which no version of etcd reads; save a snapshot from the running \
-             server, and restore it with the etcdutl of etcd {target}"
+            "{dir}: the data is in Cetera's own format, which etcd cannot read; save a snapshot from the running \
+             server, and restore it with etcdutl from etcd {target}"
         )));
     }
     log::line("info", None, "storage version up-to-date", &[("storage-version", json_string(target.as_bytes()))]);
     Ok(())
 }
 
-/// Says which of these flags are not there.
+/// Returns Cobra's error for missing required flags, if any.
 fn missing(invocation: &Invocation, required: &[&str]) -> Option<String> {
     let missing: Vec<String> =
         required.iter().filter(|name| !invocation.flags.changed(name)).map(|name| format!("{name:?}")).collect();
     (!missing.is_empty()).then(|| format!("required flag(s) {} not set", missing.join(", ")))
 }
 
-/// Whether a directory is one of Cetera's, or why not.
+/// Checks that `dir` is a Cetera data directory.
 fn ours(dir: &Path) -> Result<(), String> {
     if dir.join("member/format").exists() {
         return Ok(());
     }
     let database = dir.join("member/snap/db");
     match std::fs::metadata(&database) {
-        Ok(_) => Err("a data directory of etcd: only etcd's own etcdutl changes it".to_owned()),
+        Ok(_) => Err("this is an etcd data directory; use etcd's own etcdutl".to_owned()),
         Err(error) => Err(failed("stat", &database, &error)),
     }
 }

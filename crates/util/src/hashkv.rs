@@ -1,4 +1,4 @@
-//! `hashkv`: what a server on this file would answer to HashKV.
+//! Implements `hashkv`, which computes the HashKV response for a database file.
 
 use cetera_bolt::snapshot::HashKv;
 use cetera_cli::exit::Exit;

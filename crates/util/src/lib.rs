@@ -1,8 +1,7 @@
-//! `etcdutl`: what is done to files while no server runs on them.
+//! Implements `etcdutl`, the offline tool for snapshots and data directories.
 //!
-//! Holds the commands, their flags and their output in the words of etcdutl 3.7. Reads snapshots and database files of any
-//! etcd 3 and believes nothing of them. Never writes to a file that it reads, and gives a directory that it makes its name
-//! only when all of it is there.
+//! Commands, flags and output match etcdutl 3.7. Files from any etcd 3 release are accepted and treated as untrusted.
+//! Input files are never modified, and an output directory gets its final name only when complete.
 
 #![forbid(unsafe_code)]
 
@@ -43,8 +42,8 @@ const ROOT: Command = Command {
     ..Command::EMPTY
 };
 
-/// The commands for a call that names `salvage`. etcdutl has no such command, so it is kept out of [`ROOT`], where it would
-/// change the help and make the abbreviation `snapshot s` ambiguous.
+/// The command tree when `salvage` is invoked. etcdutl has no such command, and adding it to [`ROOT`] would change the
+/// help and make the abbreviation `snapshot s` ambiguous.
 const ROOT_WITH_SALVAGE: Command = Command {
     children: &[
         Command { children: &[restore::COMMAND, salvage::COMMAND, snapshot::STATUS], ..snapshot::COMMAND },
@@ -56,19 +55,18 @@ const ROOT_WITH_SALVAGE: Command = Command {
 const HELP: Command =
     Command { usage: "help [command]", short: "Help about any command", run: Some(run_help), ..Command::EMPTY };
 
-/// Runs the command that `args` (without the program's name) ask for. Returns the exit code of the process.
+/// Runs the command that `args` (without the program name) select, and returns the exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
     let salvages = args.windows(2).any(|words| words[0] == "snapshot" && words[1] == "salvage");
     cetera_cli::main(if salvages { &ROOT_WITH_SALVAGE } else { &ROOT }, args)
 }
 
-/// The file that a command is to read.
 fn file_of(invocation: &Invocation) -> &Path {
     use std::os::unix::ffi::OsStrExt;
     Path::new(std::ffi::OsStr::from_bytes(&invocation.args[0]))
 }
 
-/// What Go says when `what` fails with a file.
+/// Formats a file error as Go does.
 fn failed(what: &str, path: &Path, error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();

@@ -1,27 +1,25 @@
-//! How facts about a file look in each output format.
+//! Prints a file's properties in each output format.
 
 use cetera_cli::exit::{BAD_FEATURE, Exit};
 use cetera_cli::table_text;
 use cetera_cli::{Invocation, print};
 
-/// One fact.
 pub(crate) struct Fact {
-    /// As a title, by itself and in `fields`, and in JSON.
+    /// The names in `table`, `fields` and `json` output.
     pub(crate) names: [&'static str; 3],
-    /// For people, and for programs.
+    /// The human-readable and machine-readable values.
     pub(crate) values: [String; 2],
-    /// In JSON it is a string.
+    /// Whether JSON quotes the value.
     pub(crate) is_text: bool,
 }
 
 impl Fact {
-    /// One that looks the same to everybody.
     pub(crate) fn new(names: [&'static str; 3], value: impl ToString) -> Fact {
         Fact { names, values: [value.to_string(), value.to_string()], is_text: false }
     }
 }
 
-/// Prints them as `-w` says.
+/// Prints `facts` in the format that `-w` selects.
 pub(crate) fn facts(invocation: &Invocation, facts: &[Fact]) -> Result<(), Exit> {
     let shown = || facts.iter().map(|fact| fact.values[0].clone()).collect::<Vec<_>>();
     let text = match invocation.flags.text("write-out") {

@@ -1,4 +1,5 @@
-//! `snapshot restore`: a data directory for a member of a new cluster, with the keys, leases, users and roles of a snapshot.
+//! Implements `snapshot restore`, which creates a data directory for a member of a new cluster from a snapshot's keys,
+//! leases, users and roles.
 
 mod target;
 
@@ -97,7 +98,7 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
     Ok(())
 }
 
-/// What the log tells of a member of the new cluster.
+/// Returns the log fields of an added member.
 fn added(member: &Member, cluster_id: u64) -> [(&'static str, String); 4] {
     let text = |text: &str| json_string(text.as_bytes());
     let urls: Vec<_> = member.peer_urls.iter().map(|url| text(url)).collect();
@@ -109,7 +110,7 @@ fn added(member: &Member, cluster_id: u64) -> [(&'static str, String); 4] {
     ]
 }
 
-/// Opens a snapshot that is what its sum says, unless nobody wants to know.
+/// Opens a snapshot, and verifies its checksum unless `any_sum` is set.
 fn open(path: &Path, any_sum: bool) -> Result<Database<File>, Exit> {
     let file = File::open(path).map_err(|error| Exit::error(failed("open", path, &error)))?;
     if !any_sum && !check_sum(&file).map_err(Exit::error)? {
@@ -121,16 +122,15 @@ fn open(path: &Path, any_sum: bool) -> Result<Database<File>, Exit> {
 fn start(founding: Founding) -> Start {
     let Founding { members, member_id, cluster_id } = founding;
     let mut start = Start { founders: members, member_id, cluster_id, ..Start::default() };
-    // Tells segments of this log from others that lay there.
+    // The salt distinguishes this WAL's segments from stale ones.
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     start.wal.salt = now.as_nanos() as u64 ^ u64::from(std::process::id()) << 48;
     start
 }
 
-/// Why there is no directory.
 struct Failed {
     text: String,
-    /// The snapshot is to blame.
+    /// The snapshot file caused the failure.
     is_of_file: bool,
 }
 

@@ -19,8 +19,8 @@ pub(super) const COMMAND: Command = Command {
     usage: "salvage <directory> <filename>",
     short: "Saves a quarantined state, or the data directory of a stopped member, as a snapshot",
     flags: &[
-        Flag::text("wal-dir", "", "Path to the WAL of the data directory, if member/wal does not lead to it"),
-        Flag::bool("committed-only", "Leave out WAL entries that the stopped member did not know to be committed"),
+        Flag::text("wal-dir", "", "Path to the WAL of the data directory, if member/wal does not point to it"),
+        Flag::bool("committed-only", "Omit WAL entries that the stopped member did not know to be committed"),
     ],
     run: Some(run),
     ..Command::EMPTY
@@ -51,7 +51,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Writes the snapshot under a temporary name, and renames it once it is durable.
 fn save(salvaged: &Salvaged, path: &Path) -> Result<(), String> {
     let mut tables = snapshot_tables(&salvaged.state);
-    // They describe the old cluster, and CORRUPT would block the restored one.
+    // The alarms belong to the old cluster, and CORRUPT would block the restored one.
     tables.alarms.clear();
     if salvaged.compacted.is_some() {
         (tables.meta.scheduled_compact, tables.meta.finished_compact) = (salvaged.compacted, salvaged.compacted);

@@ -1,4 +1,4 @@
-//! `snapshot status`, and where `snapshot restore` is found.
+//! Defines the `snapshot` command and implements `snapshot status`.
 
 use cetera_bolt::snapshot::Status;
 use cetera_cli::bytes_text;

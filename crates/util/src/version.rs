@@ -1,4 +1,4 @@
-//! `version` and `completion`.
+//! Implements `version` and `completion`.
 
 use cetera_cli::exit::Exit;
 use cetera_cli::{API_VERSION, VERSION, completion_script};

@@ -6,7 +6,7 @@ _etcdctl() {
     [[ $typed == *[[:space:]] ]] && words+=("")
     COMPREPLY=()
     while IFS= read -r line; do
-        # The last line says whether files may follow; without an answer bash offers them.
+        # The last line says whether to complete file names, which bash does if there are no candidates.
         [[ $line == :* ]] || COMPREPLY+=("${line%%$'\t'*}")
     done < <("${words[0]}" __complete "${words[@]:1}" 2>/dev/null)
 }

@@ -3,7 +3,7 @@ function __etcdctl_complete
     set -l words (commandline -opc)
     set -l last (commandline -ct)
     set -l before (string match -r -- '^-.*=' "$last")
-    # The last line says whether files may follow.
+    # The last line says whether to complete file names.
     set -l found ($words[1] __complete $words[2..-1] "$last" 2>/dev/null | string match -v -- ':*')
     if test (count $found) -eq 0
         __fish_complete_path "$last"

@@ -2,7 +2,7 @@
 Register-ArgumentCompleter -Native -CommandName etcdctl -ScriptBlock {
     param($word, $line, $cursor)
     $words = @($line.CommandElements | ForEach-Object { "$_" })
-    # An empty word would get lost on the way to a program.
+    # PowerShell drops empty arguments to native programs.
     if ($word -eq '') { $words += '""' }
     $program = $words[0]
     $rest = @($words | Select-Object -Skip 1)

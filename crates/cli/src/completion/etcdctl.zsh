@@ -4,7 +4,7 @@ _etcdctl() {
     local line
     local -a found
     while IFS= read -r line; do
-        # The last line says whether files may follow.
+        # The last line says whether to complete file names.
         [[ $line == :* ]] && continue
         found+=("${${line%%$'\t'*}//:/\\:}:${line#*$'\t'}")
     done < <("${words[1]}" __complete "${(@)words[2,CURRENT]}" 2>/dev/null)

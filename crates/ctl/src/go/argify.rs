@@ -1,8 +1,8 @@
-//! Splitting a typed line into arguments (etcdctl `Argify`).
+//! Splits an input line into arguments, as etcdctl's `Argify` does.
 
 use super::scan_quoted;
 
-/// Words, `'single'` and `"double"` quoted strings. A double-quoted string with a bad escape is an error.
+/// Splits at whitespace, honoring single and double quotes. Fails on an invalid escape in double quotes.
 pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut args = Vec::new();
     let mut rest = line;

@@ -1,19 +1,17 @@
-//! Whose turn it is among endpoints, by the rules of SRV records (RFC 2782).
+//! Selects an endpoint by SRV priority and weight (RFC 2782).
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use cetera_discovery::srv::Target;
 use cetera_rng::Rng;
 
-/// One endpoint.
 #[derive(Debug)]
 pub(super) struct Remote {
     pub(super) target: Target,
-    /// False from a connection that failed until one that did not.
+    /// False after a failed connection, until a probe succeeds.
     pub(super) is_active: AtomicBool,
 }
 
-/// All endpoints.
 #[derive(Debug)]
 pub(super) struct Remotes {
     pub(super) all: Vec<Remote>,
@@ -26,8 +24,8 @@ impl Remotes {
         Remotes { all: targets.into_iter().map(remote).collect(), next: AtomicUsize::new(0) }
     }
 
-    /// Of the active endpoints with the lowest priority: one by chance, by weight, if any has a weight; otherwise each in
-    /// turn. None if none is active.
+    /// Picks an active endpoint with the lowest priority value: by weighted random choice, or round-robin if all
+    /// weights are zero.
     pub(super) fn pick(&self, rng: &mut Rng) -> Option<&Remote> {
         let active = || self.all.iter().filter(|remote| remote.is_active.load(Ordering::Relaxed));
         let priority = active().map(|remote| remote.target.priority).min()?;

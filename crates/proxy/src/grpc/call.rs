@@ -1,4 +1,4 @@
-//! One call: where it goes, and its answer on the way back.
+//! Routes an RPC and relays its responses.
 
 use std::sync::Arc;
 
@@ -58,7 +58,7 @@ async fn one(proxy: &Proxy, client: &Client, method: &Method, mut requests: Requ
     namespace::leave(&proxy.namespace, method.id, answer)
 }
 
-/// Passes on one request and all its answers. None: the client has left.
+/// Forwards a server-streaming RPC. Returns `None` if the client disconnects.
 async fn many(
     proxy: &Proxy,
     client: &Client,
@@ -85,7 +85,7 @@ async fn many(
     }
 }
 
-/// What changes nothing may be asked again at another member. A write is sent again only if no member acted on it.
+/// Reads can be retried on another member. A write is resent only if no member acted on it.
 fn repeat(method: MethodId) -> RetryPolicy {
     match method {
         MethodId::Range

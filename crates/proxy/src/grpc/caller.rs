@@ -1,5 +1,6 @@
-//! For whom calls are made. Members decide by the caller's own token what it may do, so what is shared is shared among
-//! calls with one token, or without.
+//! Groups requests by auth token. Members authorize each request with the caller's own token.
+//!
+//! **Invariant:** watches and keep-alive streams are shared only among callers with the same token, or with none.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -10,16 +11,14 @@ use http::HeaderMap;
 use super::renew::Renewals;
 use super::watch::Shares;
 
-/// Callers are looked through for those that left when there are so many more than there were.
+/// Dead entries are pruned each time the table grows by this many.
 const NEW_MAX: usize = 64;
 
-/// What a caller's streams have in common.
 pub(super) struct Caller {
     pub(super) watches: Shares,
     pub(super) renewals: Renewals,
 }
 
-/// All callers that have a stream.
 pub(super) struct Callers {
     client: Client,
     known: Mutex<Known>,
@@ -28,7 +27,7 @@ pub(super) struct Callers {
 #[derive(Default)]
 struct Known {
     callers: HashMap<Key, Weak<Caller>>,
-    /// How many there may be before those that left are looked for.
+    /// The size at which to prune next.
     limit: usize,
 }
 
@@ -41,7 +40,7 @@ struct Key {
 impl Key {
     fn of(headers: &HeaderMap) -> Key {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        // etcd looks at both.
+        // etcd accepts both headers.
         let token = text("token").or_else(|| text("authorization")).map(str::to_string);
         Key { token, wants_leader: text("hasleader") == Some("true") }
     }
@@ -52,7 +51,7 @@ impl Callers {
         Callers { client, known: Mutex::default() }
     }
 
-    /// A client that speaks for whoever sent these headers.
+    /// Returns a client that uses the token in `headers`.
     pub(super) fn client(&self, headers: &HeaderMap) -> Client {
         self.client_for(&Key::of(headers))
     }
@@ -65,7 +64,7 @@ impl Callers {
         if key.wants_leader { client.require_leader() } else { client }
     }
 
-    /// The same for a stream.
+    /// Returns the state shared by streams with the token in `headers`.
     pub(super) fn of(&self, headers: &HeaderMap) -> Arc<Caller> {
         let key = Key::of(headers);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! The command and its flags.
+//! Defines the `grpc-proxy` command and its flags.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,7 +14,6 @@ use tokio::net::TcpListener;
 use super::{GrpcProxy, Options};
 use crate::discover::Discovery;
 
-/// How long one attempt to reach a member takes.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) const COMMAND: Command = Command {
@@ -38,13 +37,13 @@ const FLAGS: &[Flag] = &[
     Flag::bool("insecure-discovery", "accept insecure SRV records"),
     Flag::texts("endpoints", "127.0.0.1:2379", "comma separated etcd cluster endpoints"),
     Flag::duration("endpoints-auto-sync-interval", "0s", "etcd endpoints auto sync interval (disabled by default)"),
-    Flag::duration("dial-keepalive-time", "0s", "keepalive time for connections to members (10s at least)"),
+    Flag::duration("dial-keepalive-time", "0s", "keepalive time for connections to members (at least 10s)"),
     Flag::duration("dial-keepalive-timeout", "20s", "keepalive timeout for connections to members"),
     Flag::bool("permit-without-stream", NO_EFFECT),
     Flag::text(
         "advertise-client-url",
         "127.0.0.1:23790",
-        "address that clients are told of (must be reachable by them)",
+        "address to advertise to clients (must be reachable by them)",
     ),
     Flag::text(
         "resolver-prefix",
@@ -54,41 +53,33 @@ const FLAGS: &[Flag] = &[
     Flag::int("resolver-ttl", "0", "specify TTL, in seconds, when registering proxy endpoints"),
     Flag::text("namespace", "", "string to prefix to all keys for namespacing requests"),
     Flag::bool("enable-pprof", NO_EFFECT),
-    Flag::text("data-dir", "default.proxy", "directory for the certificate of --auto-tls"),
-    Flag::int("max-send-bytes", "1572864", "largest request sent to a member, in bytes"),
-    Flag::int("max-recv-bytes", "2147483647", "largest answer taken from a member, in bytes"),
+    Flag::text("data-dir", "default.proxy", "directory for the --auto-tls certificate"),
+    Flag::int("max-send-bytes", "1572864", "maximum size of a request to a member, in bytes"),
+    Flag::int("max-recv-bytes", "2147483647", "maximum size of a response from a member, in bytes"),
     Flag::duration("grpc-keepalive-min-time", "5s", NO_EFFECT),
-    Flag::duration(
-        "grpc-keepalive-interval",
-        "2h0m0s",
-        "how long a client may be silent before it is pinged (0 to disable)",
-    ),
-    Flag::duration(
-        "grpc-keepalive-timeout",
-        "20s",
-        "how long a ping may go unanswered before the connection is closed",
-    ),
+    Flag::duration("grpc-keepalive-interval", "2h0m0s", "idle time before the proxy pings a client (0 to disable)"),
+    Flag::duration("grpc-keepalive-timeout", "20s", "time to wait for a ping response before closing the connection"),
     Flag::text("cert", "", "identify secure connections with etcd servers using this TLS certificate file"),
     Flag::text("key", "", "identify secure connections with etcd servers using this TLS key file"),
     Flag::text("cacert", "", "verify certificates of TLS-enabled secure etcd servers using this CA bundle"),
     Flag::bool("insecure-skip-tls-verify", "skip authentication of etcd server TLS certificates (for tests only)"),
     Flag::text("cert-file", "", "identify secure connections to the proxy using this TLS certificate file"),
     Flag::text("key-file", "", "identify secure connections to the proxy using this TLS key file"),
-    Flag::text("trusted-ca-file", "", "verify certificates of clients using this CA bundle"),
-    Flag::texts("listen-cipher-suites", "", "comma separated TLS cipher suites between client and proxy"),
+    Flag::text("trusted-ca-file", "", "verify client certificates using this CA bundle"),
+    Flag::texts("listen-cipher-suites", "", "comma-separated TLS cipher suites for client connections"),
     Flag::bool("auto-tls", "proxy TLS using generated certificates"),
     Flag::text("client-crl-file", "", "proxy client certificate revocation list file"),
-    Flag::uint("self-signed-cert-validity", "1", "the validity period of the proxy certificates, unit is year"),
-    Flag::text("tls-min-version", "TLS1.2", "minimum TLS version between client and proxy: TLS1.2, TLS1.3"),
-    Flag::text("tls-max-version", "", "maximum TLS version between client and proxy: TLS1.2, TLS1.3"),
+    Flag::uint("self-signed-cert-validity", "1", "validity of the --auto-tls certificate, in years"),
+    Flag::text("tls-min-version", "TLS1.2", "minimum TLS version for client connections: TLS1.2, TLS1.3"),
+    Flag::text("tls-max-version", "", "maximum TLS version for client connections: TLS1.2, TLS1.3"),
     Flag::bool("experimental-serializable-ordering", NO_EFFECT),
     Flag::text("experimental-leasing-prefix", "", NO_EFFECT),
-    Flag::bool("experimental-enable-grpc-logging", "log each call"),
-    Flag::bool("debug", "log more"),
-    Flag::uint("max-concurrent-streams", "4294967295", "calls that one client may have open at a time"),
+    Flag::bool("experimental-enable-grpc-logging", "log every RPC"),
+    Flag::bool("debug", "enable debug logging"),
+    Flag::uint("max-concurrent-streams", "4294967295", "maximum concurrent streams per client connection"),
 ];
 
-const NO_EFFECT: &str = "taken as etcd has it, without effect";
+const NO_EFFECT: &str = "accepted for etcd compatibility; has no effect";
 
 fn start(invocation: &Invocation) -> Result<(), Exit> {
     let flags = invocation.flags.clone();
@@ -96,7 +87,7 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
         configure(Level::Debug, Format::Json, &["stderr".to_string()], None)?;
     }
     for flag in flags.all().filter(|flag| flag.usage == NO_EFFECT && flags.changed(flag.name)) {
-        say!(Warn, "flag without effect", "flag" = flag.name);
+        say!(Warn, "flag has no effect", "flag" = flag.name);
     }
     let options = options(&flags).map_err(Exit::error)?;
     let to_clients = tls_to_clients(&flags).map_err(Exit::error)?;
@@ -165,7 +156,6 @@ fn options(flags: &Values) -> Result<Options, String> {
     })
 }
 
-/// What callers of the proxy see; None without TLS.
 fn tls_to_clients(flags: &Values) -> Result<Option<Tls>, String> {
     let text = |name: &str| flags.text(name).to_string();
     let named = ["cert-file", "key-file", "trusted-ca-file"].iter().any(|name| !flags.text(name).is_empty());
@@ -195,7 +185,7 @@ fn tls_to_clients(flags: &Values) -> Result<Option<Tls>, String> {
     Ok(Some(tls))
 }
 
-/// For the metrics of members; None where they speak no TLS.
+/// Loads the TLS settings for fetching members' metrics.
 fn tls_to_members(flags: &Values) -> Result<Option<Tls>, String> {
     let text = |name: &str| flags.text(name).to_string();
     let settings = Settings { cert: text("cert"), key: text("key"), ca: text("cacert"), ..Settings::default() };
@@ -204,7 +194,7 @@ fn tls_to_members(flags: &Values) -> Result<Option<Tls>, String> {
     }
     let tls = cetera_net::tls::load(settings)?;
     match tls.common_name() {
-        // Members would take it for the user of all who call through the proxy.
+        // Members would authenticate every client of the proxy as this user.
         Some(name) if !name.is_empty() => Err(format!("cert has non empty Common Name ({name})")),
         _ => Ok(Some(tls)),
     }
@@ -238,7 +228,7 @@ fn client(flags: &Values, endpoints: Vec<String>) -> Result<Client, String> {
             tls = tls.identity_files(certificate, key);
         }
         if unverified {
-            say!(Warn, "--insecure-skip-tls-verify was given: certificates of members are not verified");
+            say!(Warn, "--insecure-skip-tls-verify is set: member certificates are not verified");
             tls = tls.danger_accept_any_certificate();
         }
         builder = builder.tls(tls);

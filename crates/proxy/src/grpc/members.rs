@@ -1,5 +1,4 @@
-//! Which members clients are told of: the proxies themselves, so that a client that follows the members stays behind
-//! them.
+//! Registers proxies and returns them from MemberList, so that clients that sync their endpoints stay behind a proxy.
 
 use std::time::Duration;
 
@@ -7,14 +6,14 @@ use cetera_etcd::raw::proto::etcdserverpb::{Member, MemberListResponse};
 use cetera_etcd::{Client, Instance};
 use tokio::time::sleep;
 
-/// Before another attempt to stand among the proxies.
+/// Backoff between registration attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Members {
     client: Client,
-    /// `--advertise-client-url`; empty: clients are told of the cluster's members.
+    /// `--advertise-client-url`; if empty, MemberList is forwarded.
     advertised: String,
-    /// `--resolver-prefix`; empty: there is this proxy alone.
+    /// `--resolver-prefix`; empty disables registration.
     prefix: String,
 }
 
@@ -27,7 +26,7 @@ impl Members {
         !self.advertised.is_empty()
     }
 
-    /// All proxies that have registered; this one if none has.
+    /// Lists the registered proxies, or this one if there are none.
     pub(super) async fn list(&self) -> MemberListResponse {
         let found = match self.prefix.as_str() {
             "" => Vec::new(),
@@ -41,7 +40,7 @@ impl Members {
         MemberListResponse { members, ..Default::default() }
     }
 
-    /// Stands among the proxies for as long as the process lives.
+    /// Keeps this proxy registered.
     pub(super) async fn register(&self, ttl: Duration) {
         loop {
             if let Err(error) = self.stand(ttl).await {
@@ -63,7 +62,7 @@ impl Members {
     }
 }
 
-/// The name is in JSON, in a text of JSON: so etcd's proxies write it.
+/// etcd's proxies store the name as JSON nested in a JSON string.
 fn name_of(proxy: &Instance) -> String {
     let metadata: Option<serde_json::Value> = proxy.metadata.as_str().and_then(|text| serde_json::from_str(text).ok());
     metadata.and_then(|metadata| Some(metadata.get("name")?.as_str()?.to_string())).unwrap_or_default()

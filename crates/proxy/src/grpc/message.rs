@@ -1,4 +1,4 @@
-//! gRPC messages in the bodies of requests and answers.
+//! Reads and writes gRPC messages in HTTP bodies.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -19,14 +19,14 @@ use prost::Message;
 use prost::encoding::{DecodeContext, WireType, skip_field};
 use tokio::sync::mpsc;
 
-/// The largest request taken, as by Go's servers unless they are told otherwise.
+/// The default limit of Go's gRPC servers.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Answers of one stream that wait until the connection takes them.
+/// The number of responses buffered per stream.
 const ANSWERS_MAX: usize = 16;
 
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// A message that is passed on as it came.
+/// A message that is forwarded without decoding.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Payload(pub(super) Bytes);
 
@@ -60,11 +60,9 @@ impl Payload {
     }
 }
 
-/// What a client sends on one call.
 pub(super) struct Requests {
     body: Incoming,
     assembler: Assembler,
-    /// Whole ones that came with others.
     waiting: VecDeque<Bytes>,
 }
 
@@ -74,7 +72,7 @@ impl Requests {
         Requests { body, assembler: Assembler::new(REQUEST_BYTES_MAX, encoding), waiting: VecDeque::new() }
     }
 
-    /// The next request; None when there will be no more. Dropping the future loses nothing.
+    /// Returns the next request, or `None` at the end of the stream. Cancel safe.
     pub(super) async fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
         loop {
             if let Some(message) = self.waiting.pop_front() {
@@ -96,16 +94,16 @@ impl Requests {
         }
     }
 
-    /// The one request of a call that has one.
+    /// Reads the request of an RPC without client streaming.
     pub(super) async fn only<M: Message + Default>(&mut self) -> Result<M, Status> {
-        self.next().await?.ok_or_else(|| Status::new(Code::Internal, "there is no request"))
+        self.next().await?.ok_or_else(|| Status::new(Code::Internal, "missing request message"))
     }
 }
 
 fn framed(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + len);
-    // Members refuse to make an answer that is longer than a message may be.
+    // The length fits the prefix, because members never send an oversized response.
     bytes.put_slice(&seam::prefix(len));
     message.encode_raw(&mut bytes);
     bytes.freeze()
@@ -117,7 +115,7 @@ fn head(body: Body) -> Response<Body> {
     response
 }
 
-/// The one answer of a call, or why there is none.
+/// Builds a unary response.
 pub(super) fn answer<M: Message>(answer: Result<M, Status>) -> Response<Body> {
     match answer {
         Ok(message) => {
@@ -132,7 +130,6 @@ pub(super) fn answer<M: Message>(answer: Result<M, Status>) -> Response<Body> {
     }
 }
 
-/// How a call ended.
 fn status(end: &Result<(), Status>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     let code = end.as_ref().err().map_or(Code::Ok, |status| status.code);
@@ -145,32 +142,31 @@ fn status(end: &Result<(), Status>) -> HeaderMap {
     headers
 }
 
-/// The answers of a call that has many.
+/// The sending half of a response stream.
 pub(super) struct Answers(mpsc::Sender<Frame<Bytes>>);
 
-/// The client does not listen any more.
+/// The client has disconnected.
 #[derive(Debug)]
 pub(super) struct Gone;
 
-/// An answer with many messages, and what brings them.
+/// Creates a streaming response and its sender.
 pub(super) fn answers() -> (Answers, Response<Body>) {
     let (sender, receiver) = mpsc::channel(ANSWERS_MAX);
     (Answers(sender), head(Stream(receiver).boxed_unsync()))
 }
 
 impl Answers {
-    /// Waits until there is room for it.
+    /// Waits for buffer space, which applies backpressure.
     pub(super) async fn send(&self, message: &impl Message) -> Result<(), Gone> {
         self.0.send(Frame::data(framed(message))).await.map_err(|_| Gone)
     }
 
-    /// Ends the call.
     pub(super) async fn end(self, end: Result<(), Status>) {
-        // Nobody is there to be told if it fails.
+        // Fails only if the client has disconnected.
         let _ = self.0.send(Frame::trailers(status(&end))).await;
     }
 
-    /// Waits until the client has left.
+    /// Waits until the client disconnects.
     pub(super) async fn gone(&self) {
         self.0.closed().await;
     }
@@ -186,10 +182,7 @@ impl hyper::body::Body for Stream {
     }
 }
 
-/// The time that a client gives its call, if it does.
-///
-/// # Errors
-/// It cannot be read.
+/// Parses the optional `grpc-timeout` header.
 pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     match cetera_net::grpc::timeout_ms(value.as_bytes()) {

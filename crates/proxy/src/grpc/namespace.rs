@@ -1,5 +1,5 @@
-//! `--namespace`: keys in requests get the prefix, keys in answers lose it. Calls that would show keys of others are not
-//! there.
+//! Implements `--namespace`: adds the prefix to keys in requests and strips it from responses. Browse RPCs are
+//! rejected, because they would expose other namespaces.
 
 use bytes::Bytes;
 use cetera_etcd::Code;
@@ -25,7 +25,7 @@ pub(super) fn leave_kv(namespace: &Namespace, kv: &mut KeyValue) {
     }
 }
 
-/// Decodes a message, changes it, and encodes it again.
+/// Decodes, modifies and re-encodes a message.
 fn tried<M: Message + Default>(
     payload: Payload,
     change: impl FnOnce(&mut M) -> Result<(), cetera_etcd::Error>,
@@ -36,7 +36,6 @@ fn tried<M: Message + Default>(
     Ok(Payload::of(&message))
 }
 
-/// The same where nothing can be wrong.
 fn changed<M: Message + Default>(payload: Payload, change: impl FnOnce(&mut M)) -> Result<Payload, Status> {
     tried(payload, |message| {
         change(message);
@@ -44,7 +43,7 @@ fn changed<M: Message + Default>(payload: Payload, change: impl FnOnce(&mut M)) 
     })
 }
 
-/// A request as a member is to have it.
+/// Adds the prefix to a request's keys.
 pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
     if namespace.is_root() {
         return Ok(payload);
@@ -74,13 +73,13 @@ pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -
         MethodId::Proclaim => changed(payload, |request: &mut ProclaimRequest| of_leader(&mut request.leader)),
         MethodId::Resign => changed(payload, |request: &mut ResignRequest| of_leader(&mut request.leader)),
         _ if method.method().service_id == ServiceId::Browse => {
-            Err(Status::new(Code::Unimplemented, format!("{} knows no namespaces", method.method().path)))
+            Err(Status::new(Code::Unimplemented, format!("{} is not supported with --namespace", method.method().path)))
         }
         _ => Ok(payload),
     }
 }
 
-/// An answer as the client is to have it.
+/// Strips the prefix from a response's keys.
 pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
     if namespace.is_root() {
         return Ok(payload);
@@ -99,7 +98,7 @@ pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -
         MethodId::DeleteRange => changed(payload, |answer| of_delete(namespace, answer)),
         MethodId::Txn => changed(payload, |answer| of_txn(namespace, answer)),
         MethodId::LeaseTimeToLive => changed(payload, |answer: &mut LeaseTimeToLiveResponse| {
-            // A lease may have keys of others.
+            // A lease may also hold keys of other namespaces.
             answer.keys = answer.keys.iter().filter_map(|key| namespace.strip_key(key)).collect();
         }),
         MethodId::Lock => changed(payload, |answer: &mut LockResponse| short(&mut answer.key)),

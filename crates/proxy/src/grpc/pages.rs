@@ -1,6 +1,6 @@
-//! What the proxy's port answers to browsers, probes and Prometheus.
+//! Serves the proxy's health and metrics endpoints.
 //!
-//! `/metrics` and `/health` are a member's, `/proxy/metrics` and `/proxy/health` are the proxy's own.
+//! `/metrics` relays a member's metrics, and `/proxy/metrics` has the proxy's own. Both health paths perform a read.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -17,10 +17,8 @@ use tokio::net::TcpStream;
 
 use super::message::Body;
 
-/// How long a member may take for its health, and for its metrics.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The largest page of metrics that is passed on.
 const METRICS_BYTES_MAX: usize = 64 << 20;
 
 enum Page {
@@ -42,23 +40,20 @@ pub fn http_paths() -> impl Iterator<Item = &'static str> {
     PAGES.iter().map(|(path, _)| *path)
 }
 
-/// What the proxy counts.
 pub(super) static COUNTS: Counts =
     Counts { joined: AtomicI64::new(0), saved_events: AtomicU64::new(0), calls: AtomicU64::new(0) };
 
 pub(super) struct Counts {
-    /// Watches of clients that share one of a member with another.
+    /// Client watches that have joined another's upstream watch.
     pub(super) joined: AtomicI64,
-    /// Events that a member sent once for several clients.
+    /// Upstream responses saved by coalescing.
     pub(super) saved_events: AtomicU64,
-    /// gRPC calls taken.
     pub(super) calls: AtomicU64,
 }
 
-/// Where `/metrics` comes from.
 pub(super) struct Pages {
     pub(super) client: Client,
-    /// For members with `https://`.
+    /// Used for `https://` endpoints.
     pub(super) tls: Option<Tls>,
 }
 
@@ -72,7 +67,6 @@ impl Pages {
         }
     }
 
-    /// Healthy is a proxy that a read comes back through.
     async fn health(&self) -> Response<Body> {
         let reason = match self.client.with_timeout(HEALTH_TIMEOUT).get("a").await {
             Ok(_) | Err(Error::PermissionDenied) => None,
@@ -86,13 +80,13 @@ impl Pages {
         page(status, "text/plain; charset=utf-8", text)
     }
 
-    /// The metrics of the first member that gives them.
+    /// Returns the metrics of the first member that responds.
     async fn of_member(&self) -> Response<Body> {
         for endpoint in self.client.endpoints() {
             match tokio::time::timeout(METRICS_TIMEOUT, self.fetch(&endpoint)).await {
                 Ok(Ok(metrics)) => return page(StatusCode::OK, "text/plain; version=0.0.4", metrics),
                 Ok(Err(error)) => say!(Warn, "failed to fetch metrics", "endpoint" = endpoint, "error" = error),
-                Err(_late) => say!(Warn, "failed to fetch metrics", "endpoint" = endpoint, "error" = "no answer"),
+                Err(_late) => say!(Warn, "failed to fetch metrics", "endpoint" = endpoint, "error" = "timed out"),
             }
         }
         page(StatusCode::INTERNAL_SERVER_ERROR, "text/plain; charset=utf-8", "Internal server error\n".to_string())
@@ -143,7 +137,7 @@ fn own_metrics() -> String {
     let unsigned = |count: &AtomicU64| i64::try_from(count.load(Ordering::Relaxed)).unwrap_or(i64::MAX);
     let joined = COUNTS.joined.load(Ordering::Relaxed);
     [
-        // Nothing is cached.
+        // The proxy has no cache.
         row("etcd_grpc_proxy_cache_hits_total", "gauge", "Total number of cache hits", 0),
         row("etcd_grpc_proxy_cache_keys_total", "gauge", "Total number of keys/ranges cached", 0),
         row("etcd_grpc_proxy_cache_misses_total", "gauge", "Total number of cache misses", 0),
@@ -159,7 +153,7 @@ fn own_metrics() -> String {
             "Total number of current watchers coalescing",
             joined,
         ),
-        row("cetera_proxy_calls_total", "counter", "gRPC calls taken from clients.", unsigned(&COUNTS.calls)),
+        row("cetera_proxy_calls_total", "counter", "RPCs received from clients.", unsigned(&COUNTS.calls)),
     ]
     .concat()
 }

@@ -1,5 +1,5 @@
-//! Renewals of leases: those of all clients of a caller leave on one stream, and each is answered as the server answers
-//! it. Nothing is renewed here that no client asks to be renewed, so a lease ends when its holder does.
+//! Multiplexes the lease keep-alives of a caller's clients onto one upstream stream. The proxy never renews a lease on
+//! its own, so a lease still expires when its holder dies.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,22 +15,21 @@ use tokio::time::sleep;
 use super::caller::Caller;
 use super::message::{Answers, Requests};
 
-/// Renewals of one client that wait for their answers. One more is not read before.
+/// The maximum number of keep-alives in flight per client.
 const ASKS_MAX: usize = 1_024;
-/// A stream on which nothing is answered for so long is left for one at another member.
+/// A stream that is unresponsive for this long is reopened on another member.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Before a broken stream is opened again.
+/// Backoff before reopening a stream.
 const PAUSE: Duration = Duration::from_millis(50);
 
 type Renewed = Result<LeaseKeepAliveResponse, Status>;
 
-/// One renewal that a client asks for.
 struct Ask {
     lease: i64,
     answer: mpsc::Sender<Renewed>,
 }
 
-/// The way to a caller's stream.
+/// A handle to a caller's upstream stream.
 pub(super) struct Renewals {
     client: Client,
     asks: Mutex<Option<mpsc::Sender<Ask>>>,
@@ -54,7 +53,7 @@ impl Renewals {
     }
 }
 
-/// Serves one client's stream of renewals.
+/// Serves one client's LeaseKeepAlive stream.
 pub(super) async fn serve(caller: Arc<Caller>, mut requests: Requests, answers: Answers) {
     let asks = caller.renewals.asks();
     let (answer, mut renewed) = mpsc::channel(ASKS_MAX);
@@ -91,10 +90,10 @@ pub(super) async fn serve(caller: Arc<Caller>, mut requests: Requests, answers: 
 
 type Stream = RawStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-/// Renewals that were sent and not answered, by lease. One answer is for all that asked before it came.
+/// Keep-alives in flight, by lease. One response completes all of a lease's waiters.
 type Waiting = HashMap<i64, Vec<mpsc::Sender<Renewed>>>;
 
-/// Owns the stream, until nobody is left who could ask.
+/// Owns the upstream stream until all senders are dropped.
 async fn relay(client: Client, mut asks: mpsc::Receiver<Ask>) {
     let mut waiting = Waiting::new();
     while let Some(ask) = asks.recv().await {
@@ -103,7 +102,7 @@ async fn relay(client: Client, mut asks: mpsc::Receiver<Ask>) {
             let Err(status) = renew(&client, &mut asks, &mut waiting).await else { return };
             if status.unreachable || !status.is_transient() {
                 for answer in waiting.drain().flat_map(|(_, answers)| answers) {
-                    // Each has room for as many as it asked for.
+                    // Each channel has capacity for all of its requests.
                     let _ = answer.try_send(Err(status.clone()));
                 }
             } else {
@@ -113,7 +112,7 @@ async fn relay(client: Client, mut asks: mpsc::Receiver<Ask>) {
     }
 }
 
-/// Ok: nobody is left who could ask.
+/// Returns `Ok` once all senders are dropped.
 async fn renew(client: &Client, asks: &mut mpsc::Receiver<Ask>, waiting: &mut Waiting) -> Result<(), Status> {
     let mut stream: Stream = client.stream_raw(MethodId::LeaseKeepAlive).await?;
     for &id in waiting.keys() {

@@ -1,8 +1,9 @@
-//! Watches: those of one caller on the same keys are one at the member.
+//! Coalesces a caller's watches on the same key range into one upstream watch.
 //!
-//! Each is first asked for on its own. So the member says whether the caller may read these keys, and at which revision
-//! the watch begins. Then, if another watch on the same keys has the events from there on, the client is served from
-//! that one, and its own is given up.
+//! Each watch is first created on its own, so that the member checks permissions and fixes the start revision. It then
+//! joins an older watch if it can, and drops its own.
+//!
+//! **Invariant:** a watch joins another only if all events from its next revision on are buffered there or yet to come.
 
 mod reader;
 mod share;
@@ -19,17 +20,17 @@ use tokio::sync::mpsc;
 pub(super) use reader::serve;
 use share::{Place, Share, WatchId};
 
-/// Keys, as the cluster knows them: the first, and where they end.
+/// A key range, including the namespace prefix.
 #[derive(Clone, Eq, Hash, PartialEq)]
 struct Range {
     key: Bytes,
     end: Bytes,
 }
 
-/// A caller's watches at members.
+/// A caller's upstream watches.
 pub(super) struct Shares {
     client: Client,
-    /// Those that others may join, the oldest first.
+    /// Joinable watches, oldest first.
     known: Mutex<HashMap<Range, Vec<Weak<Share>>>>,
 }
 
@@ -38,13 +39,13 @@ impl Shares {
         Shares { client, known: Mutex::default() }
     }
 
-    /// A watch from this revision on that is nobody else's yet.
+    /// Starts an unshared watch at `revision`.
     fn begin(&self, range: &Range, revision: i64, ready: &mpsc::UnboundedSender<WatchId>, id: WatchId) -> Place {
         let request = WatchCreateRequest {
             key: range.key.clone(),
             range_end: range.end.clone(),
             start_revision: revision,
-            // Who joins may want both.
+            // Readers that join later may need both.
             prev_kv: true,
             progress_notify: true,
             ..Default::default()
@@ -52,8 +53,7 @@ impl Shares {
         Share::begin(RawWatcher::new(&self.client, request), ready, id)
     }
 
-    /// Moves a reader, whose next event is at `revision` or later, to an older watch that has all it needs. Otherwise its
-    /// own may be joined from now on.
+    /// Moves a reader to an older watch that covers `revision`, or else makes its own watch joinable.
     fn settle(
         &self,
         range: &Range,
@@ -70,7 +70,7 @@ impl Shares {
                 return place;
             }
             if let Some(better) = share.join(revision, ready, id) {
-                // The old place is given up outside of the lock.
+                // Drop the old place outside the lock.
                 drop(known);
                 return better;
             }
@@ -79,7 +79,7 @@ impl Shares {
         place
     }
 
-    /// Forgets keys that nobody watches.
+    /// Removes the finished watches of `range`.
     fn tidy(&self, range: &Range) {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(shares) = known.get_mut(range) {

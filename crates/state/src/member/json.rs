@@ -1,5 +1,6 @@
-//! A member as JSON: the context of membership entries and the value etcd keeps per member (D-8).
-//! Written byte for byte as Go's `encoding/json` does; read as leniently as Go reads.
+//! Encodes members as JSON, for the context of membership entries and etcd's per-member records (D-8).
+//!
+//! Output matches Go's `encoding/json` byte for byte, and parsing is equally lenient.
 
 use std::fmt;
 
@@ -8,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::Member;
 
-/// The bytes are not a member.
+/// The JSON is not a valid member.
 #[derive(Debug)]
 pub struct JsonError(String);
 
@@ -20,7 +21,8 @@ impl fmt::Display for JsonError {
 
 impl std::error::Error for JsonError {}
 
-/// `{"id":..,"peerURLs":[..],"isLearner":true?,"name":..?,"clientURLs":[..]?}`: context of an addition or an update.
+/// Encodes the context of an addition or update:
+/// `{"id":..,"peerURLs":[..],"isLearner":true?,"name":..?,"clientURLs":[..]?}`.
 pub fn write_member(member: &Member) -> Vec<u8> {
     let mut out = String::new();
     open_member(member, &mut out);
@@ -28,7 +30,7 @@ pub fn write_member(member: &Member) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// Context of a promotion (etcd `ConfigChangeContext`): a member of whom only the id is set, and `isPromote`.
+/// Encodes the context of a promotion (etcd's `ConfigChangeContext`): the ID and `isPromote`.
 pub fn write_promotion(id: u64) -> Vec<u8> {
     let mut out = String::new();
     open_member(&Member { id, ..Default::default() }, &mut out);
@@ -36,8 +38,8 @@ pub fn write_promotion(id: u64) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// Context of an addition that says how many learners there may be with it (C-3): what one member was told must hold for
-/// all, whenever they apply the entry. etcd passes over the field, and goes by its own flag.
+/// Encodes the context of an addition. A learner's includes the learner limit (C-3), so that all members apply the
+/// entry identically. etcd ignores this field and uses its own flag.
 pub fn write_addition(member: &Member, max_learners: usize) -> Vec<u8> {
     let mut out = String::new();
     open_member(member, &mut out);
@@ -48,18 +50,18 @@ pub fn write_addition(member: &Member, max_learners: usize) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// What a membership entry says besides its kind.
+/// The context of a membership entry.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Context {
-    /// Whom it is about.
+    /// The affected member.
     pub member: Member,
-    /// Whether that is a learner that is to vote.
+    /// Whether the entry promotes a learner.
     pub is_promote: bool,
-    /// How many learners there may be; etcd's entries do not say.
+    /// The learner limit; absent from etcd's entries.
     pub max_learners: Option<usize>,
 }
 
-/// Reads any of the above.
+/// Parses the context of any membership entry.
 pub fn read_context(bytes: &[u8]) -> Result<Context, JsonError> {
     let fields = object(serde_json::from_slice(bytes).map_err(|e| JsonError(e.to_string()))?)?;
     Ok(Context {
@@ -89,7 +91,7 @@ fn member_of(fields: &Map<String, Value>) -> Result<Member, JsonError> {
     })
 }
 
-/// Reads a list of members, as a member answers `GET /members` (P-8).
+/// Parses a `GET /members` response (P-8).
 pub fn read_members(bytes: &[u8]) -> Result<Vec<Member>, JsonError> {
     let value: Value = serde_json::from_slice(bytes).map_err(|e| JsonError(e.to_string()))?;
     match value {
@@ -130,12 +132,11 @@ fn write_strings(list: &[String], out: &mut String) {
     out.push(']');
 }
 
-/// Go escapes what HTML would read as markup, and the two line separators of JavaScript, besides what JSON asks for.
 fn write_string(text: &str, out: &mut String) {
     write_json_string(text, JsonStyle::Html, |piece| out.push_str(piece));
 }
 
-/// A field that is there and not null; Go ignores the case of names when no exact one is there.
+/// Finds a non-null field. Like Go, falls back to a case-insensitive match.
 fn field<'a>(fields: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
     let found = fields
         .get(name)
@@ -151,7 +152,7 @@ fn boolean(fields: &Map<String, Value>, name: &str) -> Result<bool, JsonError> {
 }
 
 fn number(fields: &Map<String, Value>, name: &str) -> Result<Option<u64>, JsonError> {
-    let of = |value: &Value| value.as_u64().ok_or_else(|| JsonError(format!("{name} is not an unsigned number")));
+    let of = |value: &Value| value.as_u64().ok_or_else(|| JsonError(format!("{name} is not an unsigned integer")));
     field(fields, name).map(of).transpose()
 }
 
@@ -176,7 +177,7 @@ mod tests {
         Member { id, peer_urls: vec![peer.into()], ..Default::default() }
     }
 
-    /// D-8. The first two are from the log of an etcd 3.5.30.
+    /// D-8. The first two cases come from an etcd 3.5.30 log.
     #[test]
     fn written_as_go_writes() {
         let founder = Member { name: "n1".into(), ..member(3517084396909456240, "http://127.0.0.1:42380") };
@@ -226,7 +227,7 @@ mod tests {
         assert_eq!(read_context(&write_promotion(7)).unwrap(), Context { is_promote: true, ..promoted });
     }
 
-    /// What `encoding/json` accepts: any order, unknown fields, other case, nulls.
+    /// `encoding/json` accepts any order, unknown fields, any case, and nulls.
     #[test]
     fn read_as_leniently_as_go() {
         let loose = br#" {"NAME":"x","later":{"a":1},"clientURLs":null,"ID":9,"peerurls":["p"],"isPromote":false}"#;

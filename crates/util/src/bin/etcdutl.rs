@@ -1,4 +1,4 @@
-//! `etcdutl` without the server, for the tests of this crate. What people install is `cetera`.
+//! Runs `etcdutl` standalone, for this crate's tests. Users install `cetera` instead.
 
 fn main() {
     std::process::exit(cetera_util::main(std::env::args_os().skip(1).collect()));

@@ -1,7 +1,6 @@
-//! Where a restored member is to live. It grows beside that place, in `<data-dir>.cetera-restore`, and one rename gives it
-//! its name.
+//! Builds a restored data directory in `<data-dir>.cetera-restore`, then renames it into place.
 //!
-//! With `--wal-dir` the write-ahead log lies there, and the data directory has a link to it.
+//! With `--wal-dir`, the WAL is built the same way, and the data directory links to it.
 
 use std::fs;
 use std::io;
@@ -16,13 +15,12 @@ use cetera_storage::vfs::{Vfs, real::RealVfs};
 
 use crate::failed;
 
-/// See the module.
 pub(super) struct Target {
     data: Place,
     wal: Option<Place>,
 }
 
-/// A directory, and the one that it is until it is whole.
+/// A directory's final and temporary paths.
 struct Place {
     path: PathBuf,
     part: PathBuf,
@@ -30,14 +28,14 @@ struct Place {
 
 impl Place {
     fn new(path: PathBuf) -> Result<Place, String> {
-        // Links in a data directory must hold wherever the server is started.
+        // Links must be absolute, because the server may run from any directory.
         let whole = std::path::absolute(&path).map_err(|error| failed("open", &path, &error))?;
         let mut part = whole.components().as_path().as_os_str().to_owned();
         part.push(".cetera-restore");
         Ok(Place { path, part: part.into() })
     }
 
-    /// Removes what a restore left that was killed.
+    /// Removes the leftovers of an interrupted restore.
     fn clear(&self) -> Result<(), Exit> {
         match fs::remove_dir_all(&self.part) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.failed("remove", &error)),
@@ -57,7 +55,7 @@ impl Place {
 }
 
 impl Target {
-    /// Refuses places where something is.
+    /// Rejects a non-empty data directory or an existing WAL directory.
     pub(super) fn new(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Result<Target, String> {
         let is_free = match fs::read_dir(&data_dir) {
             Ok(mut names) => names.next().is_none(),
@@ -66,7 +64,7 @@ impl Target {
         if !is_free {
             return Err(format!("data-dir {:?} not empty or could not be read", data_dir.display().to_string()));
         }
-        // The usual place is no place of its own.
+        // The default location needs no link.
         let wal_dir = wal_dir.filter(|wal_dir| *wal_dir != data_dir.join(WAL));
         if let Some(wal_dir) = wal_dir.as_ref().filter(|wal_dir| wal_dir.exists()) {
             return Err(format!("wal-dir {:?} exists", wal_dir.display().to_string()));
@@ -82,13 +80,13 @@ impl Target {
         self.wal.as_ref().map_or_else(|| self.data.path.join(WAL), |wal| wal.path.clone())
     }
 
-    /// Has `make` make the directory. What it leaves when it fails goes.
+    /// Builds the directory with `make`, and cleans up on failure.
     pub(super) fn fill(&self, make: impl FnOnce(&Arc<dyn Vfs>, &Path) -> Result<(), Exit>) -> Result<(), Exit> {
         let places = || [Some(&self.data), self.wal.as_ref()].into_iter().flatten();
         places().try_for_each(Place::clear)?;
         let made = self.make(make);
         if made.is_err() {
-            // Why it failed is what counts.
+            // Report the original error, not a cleanup failure.
             places().for_each(|place| drop(fs::remove_dir_all(&place.part)));
         }
         made

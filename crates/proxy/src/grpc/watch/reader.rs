@@ -1,4 +1,4 @@
-//! One client's stream of watches.
+//! Serves one client's Watch stream from shared upstream watches.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::grpc::caller::Caller;
 use crate::grpc::message::{Answers, Requests};
 use crate::grpc::namespace::leave_kv;
 
-/// The id of answers that are for all watches of a stream, or for one that was not created (`clientv3.InvalidWatchID`).
+/// The ID in stream-wide responses and failed creations (`clientv3.InvalidWatchID`).
 const NO_ID: WatchId = -1;
 
-/// Serves the watches of one client's stream, until it leaves or a member ends them all.
+/// Serves the stream until the client disconnects or an upstream watch fails.
 pub(in crate::grpc) async fn serve(
     caller: Arc<Caller>,
     namespace: Namespace,
@@ -43,7 +43,7 @@ pub(in crate::grpc) async fn serve(
         let done = tokio::select! {
             request = requests.next::<WatchRequest>(), if !is_finished => match request {
                 Ok(Some(request)) => stream.take(request).await,
-                // Events go on.
+                // Events continue after a half-close.
                 Ok(None) => { is_finished = true; Ok(()) }
                 Err(status) => Err(Ended::Failed(status)),
             },
@@ -62,7 +62,6 @@ pub(in crate::grpc) async fn serve(
     }
 }
 
-/// Why a stream is over.
 enum Ended {
     Gone,
     Failed(Status),
@@ -72,27 +71,27 @@ struct Stream<'a> {
     shares: &'a Shares,
     namespace: Namespace,
     answers: &'a Answers,
-    /// Told of watches that have something.
+    /// Receives the IDs of watches that have news.
     ready: mpsc::UnboundedSender<WatchId>,
     watches: BTreeMap<WatchId, Watch>,
-    /// Asked for, and not told of yet. Clients take what is created for what they asked for first.
+    /// Pending creations. Clients match `created` responses to requests by order.
     creating: VecDeque<WatchId>,
     next_id: WatchId,
-    /// The client has asked how far all watches are.
+    /// A progress request is pending.
     wants_progress: bool,
 }
 
 struct Watch {
     range: Range,
     place: Place,
-    /// The client knows that it is created.
+    /// The `created` response was sent.
     is_created: bool,
-    /// The revision of the next event; 0 until a member said which.
+    /// The revision of the next event; 0 until the watch is created.
     next: i64,
     filters: Vec<i32>,
     prev_kv: bool,
     progress_notify: bool,
-    /// The client wants to know how far all watches are, and this one has not said so yet.
+    /// The pending progress request is waiting for this watch.
     owes_progress: bool,
     header: ResponseHeader,
 }
@@ -126,7 +125,7 @@ impl Stream<'_> {
 
     async fn create(&mut self, mut create: WatchCreateRequest) -> Result<(), Ended> {
         if create.key.is_empty() {
-            // As members take it.
+            // Members do the same.
             create.key = vec![0].into();
         }
         let entered = self.namespace.prefix_range(&mut create.key, &mut create.range_end);
@@ -191,13 +190,12 @@ impl Stream<'_> {
         self.shares.tidy(&range);
     }
 
-    /// Something happened to a watch.
     async fn advance(&mut self, id: WatchId) -> Result<(), Ended> {
         self.finish_creations().await?;
         self.pass_on(id).await
     }
 
-    /// Tells of watches that are created. The oldest that was asked for may have held up others that are ready.
+    /// Reports completed creations in request order.
     async fn finish_creations(&mut self) -> Result<(), Ended> {
         while let Some(&oldest) = self.creating.front() {
             if !self.finish_creation(oldest).await? {
@@ -209,7 +207,7 @@ impl Stream<'_> {
         Ok(())
     }
 
-    /// Tells the client that a watch is created, or why it is not. False: no member has said so yet.
+    /// Sends the result of a creation. Returns false if it is still pending.
     async fn finish_creation(&mut self, id: WatchId) -> Result<bool, Ended> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(true) };
         if let Some(header) = watch.place.share.header() {
@@ -238,14 +236,14 @@ impl Stream<'_> {
         }
     }
 
-    /// Moves a watch that has caught up to one that others read, too.
+    /// Moves a caught-up watch to a shared one, if possible.
     fn settle(&mut self, id: WatchId) {
         let Some(watch) = self.watches.remove(&id) else { return };
         let place = self.shares.settle(&watch.range, watch.place, watch.next, &self.ready, id);
         self.watches.insert(id, Watch { place, ..watch });
     }
 
-    /// Sends what a watch has for the client.
+    /// Sends a watch's buffered responses.
     async fn pass_on(&mut self, id: WatchId) -> Result<(), Ended> {
         loop {
             let Some(watch) = self.watches.get_mut(&id).filter(|watch| watch.is_created) else { return Ok(()) };
@@ -275,7 +273,7 @@ impl Stream<'_> {
         }
     }
 
-    /// Answers a request for progress when all watches have said how far they are.
+    /// Responds to a progress request once every watch has reported.
     async fn tell_progress(&mut self) -> Result<(), Ended> {
         if !self.wants_progress || self.watches.values().any(|watch| watch.owes_progress) {
             return Ok(());
@@ -288,7 +286,7 @@ impl Stream<'_> {
 }
 
 impl Watch {
-    /// What of an answer is for this client.
+    /// Filters an upstream response for this client.
     fn read(&mut self, id: WatchId, answer: &WatchResponse, namespace: &Namespace) -> Option<WatchResponse> {
         let header = answer.header.unwrap_or_default();
         let next = last_revision(answer).unwrap_or(header.revision) + 1;

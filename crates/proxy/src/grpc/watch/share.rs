@@ -1,8 +1,8 @@
-//! One watch at a member for any number of readers.
+//! Fans one upstream watch out to any number of readers.
 //!
-//! It keeps what it was told last, so that a reader may join whose next event is among that, or yet to come. Readers
-//! are told that there is something, and take it when their client has room: a slow one costs no memory. One that falls
-//! behind what is kept goes on with a watch of its own, and comes back when that has caught up.
+//! Recent responses are buffered, and each reader is a cursor into the buffer. Readers are notified of new responses
+//! and pull them at their client's pace, so a slow client costs no extra memory. A reader that falls behind the buffer
+//! continues on its own watch and rejoins after catching up.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::poll_fn;
@@ -17,77 +17,73 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::grpc::pages::COUNTS;
 
-/// Bytes and answers kept for readers that are not there yet.
+/// Buffer limits.
 const KEPT_BYTES: usize = 1 << 20;
 const KEPT_ANSWERS: usize = 1_024;
 
-/// A reader, as its stream knows it.
 pub(super) type WatchId = i64;
 
-/// A watch at a member.
+/// An upstream watch.
 pub(super) struct Share {
     state: Mutex<State>,
-    /// The only reader has taken something.
+    /// Signaled when the sole reader advances or any reader leaves.
     taken: Notify,
     progress: Progress,
 }
 
 struct State {
-    /// None until a member has registered it.
+    /// `None` until a member has created the watch.
     header: Option<ResponseHeader>,
-    /// The first revision that it tells of.
+    /// The start revision.
     began: i64,
-    /// It tells of what happens now, and not of what happened before it was registered.
+    /// The watch has finished replaying history.
     is_live: bool,
-    /// All events from this revision on are kept, or yet to come.
+    /// All events from this revision on are buffered or yet to come.
     from: i64,
     kept: VecDeque<(Arc<WatchResponse>, usize)>,
     kept_bytes: usize,
-    /// The number of the first answer that is kept.
+    /// The sequence number of the oldest buffered response.
     first: u64,
     end: Option<End>,
     readers: HashMap<u64, Reader>,
     next_reader: u64,
 }
 
-/// How a watch ended.
 #[derive(Clone, Debug)]
 pub(super) enum End {
-    /// A member said so.
+    /// The member canceled the watch.
     Canceled(Arc<WatchResponse>),
-    /// No member can be asked.
     Failed(Status),
 }
 
 struct Reader {
-    /// The number of the next answer it takes.
+    /// The sequence number of the next response to read.
     next: u64,
-    /// It was told, and has not looked since.
+    /// A notification is outstanding.
     is_told: bool,
     ready: mpsc::UnboundedSender<WatchId>,
     id: WatchId,
 }
 
-/// A reader's place in a share. Dropped, it is free.
+/// A reader's cursor. Dropping it unregisters the reader.
 pub(super) struct Place {
     pub(super) share: Arc<Share>,
     reader: u64,
-    /// Another was there first.
+    /// The reader joined an existing watch.
     has_joined: bool,
 }
 
-/// What a reader finds.
 pub(super) enum Found {
     Answer(Arc<WatchResponse>),
-    /// Nothing more for now; the reader will be told.
+    /// The reader is caught up and will be notified.
     Nothing,
-    /// What comes next is not kept any more.
+    /// The next response was evicted.
     Lost,
     End(End),
 }
 
 impl Share {
-    /// Begins a watch with its first reader, who is told when a member has registered it.
+    /// Starts a watch and notifies its first reader once it is created.
     pub(super) fn begin(watcher: RawWatcher, ready: &mpsc::UnboundedSender<WatchId>, id: WatchId) -> Place {
         let state = State {
             header: None,
@@ -104,13 +100,12 @@ impl Share {
         let share = Share { state: Mutex::new(state), taken: Notify::new(), progress: watcher.progress() };
         let share = Arc::new(share);
         let place = share.place(0, ready, id);
-        // Ends with the last reader.
+        // The task ends with the last reader.
         tokio::spawn(follow(Arc::clone(&share), watcher));
         place
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while it holds this lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -122,8 +117,7 @@ impl Share {
         Place { share: Arc::clone(self), reader, has_joined: false }
     }
 
-    /// A place for a reader who wants all events from `revision` on. None if some of them are not kept, or would come
-    /// late behind much that is older.
+    /// Adds a reader at `revision`. Returns `None` if events were evicted or the watch is still replaying history.
     pub(super) fn join(
         self: &Arc<Share>,
         revision: i64,
@@ -141,7 +135,7 @@ impl Share {
         let mut place = self.place(next, ready, id);
         place.has_joined = true;
         COUNTS.joined.fetch_add(1, Ordering::Relaxed);
-        // Something may have been dropped since, and something may wait already.
+        // Responses may have been evicted or added while the lock was released.
         let mut state = self.lock();
         if next < state.first {
             drop(state);
@@ -152,22 +146,19 @@ impl Share {
         Some(place)
     }
 
-    /// Who registered the watch; None until somebody has.
+    /// Returns the header of the `created` response, once it has arrived.
     pub(super) fn header(&self) -> Option<ResponseHeader> {
         self.lock().header
     }
 
-    /// The first revision that it tells of, once it is registered.
     pub(super) fn began(&self) -> i64 {
         self.lock().began
     }
 
-    /// Asks the member how far the watch is.
     pub(super) fn ask_progress(&self) {
         self.progress.request();
     }
 
-    /// Whether nobody reads it any more, or can.
     pub(super) fn is_over(&self) -> bool {
         let state = self.lock();
         state.end.is_some() || state.readers.is_empty()
@@ -180,7 +171,7 @@ impl State {
             && !reader.is_told
         {
             reader.is_told = true;
-            // A stream that is gone frees its places.
+            // A closed stream drops its places.
             let _ = reader.ready.send(reader.id);
         }
     }
@@ -194,7 +185,7 @@ impl State {
         self.kept_bytes > KEPT_BYTES || self.kept.len() > KEPT_ANSWERS
     }
 
-    /// Whether one reader alone has still to take what would be dropped next: there is nobody to hurry for.
+    /// Returns whether to apply backpressure instead of evicting a response that the sole reader still needs.
     fn waits_for_reader(&self) -> bool {
         self.is_full() && self.readers.len() == 1 && self.readers.values().all(|reader| reader.next <= self.first)
     }
@@ -202,7 +193,7 @@ impl State {
     fn push(&mut self, answer: WatchResponse) {
         let others = self.readers.len().saturating_sub(1);
         COUNTS.saved_events.fetch_add(others as u64, Ordering::Relaxed);
-        // Members say how far a watch is when it has caught up.
+        // A progress notification also means that the watch has caught up.
         let registered = self.header.map_or(0, |header| header.revision);
         self.is_live |= last_revision(&answer).is_none_or(|last| last >= registered);
         let bytes = answer.encoded_len();
@@ -218,13 +209,11 @@ impl State {
     }
 }
 
-/// Of the events in an answer.
 pub(super) fn last_revision(answer: &WatchResponse) -> Option<i64> {
     answer.events.last()?.kv.as_ref().map(|kv| kv.mod_revision)
 }
 
 impl Place {
-    /// The next answer. What comes later is told again.
     pub(super) fn take(&self) -> Found {
         let mut state = self.share.lock();
         if state.waits_for_reader() {
@@ -256,7 +245,7 @@ impl Drop for Place {
     }
 }
 
-/// Takes in what a member says.
+/// Buffers upstream responses until the watch ends or has no readers.
 async fn follow(share: Arc<Share>, mut watcher: RawWatcher) {
     watcher.created().await;
     if let Some(header) = watcher.header() {
@@ -271,7 +260,7 @@ async fn follow(share: Arc<Share>, mut watcher: RawWatcher) {
         state.tell_all();
     }
     loop {
-        // Registered first: a reader may leave, or take something, before it is waited for.
+        // Register before checking the state, so that no notification is missed.
         let taken = share.taken.notified();
         let (is_left, waits) = {
             let state = share.lock();
