@@ -1,7 +1,8 @@
 //! Checks that the tutorial's listings match its programs, and that the programs print the documented output.
 //!
 //! A listing's code fence names its file (`rust crates/etcd/examples/op.rs`), and an output block names its program
-//! (`console op`). Each row in the table of line counts starts with the program's name.
+//! (`console op`). Each row in the table of line counts starts with the program's name. The README has one
+//! listing, which is checked in the same way.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -14,6 +15,8 @@ use crate::shell::{self, Result, WORKSPACE, say};
 
 const PAGES: [&str; 2] = ["docs/getting-started/tutorial.md", "docs/getting-started/tutorial.zh-CN.md"];
 const PROGRAMS: [&str; 4] = ["lease", "watch", "op", "lock"];
+const README: &str = "README.md";
+const README_PROGRAM: &str = "crates/etcd/examples/readme.rs";
 
 /// The timeout for server startup.
 const START_LIMIT: Duration = Duration::from_secs(20);
@@ -31,9 +34,13 @@ pub(crate) fn command(args: &[String]) -> Result {
 
 /// Compares the pages with the programs' source files, or updates the pages.
 pub(crate) fn pages(write: bool) -> Result {
-    for page in PAGES {
+    for page in PAGES.into_iter().chain([README]) {
         let text = read(page)?;
-        let right = with_files(&text, read).map_err(|error| format!("{page}: {error}"))?;
+        let right = match page {
+            README => with_listings(&text, vec![README_PROGRAM.to_owned()], read),
+            _ => with_files(&text, read),
+        };
+        let right = right.map_err(|error| format!("{page}: {error}"))?;
         if write {
             fs::write(shell::root().join(page), right).map_err(|error| format!("{page}: {error}"))?;
         } else if text != right {
@@ -94,6 +101,11 @@ fn with_files(page: &str, read: impl Fn(&str) -> Result<String>) -> Result<Strin
         missing.extend(files);
         missing.push(format!("| `{program}` | {rust} | {go} |"));
     }
+    with_listings(page, missing, read)
+}
+
+/// Returns the page with current listings. Fails unless it contains every file and table row in `missing`.
+fn with_listings(page: &str, mut missing: Vec<String>, read: impl Fn(&str) -> Result<String>) -> Result<String> {
     let mut right = String::new();
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
