@@ -1,6 +1,6 @@
-//! Who belongs to a cluster, where no flag tells it: [`srv`] asks DNS, [`token`] a registry that the first members share.
+//! Discovers the members of a cluster, through DNS ([`srv`]) or a registry in another etcd cluster ([`token`]).
 //!
-//! Both only ask. What is done with an answer, and what of it is told in a log, is up to who asks.
+//! This crate does not log; the caller decides what to report.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A small name server for tests: it knows some SRV records, and nothing else.
+//! Provides a minimal DNS server for tests that serves only SRV records.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use hickory_resolver::proto::rr::{Name, RData, Record as Answer};
 /// One SRV record.
 #[derive(Copy, Clone, Debug)]
 pub struct Record {
-    /// `_service._tcp.domain.`
+    /// The record name, such as `_service._tcp.domain.`.
     pub name: &'static str,
-    /// The lowest is asked first.
+    /// Lower values are tried first.
     pub priority: u16,
-    /// A name with a dot at its end.
+    /// The target host, with a trailing dot.
     pub host: &'static str,
-    /// Where it listens.
+    /// The target port.
     pub port: u16,
 }
 
-/// Answers on a thread of its own until it is dropped.
+/// A DNS server that runs on its own thread until dropped.
 pub struct NameServer {
     address: SocketAddr,
     ends: Arc<AtomicBool>,
@@ -30,7 +30,7 @@ pub struct NameServer {
 }
 
 impl NameServer {
-    /// On a free port of 127.0.0.1.
+    /// Starts the server on a free port of 127.0.0.1.
     pub fn start(records: Vec<Record>) -> NameServer {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
         let address = socket.local_addr().expect("bound");
@@ -44,14 +44,14 @@ impl NameServer {
                 }
                 let Ok(question) = Message::from_vec(&bytes[..len]) else { continue };
                 let answer = answer(question, &records).to_vec().expect("an answer");
-                // Who asked may be gone.
+                // The client may be gone.
                 let _ = socket.send_to(&answer, from);
             }
         });
         NameServer { address, ends, thread: Some(thread) }
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -60,7 +60,7 @@ impl NameServer {
 impl Drop for NameServer {
     fn drop(&mut self) {
         self.ends.store(true, Ordering::Release);
-        // Any datagram wakes it.
+        // Any datagram wakes the thread.
         let woken = UdpSocket::bind("127.0.0.1:0").and_then(|socket| socket.send_to(&[0], self.address));
         if let (Ok(_), Some(thread)) = (woken, self.thread.take()) {
             let _ = thread.join();

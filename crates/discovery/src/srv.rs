@@ -1,8 +1,7 @@
-//! Members by their SRV records in DNS.
+//! Finds members through DNS SRV records.
 //!
-//! The names asked for are etcd's: `_etcd-client-ssl._tcp.DOMAIN` for members that speak TLS with clients,
-//! `_etcd-client._tcp.DOMAIN` for the others, and `etcd-server` in the same place for the ports of members. Each has
-//! `-SUFFIX` behind the service if there is one.
+//! The record names are etcd's: `_etcd-client-ssl._tcp.DOMAIN` for TLS client ports, `_etcd-client._tcp.DOMAIN` for
+//! plaintext ones, and likewise `etcd-server` for peer ports. An optional `-SUFFIX` follows the service name.
 
 use std::net::SocketAddr;
 
@@ -11,27 +10,27 @@ use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfi
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::RData;
 
-/// Leads to another name server than the system's.
+/// The environment variable that overrides the system's name server in tests.
 #[cfg(feature = "fault-hooks")]
 pub const VARIABLE: &str = "CETERA_TEST_NAME_SERVER";
 
-/// Where a member is, and in which order it is to be asked.
+/// A member's address, from an SRV record.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Target {
-    /// A name or an address.
+    /// The host name or IP address.
     pub host: String,
-    /// Where it listens.
+    /// The port.
     pub port: u16,
-    /// The lowest is asked first.
+    /// Lower values are tried first.
     pub priority: u16,
-    /// Its share of the clients among those of the same priority; 0 is for turns.
+    /// The relative share of clients among targets of equal priority; 0 means round-robin.
     pub weight: u16,
-    /// Whether it speaks TLS.
+    /// Whether the target uses TLS.
     pub is_secure: bool,
 }
 
 impl Target {
-    /// `host:port`.
+    /// Returns `host:port`.
     pub fn address(&self) -> String {
         match self.host.contains(':') {
             true => format!("[{}]:{}", self.host, self.port),
@@ -39,29 +38,29 @@ impl Target {
         }
     }
 
-    /// `https://host:port`, or the same with `http`.
+    /// Returns `https://host:port` or `http://host:port`.
     pub fn url(&self) -> String {
         format!("{}://{}", if self.is_secure { "https" } else { "http" }, self.address())
     }
 }
 
-/// Whose ports are looked for.
+/// The kind of port to look up.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Service {
-    /// Those for clients.
+    /// Client ports.
     Clients,
-    /// Those for other members.
+    /// Peer ports.
     Members,
 }
 
-/// Who is asked. Lives in a tokio runtime.
+/// A DNS resolver. Requires a Tokio runtime.
 pub struct Names(TokioResolver);
 
 impl Names {
-    /// The name servers of this machine.
+    /// Creates a resolver that uses the system's name servers.
     ///
     /// # Errors
-    /// The system's configuration cannot be read.
+    /// Fails if the system's DNS configuration cannot be read.
     pub fn of_system() -> Result<Names, String> {
         #[cfg(feature = "fault-hooks")]
         if let Some(server) = std::env::var(VARIABLE).ok().and_then(|text| text.parse().ok()) {
@@ -71,10 +70,10 @@ impl Names {
         resolver.map(Names).map_err(|error| format!("cannot read the system's DNS configuration: {error}"))
     }
 
-    /// One name server.
+    /// Creates a resolver that uses only `server`.
     ///
     /// # Errors
-    /// The process has no more to give.
+    /// Fails if the resolver cannot be built.
     pub fn at(server: SocketAddr) -> Result<Names, String> {
         let connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
             connection.port = server.port();
@@ -87,10 +86,10 @@ impl Names {
         resolver.map(Names).map_err(|error| error.to_string())
     }
 
-    /// The members of a domain: those that speak TLS first, then by priority.
+    /// Returns a domain's members: TLS targets first, then by priority.
     ///
     /// # Errors
-    /// There is neither kind, or nobody to ask.
+    /// Fails if both the TLS and the plaintext lookup fail.
     pub async fn find(&self, service: Service, domain: &str, suffix: &str) -> Result<Vec<Target>, String> {
         let lookup = |is_secure| self.lookup(record_name(service, domain, suffix, is_secure), is_secure);
         let (secure, plain) = tokio::join!(lookup(true), lookup(false));
@@ -120,7 +119,7 @@ impl Names {
     }
 }
 
-/// As the domain is given: without a dot at its end it may be one of those that the system searches.
+/// Builds the record name. Without a trailing dot in `domain`, the system's search domains apply.
 fn record_name(service: Service, domain: &str, suffix: &str, is_secure: bool) -> String {
     let service = match service {
         Service::Clients => "etcd-client",

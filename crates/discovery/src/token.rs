@@ -1,48 +1,48 @@
-//! The registry that the first members of a cluster share: keys of an etcd where each writes itself down, and learns
-//! who the others are. Keys and values are etcd's, so that members of both kinds find each other:
+//! Bootstraps a cluster through a registry in another etcd cluster, where each initial member registers and finds the
+//! others. The keys and values are etcd's, so both implementations can read them:
 //!
 //! ```text
-//! /_etcd/registry/TOKEN/_config/size   how many members found the cluster; written by whoever made the token
+//! /_etcd/registry/TOKEN/_config/size   the number of initial members; written by the operator
 //! /_etcd/registry/TOKEN/members/ID     name=peer-url,name=peer-url
 //! ```
 //!
-//! Those that came first, by the revision at which their keys were made, are the founders. All see the same order, so all
-//! found the same cluster, and whoever came too late is told so.
+//! The first `size` entries by create revision form the cluster. Every member sees the same order, so all of them
+//! bootstrap the same cluster, and later arrivals are rejected.
 
 use std::time::Duration;
 
 use cetera_etcd::{Client, Error, Event, GetResponse, KeyValue, Tls};
 
-/// First pause after a question without an answer. Each further one is twice as long, up to [`PAUSE_MAX`].
+/// The initial retry delay. It doubles up to [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(16);
 
-/// Where the registry is, and how to speak to it.
+/// Connection settings for the registry.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// Its members.
+    /// The registry's endpoints.
     pub endpoints: Vec<String>,
-    /// Which cluster is to be founded.
+    /// The token of the cluster to bootstrap.
     pub token: String,
-    /// How long a connection may take.
+    /// The connection timeout.
     pub dial_timeout: Duration,
-    /// How long an answer may take.
+    /// The timeout for each request.
     pub request_timeout: Duration,
-    /// Time between pings, and for their answers.
+    /// The keepalive interval and timeout.
     pub keepalive: (Duration, Duration),
-    /// Files of the certificate shown to the registry, and of its key.
+    /// The client certificate and key files.
     pub identity: Option<(String, String)>,
-    /// A file of the authorities that may have signed the registry's certificate; empty for the system's.
+    /// The CA file that verifies the registry. If empty, the system's CAs are used.
     pub authorities: String,
-    /// Endpoints without a scheme are spoken to in clear text, unless something else here asks for TLS.
+    /// Uses plaintext for endpoints without a scheme, unless another option enables TLS.
     pub is_plain: bool,
-    /// Takes any certificate.
+    /// Accepts any server certificate.
     pub skips_verification: bool,
-    /// Name and password.
+    /// The user name and password.
     pub user: Option<(String, String)>,
 }
 
-/// Leaves out the password.
+/// Omits the password.
 impl std::fmt::Debug for Options {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Options { endpoints, token, .. } = self;
@@ -76,39 +76,40 @@ impl Options {
     }
 }
 
-/// What an operator should know meanwhile.
+/// A progress report for the operator.
 #[derive(Debug)]
 pub enum Notice<'a> {
-    /// The registry did not answer, and is asked again after a pause.
+    /// A request failed and will be retried.
     Failed {
-        /// What it answered, or why it did not.
+        /// The error message.
         error: &'a str,
-        /// How long the pause is.
+        /// The delay before the retry.
         pause: Duration,
     },
-    /// An entry of the registry that tells of no member.
+    /// A registry entry is malformed and was ignored.
     Odd {
-        /// Its key.
+        /// The entry's key.
         key: &'a str,
-        /// Its value.
+        /// The entry's value.
         value: &'a str,
     },
-    /// So many members are there, and the others are waited for.
+    /// Some initial members have not registered yet.
     Waits {
-        /// All founders.
+        /// The expected number of members.
         size: usize,
-        /// Those that are there.
+        /// The members registered so far.
         found: &'a [String],
     },
 }
 
-/// Writes the member `id` down as `urls` (`name=url,name=url`), and waits until all founders are there, as long as that
-/// takes. What they wrote, joined in the order in which they came: the value of `--initial-cluster`.
+/// Registers member `id` with `urls` (`name=url,name=url`) and waits indefinitely for the other initial members.
+/// Returns their entries in registration order, formatted for `--initial-cluster`.
 ///
-/// A member that was interrupted may come back: it has its place already.
+/// A member that is interrupted and restarts keeps its place.
 ///
 /// # Errors
-/// etcd's words. The token is for another cluster, or for none.
+/// Fails if the token has no valid size, the cluster is full, the name is taken, or the options or credentials are
+/// invalid.
 pub async fn join(options: &Options, id: u64, urls: &str, say: &dyn Fn(&Notice<'_>)) -> Result<String, String> {
     let client = options.client().map_err(|error| error.to_string())?;
     let prefix = prefix(&options.token);
@@ -119,7 +120,7 @@ pub async fn join(options: &Options, id: u64, urls: &str, say: &dyn Fn(&Notice<'
         let error = match registry.attempt(urls, &mut is_written).await {
             Ok(cluster) => return Ok(cluster),
             Err(Failure::Final(text)) => return Err(text),
-            // No later answer would be another one.
+            // Retrying cannot help.
             Err(Failure::Error(error @ (Error::Invalid(_) | Error::AuthFailed))) => return Err(error.to_string()),
             Err(Failure::Error(error)) => error.to_string(),
         };
@@ -157,10 +158,10 @@ impl Registry<'_> {
             client.put(&self.own, urls).await?;
             *is_written = true;
         }
-        // Others may have come between.
+        // Other members may have registered in the meantime.
         let (mut founders, revision) = self.read(&client, urls).await?;
         if !founders.is_complete() {
-            // Nobody knows how long it takes.
+            // This wait has no timeout.
             let watch = self.client.watch(format!("{}/members/", self.prefix)).prefix();
             let mut comers = watch.from_revision(revision + 1).only_puts().await?;
             while !founders.is_complete() {
@@ -175,7 +176,7 @@ impl Registry<'_> {
         Ok(founders.values().join(","))
     }
 
-    /// Who is there, and at which revision of the registry.
+    /// Returns the registered members and the registry's revision.
     async fn read(&self, client: &Client, urls: &str) -> Result<(Founders, i64), Failure> {
         let refuse = |text: &str| Err(Failure::Final(format!("discovery: {text}")));
         let found = client.get(format!("{}/_config/size", self.prefix)).await?;
@@ -198,7 +199,7 @@ impl Registry<'_> {
     }
 }
 
-/// Who wrote themselves down, the first first.
+/// The registered members, in registration order.
 struct Founders {
     size: usize,
     entries: Vec<Entry>,
@@ -236,7 +237,7 @@ impl Founders {
     }
 }
 
-/// Below which the keys of a cluster lie. Go cleans the path.
+/// Returns the key prefix for `token`, normalized like Go's `path.Join`.
 fn prefix(token: &str) -> String {
     let mut parts = vec!["_etcd", "registry"];
     for part in token.split('/') {
@@ -277,7 +278,7 @@ mod tests {
         let told = Mutex::new(Vec::new());
         let say = |notice: &Notice<'_>| told.lock().expect("no panic").push(format!("{notice:?}"));
         let (one, two) = tokio::join!(join(&options, 0xa, "a=http://a:1", &say), async {
-            // Once the first one is there.
+            // Wait for the first member to register.
             let mut watch = client.watch("/_etcd/registry/a/b/members/a").from_revision(1).await.expect("a watch");
             watch.try_next().await.expect("an event");
             join(&options, 0xb, "b=http://b:1,b=http://b:2", &say).await
@@ -285,7 +286,7 @@ mod tests {
         let cluster = "a=http://a:1,b=http://b:1,b=http://b:2";
         assert_eq!((one.as_deref(), two.as_deref()), (Ok(cluster), Ok(cluster)));
         assert!(told.lock().expect("no panic").iter().any(|notice| notice.contains("nonsense")));
-        // Who was interrupted has its place.
+        // A restarted member keeps its place.
         assert_eq!(join(&options, 0xa, "a=http://a:1", &say).await.as_deref(), Ok(cluster));
         assert_eq!(join(&options, 0xc, "c=http://c:1", &say).await, Err("discovery: cluster is full".to_string()));
     }
@@ -324,7 +325,7 @@ mod tests {
             ..options(&server, "t")
         };
         assert_eq!(join(&with("secret"), 1, "a=http://a:1", &|_| {}).await.as_deref(), Ok("a=http://a:1"));
-        // Asking again would not help.
+        // A wrong password is not retried.
         assert_eq!(join(&with("guess"), 1, "a=http://a:1", &|_| {}).await, Err(Error::AuthFailed.to_string()));
     }
 }

@@ -1,11 +1,11 @@
-//! The clocks: milliseconds since the process started, never going back, and the time of day, which may.
+//! Provides the monotonic clock and the wall clock, in milliseconds.
 
 use std::sync::OnceLock;
 #[cfg(not(feature = "fault-hooks"))]
 use std::time::Duration;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds of a monotonic clock that starts near 0.
+/// Returns monotonic milliseconds, starting near 0.
 pub fn now_ms() -> u64 {
     static START: OnceLock<Instant> = OnceLock::new();
     seen(START.get_or_init(Instant::now).elapsed()).as_millis() as u64
@@ -19,7 +19,7 @@ fn seen(elapsed: Duration) -> Duration {
 #[cfg(feature = "fault-hooks")]
 use crate::faults::monotonic as seen;
 
-/// Milliseconds since 1970, by the machine's clock. It may go back: nothing that must hold may rest on it.
+/// Returns milliseconds since the Unix epoch. This clock can go backward, so correctness must not depend on it.
 pub fn unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
     #[cfg(feature = "fault-hooks")]

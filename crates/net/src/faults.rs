@@ -1,18 +1,18 @@
-//! Faults of the disk and the clock, set from outside while the server runs. Only in builds for tests.
+//! Injects disk and clock faults into a running server. Only test builds include this module.
 //!
-//! The file named by [`VARIABLE`] holds lines of a name and a number, all 0 at first; it is read at the start and looked
-//! at every few milliseconds from then on. A server that obeys it makes a file of that name with `.on` behind it.
+//! [`VARIABLE`] names a file of `name value` lines; every value defaults to 0. The server reads the file at startup and
+//! every few milliseconds afterward, and creates `<file>.on` to show that it supports faults.
 //!
-//! | name | what it does |
+//! | Name | Effect |
 //! | --- | --- |
-//! | `sync_delay_us` | every sync takes this much longer |
-//! | `write_delay_us` | so does every write |
-//! | `sync_error` | every sync fails with this `errno`; what it should have made durable may be there or not |
-//! | `write_error` | every write, creation, renaming and reservation fails with this `errno` |
-//! | `space_error` | every creation, reservation and write that needs new room fails with this `errno` |
-//! | `wall_offset_ms` | the time of day is this much ahead; may be negative |
-//! | `clock_jump_ms` | the monotonic clock is this much ahead; never goes down in one life |
-//! | `clock_drift_ppm` | it gains so much on the true one, in millionths; read at the start only; may be negative |
+//! | `sync_delay_us` | Delays every fsync |
+//! | `write_delay_us` | Delays every write |
+//! | `sync_error` | Fails every fsync with this `errno`; the data may or may not be durable |
+//! | `write_error` | Fails every write, create, rename and preallocation with this `errno` |
+//! | `space_error` | Fails every create, preallocation and write that needs new space with this `errno` |
+//! | `wall_offset_ms` | Shifts the wall clock; may be negative |
+//! | `clock_jump_ms` | Advances the monotonic clock; never decreases within a process |
+//! | `clock_drift_ppm` | Speeds up the monotonic clock, or slows it if negative; read only at startup |
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -21,7 +21,6 @@ use std::time::Duration;
 
 /// The environment variable that names the file.
 pub const VARIABLE: &str = "CETERA_TEST_FAULTS";
-/// Pause between two looks at it.
 const LOOK_EVERY: Duration = Duration::from_millis(3);
 
 /// The current settings, named as in the table above.
@@ -52,7 +51,7 @@ impl Faults {
         })
     }
 
-    /// A file that cannot be read, or is being written, changes nothing.
+    /// Reloads the settings, ignoring an unreadable file and malformed lines.
     fn look(&self, path: &Path, starts: bool) {
         let Ok(text) = std::fs::read_to_string(path) else { return };
         for line in text.lines() {
@@ -67,7 +66,7 @@ impl Faults {
     }
 }
 
-/// What is asked for now.
+/// Returns the current settings.
 pub fn faults() -> &'static Faults {
     static FAULTS: OnceLock<&'static Faults> = OnceLock::new();
     FAULTS.get_or_init(|| {
@@ -76,7 +75,7 @@ pub fn faults() -> &'static Faults {
         faults.look(&path, true);
         let mut on = path.clone().into_os_string();
         on.push(".on");
-        // Who cannot know that the file is obeyed will not use it.
+        // If this fails, the test assumes that faults are unsupported.
         let _ = std::fs::write(on, "");
         std::thread::spawn(move || {
             loop {
@@ -88,7 +87,7 @@ pub fn faults() -> &'static Faults {
     })
 }
 
-/// The monotonic clock as the faults have it.
+/// Applies the injected drift and jump to `elapsed`.
 pub(crate) fn monotonic(elapsed: Duration) -> Duration {
     let faults = faults();
     let micros = elapsed.as_micros() as i64;
@@ -97,7 +96,6 @@ pub(crate) fn monotonic(elapsed: Duration) -> Duration {
     Duration::from_micros(micros.max(0) as u64)
 }
 
-/// How far the time of day is ahead, in milliseconds.
 pub(crate) fn wall_offset_ms() -> i64 {
     faults().wall_offset_ms.load(Ordering::Relaxed)
 }

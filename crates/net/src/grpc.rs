@@ -1,4 +1,4 @@
-//! gRPC's own framing, header values and percent-encoding; no sockets.
+//! Implements gRPC message framing, header parsing and percent-encoding, without I/O.
 
 use std::io::Read as _;
 
@@ -9,7 +9,7 @@ pub use cetera_services::seam::{PREFIX_BYTES, prefix};
 use flate2::read::MultiGzDecoder;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// gRPC code numbers.
+/// gRPC status codes.
 pub mod code {
     pub const CANCELED: u32 = 1;
     pub const INVALID_ARGUMENT: u32 = 3;
@@ -20,31 +20,31 @@ pub mod code {
     pub const UNAVAILABLE: u32 = 14;
 }
 
-/// Cuts a byte stream into messages. A message that arrives in one piece is a slice of that piece.
+/// Splits a byte stream into messages. A message that arrives in one chunk is not copied.
 #[derive(Debug)]
 pub struct Assembler {
-    /// Bytes of a message that is not whole yet, prefix included.
+    /// The incomplete message, including its prefix.
     partial: BytesMut,
     max_message_bytes: usize,
-    /// `grpc-encoding` of the call: how messages are compressed that say that they are.
+    /// The RPC's `grpc-encoding`.
     encoding: Option<Box<str>>,
 }
 
 impl Assembler {
-    /// Messages longer than `max_message_bytes` are refused before they are collected (G-2).
+    /// Creates an assembler that rejects messages over `max_message_bytes` before buffering them (G-2).
     pub fn new(max_message_bytes: usize, encoding: Option<Box<str>>) -> Self {
         Assembler { partial: BytesMut::new(), max_message_bytes, encoding }
     }
 
-    /// Whether the stream may end here.
+    /// Returns whether the stream can end here.
     pub fn is_between_messages(&self) -> bool {
         self.partial.is_empty()
     }
 
-    /// Takes the next piece of the stream; hands whole messages to `message`.
+    /// Consumes the next chunk and passes each complete message to `message`.
     ///
     /// # Errors
-    /// What grpc-go answers to a message that is compressed in an unknown way or too large.
+    /// Returns grpc-go's status if a message is too large or cannot be decompressed.
     pub fn push(&mut self, mut chunk: Bytes, mut message: impl FnMut(Bytes)) -> Result<(), Status> {
         while !chunk.is_empty() {
             if self.partial.is_empty() {
@@ -79,7 +79,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// Length of the message whose prefix opens `bytes`; `None` while the prefix is not whole.
+    /// Returns the length in the prefix, or `None` if the prefix is incomplete.
     fn message_len(&self, bytes: &[u8]) -> Result<Option<usize>, Status> {
         let Some((prefix, _)) = bytes.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
         let len = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
@@ -102,7 +102,7 @@ impl Assembler {
         Ok(Some(len))
     }
 
-    /// A message as it was before it was compressed, if it was. Never more than the longest that may come.
+    /// Decompresses a message if necessary. The size limit also applies to the result.
     fn plain(&self, is_compressed: bool, message: Bytes) -> Result<Bytes, Status> {
         if !is_compressed {
             return Ok(message);
@@ -123,16 +123,16 @@ impl Assembler {
     }
 }
 
-/// What grpc-go answers to a message of `len` bytes where `max` are allowed.
+/// Returns grpc-go's status for a message of `len` bytes that exceeds `max`.
 pub fn too_large(len: usize, max: usize) -> Status {
     let message = format!("grpc: received message larger than max ({len} vs. {max})");
     Status { code: code::RESOURCE_EXHAUSTED, message }
 }
 
-/// A call that has less time than this has none: no answer would reach its client. In nanoseconds.
+/// Shorter timeouts count as expired, because no response could reach the client in time.
 const TIMEOUT_NS_MIN: u64 = 50_000;
 
-/// Milliseconds of a `grpc-timeout` value, rounded up, or 0 if there is no time to do anything; `None` if malformed.
+/// Parses `grpc-timeout` into milliseconds, rounding up. Returns 0 if it is too short to meet, `None` if malformed.
 pub fn timeout_ms(value: &[u8]) -> Option<u64> {
     let (unit, digits) = value.split_last()?;
     if digits.is_empty() || digits.len() > 8 || !digits.iter().all(u8::is_ascii_digit) {
@@ -140,19 +140,19 @@ pub fn timeout_ms(value: &[u8]) -> Option<u64> {
     }
     let amount = digits.iter().fold(0u64, |amount, digit| amount * 10 + u64::from(digit - b'0'));
     let ns = grpc_unit_ns(*unit)?;
-    // Eight digits of hours are more nanoseconds than fit: they are as good as no deadline.
+    // Eight digits of hours overflow; saturating amounts to no deadline.
     let ns = amount.saturating_mul(ns);
     Some(if ns < TIMEOUT_NS_MIN { 0 } else { ns.div_ceil(1_000_000) })
 }
 
-/// Whether a content type is gRPC's.
+/// Returns whether `content_type` is a gRPC content type.
 pub fn is_grpc(content_type: &[u8]) -> bool {
     content_type
         .strip_prefix(b"application/grpc")
         .is_some_and(|rest| rest.is_empty() || rest[0] == b'+' || rest[0] == b';')
 }
 
-/// A status text as a `grpc-message` value: everything but printable ASCII, and `%`, percent-encoded.
+/// Encodes a `grpc-message` value, escaping `%` and everything except printable ASCII.
 pub fn percent_encode(text: &str) -> String {
     const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
     utf8_percent_encode(text, ESCAPED).to_string()
@@ -239,7 +239,7 @@ mod tests {
         );
         let status = refusal(None, &compressed);
         assert_eq!((status.code, &*status.message), (13, "grpc: compressed flag set with identity or empty encoding"));
-        // Refused from the prefix alone, before anything is collected.
+        // The prefix alone triggers the rejection.
         let status = refusal(None, &prefix(5));
         assert_eq!((status.code, &*status.message), (8, "grpc: received message larger than max (5 vs. 4)"));
     }

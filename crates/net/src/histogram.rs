@@ -1,16 +1,15 @@
-//! Histograms of durations with etcd's buckets: a first bound, doubled from bucket to bucket.
+//! Records and renders Prometheus histograms with etcd's buckets, where each bound is twice the previous one.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Counts durations. Any thread may observe.
+/// A thread-safe histogram of durations.
 #[derive(Debug)]
 pub struct Histogram<const BUCKETS: usize> {
     first: Duration,
-    /// Observations per bucket.
     counts: [AtomicU64; BUCKETS],
-    /// Those above the last bound.
+    /// Observations above the last bound.
     longer: AtomicU64,
     sum_nanos: AtomicU64,
 }
@@ -31,25 +30,25 @@ impl<const BUCKETS: usize> Histogram<BUCKETS> {
         self.observe_each(took, 1);
     }
 
-    /// So many took so long, each of them.
+    /// Records the same duration `count` times.
     pub fn observe_each(&self, took: Duration, count: u64) {
         let bucket = (0..BUCKETS).position(|bucket| took <= self.bound(bucket));
         bucket.map_or(&self.longer, |bucket| &self.counts[bucket]).fetch_add(count, Ordering::Relaxed);
         self.sum_nanos.fetch_add(took.as_nanos() as u64 * count, Ordering::Relaxed);
     }
 
-    /// How many were observed.
+    /// Returns the number of observations.
     pub fn count(&self) -> u64 {
         self.counts.iter().chain([&self.longer]).map(|count| count.load(Ordering::Relaxed)).sum()
     }
 
-    /// The only series of its name.
+    /// Appends the histogram as a metric with a single series.
     pub fn render(&self, out: &mut String, name: &str, help: &str) {
         let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} histogram");
         self.series(out, name, "");
     }
 
-    /// One of several series; `labels` tells it from the others.
+    /// Appends the histogram as one series with `labels`.
     pub fn series(&self, out: &mut String, name: &str, labels: &str) {
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let buckets = self.counts.iter().enumerate().map(|(at, count)| (self.bound(at), load(count)));
@@ -61,8 +60,7 @@ impl<const BUCKETS: usize> Histogram<BUCKETS> {
     }
 }
 
-/// One series of a histogram: what was counted up to each bound and above the one before, what was longer than all of
-/// them, and the sum in nanoseconds.
+/// Appends one histogram series. `buckets` are not cumulative, and `longer` counts observations above the last bound.
 pub fn series(
     out: &mut String,
     name: &str,
@@ -85,7 +83,7 @@ pub fn series(
     let _ = writeln!(out, "{name}_bucket{{{and}le=\"+Inf\"}} {total}\n{name}_sum{of} {sum}\n{name}_count{of} {total}");
 }
 
-/// One histogram of several series, without those that observed nothing.
+/// Appends a histogram metric, omitting empty series.
 pub fn histograms<'a, const BUCKETS: usize>(
     out: &mut String,
     name: &str,
@@ -101,7 +99,7 @@ pub fn histograms<'a, const BUCKETS: usize>(
     }
 }
 
-/// Appends one metric of several series, each with its labels; nothing if there are none.
+/// Appends a metric with labeled series, or nothing if there are none.
 pub fn family(out: &mut String, kind: &str, name: &str, help: &str, series: impl IntoIterator<Item = (String, u64)>) {
     let mut series = series.into_iter().peekable();
     if series.peek().is_some() {

@@ -1,22 +1,20 @@
-//! The limit of open files. Every segment of the revision log holds a descriptor, every connection another.
+//! Manages the open-file limit. Each revision log segment and each connection holds a descriptor.
 
 use std::fs::File;
 use std::os::fd::AsRawFd as _;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Descriptors kept for everything but connections (`reservedInternalFDNum`); with no more than these a member cannot
-/// serve (H-17).
+/// Descriptors reserved for internal use (etcd's `reservedInternalFDNum`). The limit must be higher (H-17).
 pub const RESERVED: u64 = 150;
 
-/// Descriptors kept from clients at most: the segments of 256 GiB.
+/// The most descriptors withheld from clients: enough for 256 GiB of segments.
 const KEPT_MAX: u64 = 4_096;
 
-/// Raises this process's soft limit to its hard limit. Returns the limit then in force, in descriptors; `u64::MAX` is
-/// no limit.
+/// Raises the soft limit to the hard limit and returns the resulting limit. `u64::MAX` means unlimited.
 ///
 /// # Errors
-/// One line, if the limit is too low to serve.
+/// Fails if the limit is too low to serve clients.
 pub fn raise() -> Result<u64, String> {
     let before = getrlimit(Resource::Nofile);
     // macOS reports an unlimited hard limit, but may reject a soft limit above its `OPEN_MAX`.
@@ -31,18 +29,18 @@ pub fn raise() -> Result<u64, String> {
     }
 }
 
-/// Descriptors above this are not for clients: the log and other members need some whoever calls. Of a large store the
-/// segments alone may take most of them; then clients have half of the rest.
+/// Returns the bound on descriptor numbers for client connections; higher ones are kept for the logs and peers. If a
+/// large store's segments already use most descriptors, clients get half of the rest.
 pub fn for_clients() -> u64 {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    // The system gives the lowest number that is free.
+    // The OS returns the lowest free descriptor.
     let taken = File::open("/dev/null").map_or(0, |file| file.as_raw_fd() as u64);
     let rest = limit.saturating_sub(taken);
     (limit - (limit / 4).clamp(RESERVED.min(limit), KEPT_MAX)).max(taken + rest / 2)
 }
 
-/// The same for the peer port, whose callers need no certificate to keep a connection open for a while: above what clients
-/// have, as members are to reach each other when those have taken all of theirs.
+/// Returns the bound for the peer port, where even unauthenticated connections stay open for a while. It is above the
+/// client bound, so that peers can connect when clients have used up their share.
 pub fn for_peers() -> u64 {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let clients = for_clients();

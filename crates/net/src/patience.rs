@@ -1,8 +1,7 @@
-//! How long somebody is waited for who says nothing.
+//! Provides a timeout that tolerates process pauses.
 //!
-//! When this process stood still, its timers are all due at once, and are looked at before what has arrived meanwhile. So
-//! time is counted in parts, each of which begins when the one before it has ended: a pause counts as one of them,
-//! however long it was, and in the next what has arrived is found.
+//! After a pause, expired timers fire before pending I/O is noticed. The timeout is therefore split into consecutive
+//! intervals: a pause of any length uses up only one, and the next finds the data that arrived.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -10,13 +9,13 @@ use std::time::Duration;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-/// Parts of a time: few, because a connection on which nothing happens is woken for each.
+/// Kept small, because every interval wakes an idle connection.
 const PARTS: u32 = 4;
 
-/// Waits for `awaited`, but no longer than `at_most` of the time in which this process ran.
+/// Waits for `awaited` for up to `at_most`, discounting process pauses.
 ///
 /// # Errors
-/// It took longer.
+/// Returns `Elapsed` on timeout.
 pub async fn within<F: Future>(at_most: Duration, awaited: F) -> Result<F::Output, Elapsed> {
     let mut awaited = pin!(awaited);
     for _ in 1..PARTS {
@@ -37,16 +36,16 @@ mod tests {
 
     const AT_MOST: Duration = Duration::from_millis(40);
 
-    /// A process that is continued may find its timers first: the system interrupts the call that would tell of sockets.
+    /// A resumed process may see its timers first, because the OS interrupts the call that polls sockets.
     #[tokio::test]
     async fn what_arrived_during_a_pause_counts_before_silence() {
         let mut looks = 0;
         let arrived = poll_fn(|cx| {
             looks += 1;
             match looks {
-                // The process stands still.
+                // Simulate a pause.
                 1 => std::thread::sleep(2 * AT_MOST),
-                // The timer brought it here.
+                // Woken by the timer.
                 2 => cx.waker().wake_by_ref(),
                 _ => return Poll::Ready(()),
             }

@@ -1,4 +1,4 @@
-//! Sockets as etcd's URLs name them: `http` and `https` on TCP, `unix` and `unixs` on a path.
+//! Provides sockets for etcd's URL schemes: TCP for `http` and `https`, Unix sockets for `unix` and `unixs`.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -15,35 +15,34 @@ use cetera_tls::TlsStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
-/// A host's addresses as they are tried, or listened on: those of IPv4 first, which more members listen on.
+/// Orders addresses for dialing or binding. IPv4 comes first, because more members listen on it.
 pub fn in_order(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     let mut addresses: Vec<_> = addresses.collect();
     addresses.sort_by_key(SocketAddr::is_ipv6);
     addresses
 }
 
-/// A listener that is bound and not yet served.
+/// A bound listener that is not yet registered with a runtime.
 pub enum Listener {
     Tcp(std::net::TcpListener),
     Unix(unix::UnixListener, Removed),
 }
 
-/// A path that goes with its listener.
+/// A socket path that is removed on drop.
 pub struct Removed(PathBuf);
 
 impl Drop for Removed {
     fn drop(&mut self) {
-        // Somebody may have removed it before.
+        // The file may already be gone.
         let _ = std::fs::remove_file(&self.0);
     }
 }
 
 impl Listener {
-    /// Binds a URL. `localhost` is its IPv4 address if it has one, as in Go. A socket that an earlier process left on the path
-    /// is replaced; nothing else is.
+    /// Binds `url`, preferring IPv4 as Go does. Replaces a leftover Unix socket, but no other kind of file.
     ///
     /// # Errors
-    /// The name does not resolve or the address cannot be bound.
+    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url) -> io::Result<Listener> {
         if url.is_unix() {
             let path = Path::new(&url.host);
@@ -58,13 +57,13 @@ impl Listener {
         }
         let addresses = in_order((url.host.as_str(), url.port).to_socket_addrs()?);
         let listener = std::net::TcpListener::bind(addresses.as_slice())?;
-        // The standard library's queue has 128 places. The system cuts this down to what it allows (`somaxconn`), as in Go.
+        // The standard library's backlog is 128. As in Go, use the maximum (`somaxconn`); the OS caps the value.
         rustix::net::listen(&listener, i32::MAX)?;
         listener.set_nonblocking(true)?;
         Ok(Listener::Tcp(listener))
     }
 
-    /// Where it listens; `None` on a path.
+    /// Returns the listening address, or `None` for a Unix socket.
     pub fn address(&self) -> io::Result<Option<SocketAddr>> {
         match self {
             Listener::Tcp(listener) => listener.local_addr().map(Some),
@@ -72,7 +71,7 @@ impl Listener {
         }
     }
 
-    /// Hands the listener to the runtime of this thread.
+    /// Registers the listener with the current runtime.
     pub fn serve(self) -> io::Result<Accepting> {
         Ok(match self {
             Listener::Tcp(listener) => Accepting::Tcp(tokio::net::TcpListener::from_std(listener)?),
@@ -81,14 +80,14 @@ impl Listener {
     }
 }
 
-/// A listener that is served.
+/// A listener that is registered with a runtime.
 pub enum Accepting {
     Tcp(tokio::net::TcpListener),
     Unix(tokio::net::UnixListener, Removed),
 }
 
 impl Accepting {
-    /// The next connection.
+    /// Accepts the next connection.
     pub async fn accept(&self) -> io::Result<Socket> {
         match self {
             Accepting::Tcp(listener) => Ok(Either::Left(listener.accept().await?.0)),
@@ -100,7 +99,7 @@ impl Accepting {
 /// A connection without TLS.
 pub type Socket = Either<TcpStream, UnixStream>;
 
-/// A connection, without TLS or with it.
+/// A connection with or without TLS.
 pub type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
 /// One of two kinds of connection.
@@ -110,7 +109,7 @@ pub enum Either<A, B> {
 }
 
 impl Socket {
-    /// Takes the connection from the runtime of this thread.
+    /// Detaches the connection from its runtime.
     pub fn into_loose(self) -> io::Result<Loose> {
         Ok(match self {
             Either::Left(tcp) => Loose::Tcp(tcp.into_std()?),
@@ -118,7 +117,7 @@ impl Socket {
         })
     }
 
-    /// The address of the other side, if it has one.
+    /// Returns the remote address, if any.
     pub fn peer_address(&self) -> Option<SocketAddr> {
         match self {
             Either::Left(tcp) => tcp.peer_addr().ok(),
@@ -183,14 +182,14 @@ impl<A: AsyncWrite + Unpin, B: AsyncWrite + Unpin> AsyncWrite for Either<A, B> {
     }
 }
 
-/// A connection without a runtime: on its way from one thread to another, or of a thread that may block.
+/// A connection without a runtime, for moving between threads or for blocking I/O.
 pub enum Loose {
     Tcp(std::net::TcpStream),
     Unix(unix::UnixStream),
 }
 
 impl Loose {
-    /// Hands the connection to the runtime of this thread.
+    /// Registers the connection with the current runtime.
     pub fn serve(self) -> io::Result<Socket> {
         Ok(match self {
             Loose::Tcp(stream) => Either::Left(TcpStream::from_std(stream)?),
@@ -198,7 +197,7 @@ impl Loose {
         })
     }
 
-    /// Lets reads end after this long.
+    /// Sets the read timeout.
     pub fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
         match self {
             Loose::Tcp(stream) => stream.set_read_timeout(Some(timeout)),
@@ -206,7 +205,7 @@ impl Loose {
         }
     }
 
-    /// Lets writes end after this long.
+    /// Sets the write timeout.
     pub fn set_write_timeout(&self, timeout: Duration) -> io::Result<()> {
         match self {
             Loose::Tcp(stream) => stream.set_write_timeout(Some(timeout)),
@@ -214,7 +213,7 @@ impl Loose {
         }
     }
 
-    /// The same connection again.
+    /// Duplicates the descriptor.
     pub fn try_clone(&self) -> io::Result<Loose> {
         Ok(match self {
             Loose::Tcp(stream) => Loose::Tcp(stream.try_clone()?),

@@ -1,14 +1,14 @@
-//! TLS of this process's ports: [`cetera_tls`] with its notices in the log.
+//! Loads TLS settings with [`cetera_tls`] and logs its notices.
 
 use std::sync::Arc;
 
 use cetera_log as log;
 use cetera_tls::{Notice, Settings, Tls};
 
-/// Loads what the flags of one port name.
+/// Loads the TLS settings of one port.
 ///
 /// # Errors
-/// One line that says what to change.
+/// See [`Tls::load`].
 pub fn load(settings: Settings) -> Result<Tls, String> {
     Tls::load(settings, Arc::new(say))
 }

@@ -1,6 +1,9 @@
-//! The listening side: hyper reads HTTP/1.1, a connection of a peer is upgraded, the rest goes to [`super::PeerHttp`].
+//! Serves the peer port over HTTP/1.1. Stream requests are upgraded, and other requests go to [`super::PeerHttp`].
 //!
-//! Refusals are etcd's, in its order and words (P-4).
+//! Rejections match etcd's in order and wording (P-4).
+//!
+//! Invariant: members of different histories never vote for, replicate to or repair each other. This module keeps them
+//! from becoming peers; the node checks the messages of existing peers.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -43,14 +46,13 @@ use super::snapshot;
 pub const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];
 /// etcd's response to a caller that is not a member.
 const SENDER_NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "error sender not found\n");
-/// Open connections of the peer port at most; others wait in the listener's backlog.
+/// Further connections wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 4_096;
-/// Pause after a failed accept (out of file descriptors, say), and between looks for a free place.
+/// The delay after a failed accept or at the connection limit.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long a caller may take to send a request's headers, and then its body.
+/// Applies separately to a request's headers and body.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Accepts until the thread ends.
 pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
     let listener = match listener.serve() {
         Ok(listener) => listener,
@@ -64,7 +66,7 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
             continue;
         }
         match listener.accept().await {
-            // The system gives the lowest number that is free.
+            // The OS assigns the lowest free descriptor, so its number shows how many are in use.
             Ok(stream) if stream.as_raw_fd() as u64 >= most_files => {
                 log::warning!("refused a connection: there are too many", "open-files" = stream.as_raw_fd());
                 drop(stream);
@@ -86,12 +88,12 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
     }
 }
 
-/// Serves what was accepted, after the handshake if there has to be one.
+/// Serves an accepted connection, after a TLS handshake if `secure`.
 async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
     let address = socket.peer_address();
     let ip = address.map(|address| address.ip());
     if let Either::Left(tcp) = &socket {
-        // Without it the connection works too.
+        // Best effort.
         let _ = tcp.set_nodelay(true);
     }
     if !secure {
@@ -102,7 +104,7 @@ async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
     }
     let Some(acceptor) = net.acceptor() else { return };
     match acceptor.accept(socket, ip).await {
-        // A certificate names no address that is not known already.
+        // Pass no IP: the peer's certificate would not cover a new address.
         Ok(accepted) => serve(Stream::Right(Box::new(accepted.stream.into())), None, net).await,
         Err(error) => log::warning!(
             "rejected connection on peer endpoint",
@@ -112,7 +114,7 @@ async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
     }
 }
 
-/// `ip`: where the caller is, if it may be dialled there.
+/// `ip` is the remote address, if the peer may be dialed there.
 async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip: Option<IpAddr>, net: Rc<Net>) {
     let upgrade: Rc<Cell<Option<Upgrade>>> = Rc::default();
     let service = service_fn(|request| {
@@ -121,7 +123,7 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip:
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
-    // Errors are the caller's: a malformed request was answered, a lost connection cannot be.
+    // Errors need no handling: hyper has responded to a malformed request, or the connection is gone.
     if builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await.is_ok()
         && let Some(upgrade) = upgrade.take()
     {
@@ -129,7 +131,7 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip:
     }
 }
 
-/// A request that was answered 101.
+/// A request that received a 101 response.
 struct Upgrade {
     from: u64,
     kind: Kind,
@@ -148,7 +150,7 @@ impl Upgrade {
                 }
                 match stream.downcast::<TokioIo<TcpStream>>() {
                     Ok(parts) => receive(OneWay::from(parts), from, &net).await,
-                    // Under TLS.
+                    // TLS or a Unix socket.
                     Err(stream) => receive(TokioIo::new(stream), from, &net).await,
                 }
             });
@@ -188,12 +190,12 @@ async fn respond(
     response.map(Full::new)
 }
 
-/// P-7.
+/// Returns the body of a probe response (P-7).
 fn probe() -> String {
     format!("{{\"OK\":true,\"Now\":\"{}\"}}\n", log::rfc3339(Duration::from_millis(clock::unix_ms())))
 }
 
-/// Everything that is not ours, on a thread that may block.
+/// Runs the [`super::PeerHttp`] handler on a blocking thread.
 async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
     let (parts, body) = request.into_parts();
     let body = match within(READ_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
@@ -212,7 +214,7 @@ async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
     answer.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "Internal Server Error\n"))
 }
 
-/// A peer's introduction (P-3): welcome, or refused as etcd refuses a stream.
+/// Accepts a peer's upgrade request (P-3), or rejects it as etcd would.
 fn introduced(
     mut request: Request<Incoming>,
     ip: Option<IpAddr>,
@@ -241,7 +243,7 @@ fn introduced(
     response
 }
 
-/// Who calls for what, or the answer that says why not.
+/// Validates an upgrade request and returns the sender and connection kind.
 fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64, Kind), (StatusCode, &'static str)> {
     let value = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("");
     let from = u64::from_str_radix(value("x-server-from"), 16);
@@ -310,13 +312,13 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     }
 }
 
-/// Neither side is older than what the other talks to (etcd's `checkVersionCompatibility`).
+/// Returns whether each side meets the other's minimum version (etcd's `checkVersionCompatibility`).
 fn versions_fit(remote: &str, remote_min: &str) -> bool {
     let minor = |text: &str| {
         let mut numbers = text.split('.').map(|number| number.parse::<u32>().ok());
         Some((numbers.next()??, numbers.next()??))
     };
-    // etcd's answer to a header that is missing.
+    // etcd's default for a missing header.
     let or_oldest = |text: &str| minor(if text.is_empty() { "2.0.0" } else { text });
     let (Some(remote), Some(remote_min)) = (or_oldest(remote), or_oldest(remote_min)) else { return false };
     Some(remote) >= minor(MIN_CLUSTER_VERSION) && minor(VERSION) >= Some(remote_min)

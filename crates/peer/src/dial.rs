@@ -1,4 +1,7 @@
-//! A connection to a peer: dialled, introduced, upgraded.
+//! Dials a peer and upgrades the HTTP connection to the peer protocol.
+//!
+//! Invariant: members of different histories never vote for, replicate to or repair each other. Older releases do not
+//! check this, so the dialer checks for them.
 
 use std::fmt::Write as _;
 use std::io;
@@ -14,20 +17,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::link::Kind;
 use super::stream::{PeerStream, look_up};
 
-/// The path that is upgraded.
+/// The path of the upgrade request.
 pub const PATH: &str = "/cetera/peer";
-/// The protocol it is upgraded to.
 pub(super) const PROTOCOL: &str = "cetera-peer/1";
-/// Which connection of a peer it is.
+/// Carries the connection's [`Kind`].
 pub(super) const KIND_HEADER: &str = "x-cetera-stream";
 /// The sender's history, in requests and responses. Older releases send none.
 pub(super) const HISTORY_HEADER: &str = "x-cetera-history";
-/// Oldest version this one talks to (etcd's `MinClusterVersion`).
+/// The oldest supported peer version (etcd's `MinClusterVersion`).
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
-/// Longest answer to an introduction.
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 
-/// Who dials, and whom.
+/// The parameters of a dial and its upgrade request.
 #[derive(Clone)]
 pub(super) struct Hello {
     pub(super) from: u64,
@@ -35,29 +36,26 @@ pub(super) struct Hello {
     pub(super) cluster_id: u64,
     pub(super) peer_urls: String,
     pub(super) kind: Kind,
-    /// How long a dial may take, the introduction included.
+    /// Includes the upgrade.
     pub(super) dial_timeout: Duration,
-    /// The connection ends if the peer's kernel acknowledges nothing for this long.
+    /// The connection closes if sent data stays unacknowledged for this long.
     pub(super) write_timeout: Duration,
-    /// For peers whose URL is https.
     pub(super) tls: Option<Tls>,
 }
 
-/// Why there is no connection.
 #[derive(Debug)]
 pub(super) enum DialError {
-    /// Nobody listens there: the process is gone.
+    /// Nothing is listening, so the process is gone.
     Refused,
-    /// The group has removed this member.
+    /// The cluster has removed this member.
     Removed {
         /// The peer's history was branched from this member's with `--force-new-cluster`.
         by_force: bool,
     },
     /// The peer belongs to another history and does not count this member as one of its own.
     Foreign,
-    /// Answered, and not with an upgrade.
+    /// The peer responded with this status instead of upgrading.
     Rejected(u16, String),
-    /// Anything else on the way.
     Failed(io::Error),
 }
 
@@ -87,7 +85,7 @@ impl std::fmt::Display for DialError {
     }
 }
 
-/// Connects to `url` and introduces itself.
+/// Connects to `url` and upgrades the connection within the dial timeout.
 pub(super) async fn in_time(url: &Url, hello: &Hello, history: History) -> Result<PeerStream, DialError> {
     let addresses = look_up(url).await?;
     let late = |_| Err(DialError::Failed(io::ErrorKind::TimedOut.into()));
@@ -133,7 +131,7 @@ fn introduction(url: &Url, hello: &Hello, history: History) -> String {
     text
 }
 
-/// Head and body of the answer; of a body only what came with the head.
+/// Returns the response head and any body bytes that arrived with it.
 async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
     let mut read = Vec::new();
     loop {
@@ -150,7 +148,6 @@ async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
     }
 }
 
-/// The history that the head of a response names.
 fn history_in(head: &[u8]) -> Option<History> {
     let head = String::from_utf8_lossy(head);
     let value = head.lines().filter_map(|line| line.split_once(':')).find(|(name, _)| *name == HISTORY_HEADER);

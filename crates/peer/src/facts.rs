@@ -1,36 +1,36 @@
-//! Which connections stand, for whoever asks: the membership checks (C-2, C-4), the choice of a successor.
+//! Tracks peer connectivity and this member's removal. Membership checks (C-2, C-4) and the choice of a successor
+//! use this state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::link::Kind;
 
-/// Connections by peer.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     peers: BTreeMap<u64, Peer>,
-    /// This member was removed, as its own log or another member says.
+    /// This member's log or a peer reported its removal.
     pub(super) removed: bool,
     /// The removal came from a member that was started with `--force-new-cluster`.
     pub(super) removed_by_force: bool,
-    /// Which members said so.
+    /// The peers that reported the removal.
     removed_by: BTreeSet<u64>,
-    /// A majority of the remaining voters has: they can go on without this member, whoever of them is lost for a while.
+    /// A majority of the remaining voters reported the removal, so they no longer need this member.
     pub(super) let_go: bool,
-    /// What the inquiry came to, if this member must not take part.
+    /// Why this member must not join the cluster.
     pub(super) refused: Option<String>,
 }
 
 #[derive(Debug, Default)]
 struct Peer {
-    /// Since when each connection to the peer stands.
+    /// When each outbound connection was established.
     dialled_ms: [Option<u64>; Kind::LINKS.len()],
-    /// Connections from the peer, and since when there is one.
+    /// The number of inbound connections, and when it last rose from zero.
     accepted: usize,
     accepted_ms: u64,
 }
 
 impl Facts {
-    /// `peer` says that this member was removed; `voters` are the members with a vote as they are known here.
+    /// Records that `peer` reported this member's removal. `voters` are the other voters known locally.
     pub(super) fn removed_by(&mut self, peer: u64, voters: &BTreeSet<u64>) {
         self.removed = true;
         self.removed_by.insert(peer);
@@ -61,7 +61,7 @@ impl Facts {
         }
     }
 
-    /// Whether the peer holds a connection to this member.
+    /// Returns whether `peer` has an inbound connection.
     pub(super) fn is_heard(&self, peer: u64) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.accepted > 0)
     }

@@ -1,8 +1,8 @@
-//! Frames between members: length, CRC-32C, and one encoded `PeerMessage`.
+//! Encodes and decodes peer frames: a length, a CRC-32C and one `PeerMessage`.
 //!
-//! Writing copies small things into one buffer and passes long entries on as they are. Reading takes bytes cut anywhere
-//! and gives messages that share the buffer they were read into. A frame without a message is a sign of life. What does
-//! not parse ends the connection: after it nothing can be trusted to begin where a frame begins.
+//! The encoder copies small data into one buffer and references large entries without copying. Decoded messages share
+//! the read buffer. An empty frame is a keepalive. An invalid frame closes the connection, because later frame
+//! boundaries cannot be trusted.
 
 use std::fmt;
 
@@ -13,20 +13,19 @@ use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
-/// Length and checksum, four bytes each, little end first.
+/// The header size: length and checksum, each a little-endian `u32`.
 pub const HEAD_BYTES: usize = 8;
-/// Longest message; the bound of etcd's readers. Memory is taken as bytes arrive, never for a length alone.
+/// The maximum message size, as in etcd. Memory grows as bytes arrive, not with the declared length.
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
-/// A frame that says only that its sender is there.
+/// A keepalive frame.
 pub const ALIVE: [u8; HEAD_BYTES] = [0; HEAD_BYTES];
-/// Entries shorter than this are copied next to each other; longer ones are passed on as they are.
+/// Entries smaller than this are copied.
 const COPY_BYTES_MAX: usize = 4 << 10;
-/// Space for one read.
 const READ_BYTES: usize = 64 << 10;
-/// Space made at once for what is left of a long frame.
+/// The most space reserved at once for a large frame.
 const READ_BYTES_MAX: usize = 1 << 20;
 
-// Keys of fields: number and wire type.
+// Protobuf field keys: number and wire type.
 const FROM: u8 = 1 << 3;
 const TO: u8 = 2 << 3;
 const RAFT: u8 = 3 << 3 | 2;
@@ -37,13 +36,13 @@ const DATA: u8 = 4 << 3 | 2;
 /// Frames ready to be written.
 #[derive(Debug, Default)]
 pub struct Parcel {
-    /// In order.
+    /// The buffers, in write order.
     pub pieces: Vec<Bytes>,
-    /// Their lengths together.
+    /// Their total length.
     pub bytes: usize,
 }
 
-/// Puts messages into frames.
+/// Encodes messages into frames.
 #[derive(Debug, Default)]
 pub struct Encoder {
     arena: BytesMut,
@@ -51,18 +50,18 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// Bytes gathered since the last [`Encoder::take`].
+    /// Returns the number of bytes encoded since the last [`Encoder::take`].
     pub fn bytes(&self) -> usize {
         self.parcel.bytes + self.arena.len()
     }
 
-    /// Everything gathered.
+    /// Takes the encoded frames.
     pub fn take(&mut self) -> Parcel {
         seal(&mut self.arena, &mut self.parcel);
         std::mem::take(&mut self.parcel)
     }
 
-    /// Gathers one message. False, and nothing gathered, if it is longer than any frame.
+    /// Encodes a message. Returns `false` and adds nothing if it exceeds the frame limit.
     pub fn push(&mut self, message: PeerMessage) -> bool {
         match message.body {
             Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, message.history, raft),
@@ -116,7 +115,7 @@ impl Encoder {
         })
     }
 
-    /// A frame of `len` bytes that `write` makes; what it does not copy it leaves as cuts into the buffer.
+    /// Appends a frame of `len` bytes. `write` encodes it, recording uncopied data as (buffer offset, data) pairs.
     fn frame(&mut self, len: usize, write: impl FnOnce(&mut BytesMut, &mut Vec<(usize, Bytes)>)) -> bool {
         if len > FRAME_BYTES_MAX {
             return false;
@@ -156,19 +155,19 @@ fn seal(arena: &mut BytesMut, parcel: &mut Parcel) {
     }
 }
 
-/// A field of `len` bytes with its key and length.
+/// Returns the encoded size of a `len`-byte field, including its key and length.
 fn field_len(len: usize) -> usize {
     1 + encoded_len_varint(len as u64) + len
 }
 
-/// What no sender puts on the wire.
+/// An invalid frame.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum FrameError {
-    /// Longer than frames may be here.
+    /// The declared length exceeds the limit.
     TooLong(usize),
-    /// The checksum is another.
+    /// The checksum does not match.
     Checksum,
-    /// No `PeerMessage`.
+    /// The body is not a `PeerMessage`.
     Malformed,
 }
 
@@ -182,7 +181,7 @@ impl fmt::Display for FrameError {
     }
 }
 
-/// One message in one frame, copied.
+/// Encodes one message into a contiguous frame.
 pub fn whole(message: &impl prost::Message) -> Vec<u8> {
     let len = message.encoded_len();
     let mut out = Vec::with_capacity(HEAD_BYTES + len);
@@ -194,7 +193,7 @@ pub fn whole(message: &impl prost::Message) -> Vec<u8> {
     out
 }
 
-/// Takes frames out of a stream.
+/// Splits a byte stream into frames.
 #[derive(Debug)]
 pub struct Splitter {
     buffer: BytesMut,
@@ -208,12 +207,12 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// For frames of at most so many bytes.
+    /// Creates a splitter with the given frame size limit.
     pub fn new(frame_bytes_max: usize) -> Self {
         Self { buffer: BytesMut::new(), frame_bytes_max }
     }
 
-    /// Where to read to: as much space as is wanted now.
+    /// Returns the buffer to read into, with space reserved.
     pub fn space(&mut self) -> &mut BytesMut {
         let missing = match self.head() {
             Some((len, _)) => (HEAD_BYTES + len.min(self.frame_bytes_max)).saturating_sub(self.buffer.len()),
@@ -226,16 +225,14 @@ impl Splitter {
         &mut self.buffer
     }
 
-    /// Bytes read and not taken yet.
     pub(crate) fn len(&self) -> usize {
         self.buffer.len()
     }
 
-    /// The next message that is there as a whole.
+    /// Returns the next complete message, skipping keepalives.
     #[allow(clippy::should_implement_trait, reason = "more bytes may arrive after `None`")]
     pub fn next(&mut self) -> Result<Option<PeerMessage>, FrameError> {
         while let Some(body) = self.take()? {
-            // Else a sign of life.
             if !body.is_empty() {
                 return PeerMessage::decode(body).map(Some).map_err(|_| FrameError::Malformed);
             }
@@ -243,8 +240,8 @@ impl Splitter {
         Ok(None)
     }
 
-    /// What the next frame holds that is there as a whole. That may be nothing: a message whose fields are all 0, such as
-    /// the position of a snapshot's start.
+    /// Returns the body of the next complete frame. It is empty for a message whose fields are all zero, such as a
+    /// snapshot's start position.
     pub fn take(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some((len, crc)) = self.head() else { return Ok(None) };
         if len > self.frame_bytes_max {
@@ -367,7 +364,6 @@ mod tests {
         assert_eq!(read([frame]).expect_err("junk"), FrameError::Malformed);
     }
 
-    /// A length alone costs nothing.
     #[test]
     fn memory_is_taken_as_bytes_arrive() {
         let mut splitter = Splitter::default();

@@ -1,15 +1,15 @@
-//! Before a member founds its cluster it asks all the others whether the cluster is founded already: an emptied data
-//! directory must not begin a second history under the same name.
+//! Checks with the other initial members that a cluster has not already been bootstrapped, so that an emptied data
+//! directory cannot start a second history under the same name.
 //!
-//! etcd asks the first that answers, and only whether it knows this member as started. We ask all, at once, and also
-//! whether they are of the cluster that the flags describe.
+//! etcd asks only the first member that responds, and only whether this member has started before. Cetera asks all of
+//! them concurrently, and also checks that they belong to the cluster that the flags describe.
 //!
-//! Where nobody answers it may be a first start, or all of them are down. Nothing is lost yet, as long as this member
-//! neither votes nor acknowledges: so a founder that never took part goes on asking until it heard from so many that
-//! there could be a leader ([`Inquiry`]). A member that holds what was acknowledged is one of them, or down.
+//! Silence can mean a first start or an outage. Nothing is lost as long as this member neither votes nor acknowledges
+//! entries, so it keeps asking until enough members have responded to elect a leader ([`Inquiry`]). A member that holds
+//! acknowledged writes is either among them or down.
 //!
-//! Where another cluster answers, whoever named a token of its own has decided that this one takes its place: then its
-//! members count as silent, until they are replaced one after the other.
+//! If the operator set an explicit token and a different cluster responds, the new cluster is taken to replace the old
+//! one. The old members count as silent until they are replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -20,44 +20,44 @@ use cetera_state::member::Member;
 
 use crate::remote;
 
-/// How long the answers to the first question are waited for, before anything is stored: others that found the cluster as
-/// well cannot answer yet.
+/// The timeout of the first check, before anything is stored. It is short because members that are also bootstrapping
+/// cannot respond yet.
 const FIRST_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How long the rest is waited for when enough have answered.
+/// How long to wait for the remaining members once a quorum has responded.
 const LAST_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// What came of a question to all others.
+/// The result of one round of requests.
 #[derive(Debug)]
 pub struct Heard {
-    /// So many answered, and have nothing against this member, that there can be a leader.
+    /// Whether enough members agreed to form a quorum with this one.
     pub enough: bool,
-    /// Addresses without an answer, and why.
+    /// The error for each URL that did not respond.
     pub silent: BTreeMap<String, String>,
 }
 
-/// What a founder that never took part asks the others before it does.
+/// The check that an initial member must pass before it first participates.
 #[derive(Clone, Debug)]
 pub struct Inquiry {
     member_id: u64,
     cluster_id: u64,
     members: Vec<Member>,
-    /// The cluster's token was chosen.
     has_token: bool,
 }
 
 impl Inquiry {
-    /// Of a member that founds its cluster. `has_token`: the flags say what the cluster's token is.
+    /// Creates the check for a bootstrapping member. `has_token` says whether the cluster token was set explicitly.
     pub fn new(member_id: u64, cluster_id: u64, members: &[Member], has_token: bool) -> Inquiry {
         Inquiry { member_id, cluster_id, members: members.to_vec(), has_token }
     }
 
-    /// Of a member whose log holds nothing but the founding of its cluster: it never acknowledged anything. A restored
-    /// member asks nothing: the cluster that it replaces may still be running, and its history keeps the two apart.
+    /// Returns the check if the node's log holds only bootstrap entries, so it has never acknowledged a write. A
+    /// restored member skips it: the cluster that it replaces may still be running, and its history keeps the two
+    /// apart.
     pub fn of_newborn(node: &Node, has_token: bool) -> Option<Inquiry> {
         let published = node.published();
         let founding = published.members.len() as u64;
-        // One that was let in and stopped before its first entry was on the disk has most likely voted for another.
+        // A member that passed the check but stopped before persisting an entry has most likely voted for another.
         let (term, vote) = (node.hard_state().term, node.hard_state().vote);
         let was_let_in = term > 1 && vote != published.member_id;
         let newborn = published.applied_index == founding && node.log_entry(founding + 1).is_none() && !was_let_in;
@@ -65,33 +65,30 @@ impl Inquiry {
             .then(|| Inquiry::new(published.member_id, published.cluster_id, &published.members, has_token))
     }
 
-    /// Asks all others that may answer. Blocks for `timeout` at most.
+    /// Queries all other members, blocking for up to `timeout`.
     ///
     /// # Errors
-    /// Why this member must not take part, and what to do.
+    /// Explains why this member must not participate, and how to fix that.
     pub fn ask(&self, timeout: Duration) -> Result<Heard, String> {
         let (agreeing, silent) = self.agreeing(timeout)?;
         Ok(Heard { enough: agreeing >= self.enough(), silent })
     }
 
-    /// Asks all others before there is anything of this member.
+    /// Runs a brief check before this member stores anything.
     ///
     /// # Errors
-    /// As [`Inquiry::ask`].
+    /// See [`Inquiry::ask`].
     pub fn ask_first(&self) -> Result<(), String> {
         self.agreeing(FIRST_TIMEOUT).map(drop)
     }
 
-    /// Others that make a majority together with this member.
+    /// Returns how many other members are needed for a quorum.
     fn enough(&self) -> usize {
         self.members.len() / 2
     }
 
-    /// How many others answered in time and agree, and of which addresses no answer came. The first that answer may know
-    /// nothing, and the last one everything.
-    ///
-    /// # Errors
-    /// As [`Inquiry::ask`].
+    /// Returns the number of members that agreed, and the URLs that did not respond. Keeps waiting briefly after a
+    /// quorum, because the last member to respond may be the only one that knows of a conflict.
     fn agreeing(&self, timeout: Duration) -> Result<(usize, BTreeMap<String, String>), String> {
         let others = self.members.iter().filter(|member| member.id != self.member_id);
         let urls: Vec<_> = others.flat_map(|other| other.peer_urls.iter().map(|url| (other.id, url.clone()))).collect();
@@ -122,14 +119,13 @@ impl Inquiry {
         Ok((agreeing.len(), silent))
     }
 
-    /// Whether the cluster of a member that answered has another token: with the same one it would have some of these
-    /// members.
+    /// Returns whether the responding cluster has a different token. With the same token, it would share member IDs.
     fn replaces(&self, cluster_id: u64, members: &[Member]) -> bool {
         let is_founder = |member: &Member| self.members.iter().any(|founder| founder.id == member.id);
         self.has_token && cluster_id != self.cluster_id && !members.iter().any(is_founder)
     }
 
-    /// What one member's answer means.
+    /// Checks one member's response for a conflict.
     fn judge(&self, url: &str, cluster_id: u64, members: &[Member]) -> Result<(), String> {
         let own = members.iter().find(|member| member.id == self.member_id);
         if own.is_some_and(|own| !own.client_urls.is_empty()) {
@@ -154,7 +150,7 @@ impl Inquiry {
     }
 }
 
-/// etcd's words, and what to do.
+/// Returns etcd's "already been bootstrapped" error, with recovery steps.
 pub fn already_bootstrapped(member_id: u64) -> String {
     format!(
         "member {member_id:x} has already been bootstrapped, and its data is not in this directory; give it its data \
@@ -178,7 +174,7 @@ mod tests {
         let founders = [member(1, &[]), member(2, &[])];
         let inquiry = Inquiry::new(2, 0xc, &founders, true);
         let judge = |cluster_id: u64, members: &[Member]| inquiry.judge("http://h:1", cluster_id, members);
-        // The others are founding it too, or wait for a quorum.
+        // The others are also bootstrapping, or waiting for a quorum.
         assert_eq!(judge(0xc, &[member(1, &["http://c"]), member(2, &[])]), Ok(()));
         for (cluster_id, members, text) in [
             (0xc, &[member(1, &[]), member(2, &["http://c"])][..], "member 2 has already been bootstrapped"),

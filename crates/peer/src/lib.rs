@@ -1,18 +1,20 @@
-//! What members say to each other: the peer port.
+//! Carries messages and snapshots between cluster members.
 //!
-//! One thread with one current-thread runtime owns every connection. It listens on `--listen-peer-urls`, where hyper reads
-//! HTTP/1.1 and [`PeerHttp`] answers etcd's endpoints. The way of messages is an upgrade of such a request: the member
-//! that dials sends frames, one way, until the connection ends; each side dials the other. Every peer gets two
-//! connections from here, one for appends and proposals, which may be large, and one for all else, so that heartbeats,
-//! votes and confirmations of reads never stand behind bulk.
+//! The peer thread owns every connection. It serves HTTP/1.1 on `--listen-peer-urls`, where [`PeerHttp`] handles etcd's
+//! endpoints. Each member dials every other member, upgrades the request, and then sends frames one way. It opens two
+//! connections per peer: one for appends and proposals, which can be large, and one for everything else, so that
+//! heartbeats, votes and read confirmations never wait behind bulk data.
 //!
-//! The node's messages come as one batch under one lock with one wake; what members say goes to the node as one event per
-//! read. Nothing here waits for the node, and the node waits for nothing here: what a queue has no room for is dropped,
-//! which raft mends, and the node is told that the peer is unreachable. A proposal of this member is written once at
-//! most.
+//! The node posts messages in batches and receives one event per read. Sending never blocks the node: if a queue is
+//! full, messages are dropped, the peer is reported unreachable, and Raft retransmits. The transport makes no consensus
+//! decisions.
 //!
-//! Promises: messages of one kind to one peer arrive in order or not at all; a peer that is slow or gone costs a bounded
-//! number of bytes and delays nobody else. Never does: deciding anything about the group.
+//! # Invariants
+//!
+//! - Messages of one kind to one peer arrive in the order the node produced them, or not at all.
+//! - A slow or dead peer uses a bounded amount of memory and does not delay other peers.
+//! - A proposal leaves this member at most once.
+//! - A hop between threads carries a batch.
 
 #![forbid(unsafe_code)]
 
@@ -62,55 +64,54 @@ use self::net::{Net, kind_of};
 use self::queue::Queue;
 use crate::inquiry::Inquiry;
 
-/// Messages that wait for the peers' thread at most; beyond it they are dropped.
+/// Further messages are dropped.
 const OUTBOX_MESSAGES_MAX: usize = 1 << 16;
-/// Messages of a step that the node thread writes itself at most.
+/// The largest batch that the posting thread writes directly.
 const WRITTEN_HERE_MAX: usize = 16;
-/// Bytes of entries in one of them at most.
+/// The most entry bytes in a directly written message.
 const WRITTEN_HERE_BYTES_MAX: usize = 4 << 10;
-/// Threads that may block at most: requests, name look-ups, a chunk of a snapshot each, and one snapshot being verified.
+/// These threads run HTTP handlers, DNS lookups, snapshot file I/O and snapshot verification.
 const BLOCKING_THREADS_MAX: usize = 16;
-/// How long a stop waits for what is queued to be written.
+/// How long shutdown waits for the queues to drain.
 const LAST_WORDS: Duration = Duration::from_millis(200);
 
-/// The node, as the peers' thread needs it.
+/// The transport's interface to the node.
 pub trait PeerNode: Send + Sync {
     /// Queues an event.
     fn send(&self, event: Event);
-    /// Takes what another member said. False: it is to be given no more until there is [`PeerNode::room`].
+    /// Delivers messages from a peer. If this returns `false`, wait for [`PeerNode::room`] before delivering more.
     fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool;
-    /// Waits until it may be given more.
+    /// Waits until the node can accept more messages.
     fn room(&self) -> Pin<Box<dyn Future<Output = ()> + '_>>;
-    /// The state published last.
+    /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
 }
 
-/// What the peers' thread is started with.
+/// The transport's configuration.
 pub struct PeerOptions {
-    /// This member.
+    /// This member's ID.
     pub member_id: u64,
-    /// Its cluster.
+    /// The cluster ID.
     pub cluster_id: u64,
-    /// Told to others, who may not know this member yet (`X-PeerURLs`).
+    /// The URLs sent in `X-PeerURLs`, for peers that do not know this member yet.
     pub advertise_peer: Vec<String>,
-    /// Members known by other means than the log, until the log names this one: those of `--initial-cluster`, for a
-    /// member that joins.
+    /// For a joining member, the members from `--initial-cluster`. They are used until the log includes this member.
     pub remotes: Vec<Member>,
-    /// What is asked until the answer is yes, before this member says or hears anything as a member.
+    /// A check that must pass before this member exchanges any messages.
     pub inquiry: Option<Inquiry>,
-    /// Where a snapshot from another member goes.
+    /// Stores incoming snapshots.
     pub snapshots: Arc<Mutex<SnapshotReceiver>>,
-    /// How long the way to another member may take: longer where elections do (etcd `PeerDialTimeout`).
+    /// The dial timeout, which grows with the election timeout (etcd's `PeerDialTimeout`).
     pub dial_timeout: Duration,
-    /// Connections on which nothing is heard for this long are closed (`--raft-read-timeout`).
+    /// Closes connections that receive nothing for this long (`--raft-read-timeout`).
     pub read_timeout: Duration,
-    /// Connections that take nothing for this long are closed (`--raft-write-timeout`).
+    /// Closes connections whose writes stall for this long (`--raft-write-timeout`).
     pub write_timeout: Duration,
-    /// For https URLs.
+    /// The TLS configuration for secure URLs.
     pub tls: Option<Tls>,
 }
 
-/// How the node and others reach the peers' thread. Cheap to clone.
+/// A handle to the peer thread. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct PeersHandle(Arc<Shared>);
 
@@ -125,17 +126,16 @@ struct Shared {
 struct Outbox {
     messages: Vec<PeerMessage>,
     snapshots: Vec<SnapshotSend>,
-    /// The members as they are from now on.
+    /// A pending membership update.
     roster: Option<Roster>,
     stop: bool,
-    /// The peers' thread is distributing what it took: nothing may overtake that.
+    /// The peer thread is routing a batch, which direct writes must not overtake.
     busy: bool,
-    /// The queues before the connections of each peer.
     queues: BTreeMap<u64, [Arc<Queue>; Kind::LINKS.len()]>,
     encoder: Encoder,
 }
 
-/// Who belongs to the group and who did.
+/// The current and removed members.
 #[derive(Clone)]
 struct Roster {
     members: Arc<Vec<Member>>,
@@ -149,8 +149,8 @@ impl Roster {
 }
 
 impl Outbox {
-    /// Writes messages from this thread, as long as they are small and nothing is before them: a wake-up of the peers'
-    /// thread costs more than the write. Leaves the others.
+    /// Writes small messages directly if nothing is queued ahead of them, because waking the peer thread costs more
+    /// than the write. Leaves the rest in `messages`.
     fn write(&mut self, messages: &mut Vec<PeerMessage>) {
         if messages.len() > WRITTEN_HERE_MAX
             || messages.iter().any(|message| entry_bytes(message) > WRITTEN_HERE_BYTES_MAX)
@@ -160,7 +160,7 @@ impl Outbox {
         let mut left = Vec::new();
         for message in messages.drain(..) {
             let queue = self.queues.get(&message.to).map(|queues| &queues[kind_of(&message) as usize]);
-            // In the order of each connection: behind one that is left all for the same member are.
+            // To preserve order, once a message is deferred, so are all later ones to that member.
             match queue {
                 Some(queue) if queue.is_open() && !left.iter().any(|before: &PeerMessage| before.to == message.to) => {
                     if self.encoder.push(message) {
@@ -182,7 +182,8 @@ fn entry_bytes(message: &PeerMessage) -> usize {
 }
 
 impl PeersHandle {
-    /// Hands over a step's messages and snapshots, and the members if `published` changed them. One lock, one wake.
+    /// Posts one step's messages and snapshots, with one lock and at most one wake-up. Pass `published` if the
+    /// membership changed.
     pub fn post(&self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>) {
         if messages.is_empty() && snapshots.is_empty() && published.is_none() {
             return;
@@ -210,70 +211,70 @@ impl PeersHandle {
         self.0.filled.notify_one();
     }
 
-    /// Since when there are connections to and from `member`, by [`cetera_net::clock::now_ms`]; `None` if one is missing.
+    /// Returns since when ([`cetera_net::clock::now_ms`]) `member` has been connected in both directions, if it is.
     pub fn connected_since_ms(&self, member: u64) -> Option<u64> {
         lock(&self.0.facts).connected_since_ms(member)
     }
 
-    /// Whether this member was removed from the group for good: its own log or another member says so.
+    /// Returns whether this member's log or a peer reports that it was permanently removed.
     pub fn is_removed(&self) -> bool {
         lock(&self.0.facts).removed
     }
 
-    /// Whether it was removed by a member that was started with `--force-new-cluster`.
+    /// Returns whether a member started with `--force-new-cluster` removed this one.
     pub fn is_removed_by_force(&self) -> bool {
         lock(&self.0.facts).removed_by_force
     }
 
-    /// Why this member must not take part in its cluster, if so.
+    /// Returns the reason, if any, why this member must not participate in its cluster.
     pub fn refused(&self) -> Option<String> {
         lock(&self.0.facts).refused.clone()
     }
 
-    /// Whether a majority of those that remain said so: they need nothing of this member any more.
+    /// Returns whether a majority of the remaining voters confirmed the removal and no longer need this member.
     pub fn is_let_go(&self) -> bool {
         lock(&self.0.facts).let_go
     }
 }
 
-/// The running thread.
+/// The running peer thread.
 pub struct Peers {
     handle: PeersHandle,
     addresses: Vec<SocketAddr>,
     thread: JoinHandle<()>,
 }
 
-/// A listener of the peer port that is bound and not yet served.
+/// A bound peer listener that is not serving yet.
 pub struct PeerListener {
     /// The bound socket.
     pub listener: Listener,
-    /// Whether it speaks TLS.
+    /// Whether the listener uses TLS.
     pub secure: bool,
 }
 
 impl PeerListener {
-    /// Binds a URL.
+    /// Binds `url`.
     ///
     /// # Errors
-    /// The name does not resolve or the address cannot be bound.
+    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url) -> io::Result<PeerListener> {
         Ok(PeerListener { listener: Listener::bind(url)?, secure: url.is_secure() })
     }
 
-    /// Where it listens; `None` on a path.
+    /// Returns the listening address, or `None` for a Unix socket.
     ///
     /// # Errors
-    /// The system's.
+    /// Fails if the OS cannot report the address.
     pub fn address(&self) -> io::Result<Option<SocketAddr>> {
         self.listener.address()
     }
 }
 
 impl Peers {
-    /// Starts the thread. `handle` is the one that the node was given; `http` answers what is no message.
+    /// Starts the peer thread. `handle` must be the one that the node posts to; `http` handles plain HTTP requests.
     ///
     /// # Errors
-    /// The thread could not be started.
+    /// Fails if the thread cannot be started.
     pub fn start(
         handle: PeersHandle,
         options: PeerOptions,
@@ -296,10 +297,10 @@ impl Peers {
                 for listener in listeners {
                     tokio::task::spawn_local(accept::listen(listener.listener, listener.secure, Rc::clone(&net)));
                 }
-                // A task of its own: polled in turn with the connections.
+                // Spawn a task, so that it is polled fairly with the connections.
                 let _ = tokio::task::spawn_local(net.run()).await;
             });
-            // A handler that still works must not keep the process.
+            // A running handler must not delay process exit.
             runtime.shutdown_background();
         };
         let thread = std::thread::Builder::new().name("cetera-peers".into()).spawn(run)?;
@@ -311,12 +312,12 @@ impl Peers {
         &self.handle
     }
 
-    /// Where it listens.
+    /// Returns the listening addresses.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Writes what is queued, for a moment at most, and ends every connection.
+    /// Waits briefly for the queues to drain, then closes every connection.
     pub fn stop(self) {
         lock(&self.handle.0.outbox).stop = true;
         self.handle.0.filled.notify_one();

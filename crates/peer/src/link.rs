@@ -1,7 +1,9 @@
-//! One connection to one peer, dialled again whenever it ends, and the queue before it.
+//! Maintains one outbound connection to a peer, redialing whenever it closes.
 //!
-//! While there is no connection the queue keeps what a dial under way may still deliver; a dial that fails empties it.
-//! A connection that ends takes what was being written with it: nothing is written twice.
+//! Frames stay queued while a dial is in progress, and a failed dial discards them.
+//!
+//! Invariant: a frame is written at most once, so a proposal leaves this member at most once. Frames in flight are lost
+//! when a connection closes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -26,30 +28,29 @@ use super::net::Net;
 use super::queue::{Queue, SLICES_MAX, skip};
 use super::stream::PeerStream;
 
-/// Pause before the second dial in a row; it doubles from dial to dial.
+/// The initial redial delay. It doubles after each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
-/// Longest pause between dials.
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
-/// The same after an answer that another dial will not change soon (unknown here, another cluster).
+/// The delay after a rejection that is likely to persist, such as an unknown member or a different cluster.
 const BACKOFF_REJECTED: Duration = Duration::from_millis(500);
-/// Reasons for failed dials in a row that are told.
+/// The most distinct dial errors logged between successful connections.
 const TOLD_MAX: usize = 16;
-/// A connection that stood for less than this counts as another failed dial.
+/// A connection that closes sooner counts as a failed dial.
 const SETTLED: Duration = Duration::from_secs(1);
 
 /// What a connection carries.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
-    /// Entries for the log, and proposals on their way to the leader.
+    /// Log entries and forwarded proposals.
     Append,
-    /// Everything small that must not wait behind them.
+    /// Small, latency-sensitive messages.
     Other,
     /// One snapshot.
     Snapshot,
 }
 
 impl Kind {
-    /// Those that stand all the time.
+    /// The kinds that have a permanent connection.
     pub const LINKS: [Kind; 2] = [Kind::Append, Kind::Other];
 
     /// Returns the value of the `X-Cetera-Stream` header.
@@ -65,18 +66,18 @@ impl Kind {
         [Kind::Append, Kind::Other, Kind::Snapshot].into_iter().find(|kind| kind.name().as_bytes() == name)
     }
 
-    /// Bytes that wait for the connection at most. What is larger than all of it passes an empty queue.
+    /// Returns the queue limit in bytes. An empty queue also accepts a larger message.
     pub fn queue_bytes_max(self) -> usize {
         match self {
             Kind::Append => 64 << 20,
             Kind::Other => 4 << 20,
-            // One chunk at a time, and no queue.
+            // Snapshots are sent chunk by chunk, without a queue.
             Kind::Snapshot => 0,
         }
     }
 }
 
-/// A connection and the queue before it.
+/// An outbound connection and its queue.
 pub(super) struct Link {
     pub(super) queue: Arc<Queue>,
     connected: Cell<bool>,
@@ -89,8 +90,8 @@ impl Link {
         Link { queue, connected: Cell::default(), overflowed: Cell::default(), hurry: Notify::new() }
     }
 
-    /// Something did not get into the queue. What follows it is of no use to the peer, and if the node were told now, it would
-    /// send again what is in the queue: it is told when the queue is empty.
+    /// Records a dropped message, which makes later ones useless to the peer. The node is notified only once the queue
+    /// drains; otherwise it would resend entries that are still queued.
     pub(super) fn overflow(&self) {
         self.overflowed.set(true);
     }
@@ -99,29 +100,28 @@ impl Link {
         self.overflowed.get()
     }
 
-    /// Drops what is queued. Whether anything was lost since the node was told.
+    /// Empties the queue. Returns whether anything was lost since the node was last notified.
     fn clear(&self) -> bool {
         self.queue.clear() | self.overflowed.take()
     }
 
-    /// Whether there is a connection that has not taken everything yet.
     pub(super) fn is_writing(&self) -> bool {
         self.connected.get() && self.queue.bytes() > 0
     }
 
-    /// The peer is known to be there: no pause before the next dial.
+    /// Skips the redial delay, because the peer is known to be up.
     pub(super) fn hurry(&self) {
         self.hurry.notify_one();
     }
 }
 
-/// When the link is given up: nobody may write to a connection that nobody watches.
+/// Disables direct writes on drop, because the connection is then no longer monitored.
 struct Connected<'a>(&'a Link);
 
 impl<'a> Connected<'a> {
     fn begin(link: &'a Link, stream: &PeerStream) -> Self {
         link.connected.set(true);
-        // Without a second descriptor all goes through the writer.
+        // Without a second descriptor, all writes go through the writer.
         link.queue.connect(stream.second());
         Connected(link)
     }
@@ -131,17 +131,17 @@ impl Drop for Connected<'_> {
     fn drop(&mut self) {
         self.0.queue.connect(None);
         self.0.connected.set(false);
-        // The node is told that the connection ended.
+        // The node is notified of the disconnect instead.
         self.0.overflowed.set(false);
     }
 }
 
-/// Keeps `link` connected until the task is ended.
+/// Keeps `link` connected until the task is aborted.
 pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hello, net: Rc<Net>) {
     let (peer, kind) = (hello.to, hello.kind);
     let mut backoff = Duration::ZERO;
     let mut at = 0;
-    // Each reason once, until there is a connection: several addresses fail in turn, each in its way.
+    // Log each distinct error once per outage; each URL may fail differently.
     let mut told = BTreeSet::new();
     loop {
         let url = {
@@ -165,7 +165,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                 drop(connected);
                 net.dialled_ended(peer, kind, &end);
                 if since.elapsed() >= SETTLED {
-                    // At once: the peer's process may be there again already.
+                    // Redial immediately: the peer may already have restarted.
                     backoff = Duration::ZERO;
                     continue;
                 }
@@ -181,7 +181,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                     );
                 }
                 net.dial_failed(peer, kind, &error, link.clear());
-                // One that does not take part yet soon does.
+                // 503 means that the peer is starting and will be ready soon.
                 if !matches!(error, DialError::Rejected(503, _))
                     && matches!(error, DialError::Removed { .. } | DialError::Foreign | DialError::Rejected(..))
                 {
@@ -198,21 +198,19 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
 /// How a connection ended.
 #[derive(Debug)]
 pub(super) enum End {
-    /// The peer closed it, or its process is gone.
+    /// The peer closed the connection or exited.
     Closed,
-    /// Reset or otherwise broken.
     Broken(io::Error),
-    /// It took nothing for too long.
+    /// A read or write timed out.
     Stalled,
-    /// The peer says something where it has nothing to say.
+    /// The peer violated the protocol.
     Nonsense(String),
-    /// The peer has another connection of this kind.
+    /// The peer opened a newer connection of this kind.
     Superseded,
 }
 
 impl End {
-    /// Whether the peer's process is gone, as far as one can see from here. A connection that nothing came through any
-    /// more tells nothing of the process.
+    /// Returns whether the peer's process appears to have exited. A timeout is no evidence of that.
     pub(super) fn is_gone(&self) -> bool {
         match self {
             End::Closed => true,
@@ -236,19 +234,19 @@ impl std::fmt::Display for End {
     }
 }
 
-/// Writes what is queued until the connection ends. It is one future and no task per frame.
+/// A future that writes queued frames until the connection ends.
 struct Writer<'a, T> {
     link: &'a Link,
     io: T,
-    /// Taken from the queue, not written yet.
+    /// Dequeued but not yet written.
     pieces: VecDeque<Bytes>,
     unflushed: bool,
-    /// When the next sign of life is due, or when a stalled write ends the connection.
+    /// The next keepalive, or the write timeout while stalled.
     timer: Pin<Box<Sleep>>,
     stalled: bool,
     alive_every: Duration,
     write_timeout: Duration,
-    /// Called when all is written, if something was lost before.
+    /// Called when the queue drains after an overflow.
     tell: &'a dyn Fn(),
 }
 
@@ -259,7 +257,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
         Self { link, io, pieces, unflushed: false, timer, stalled: false, alive_every, write_timeout, tell }
     }
 
-    /// The peer says nothing here; reading tells when it is gone.
+    /// Detects a closed connection. The peer never sends data on it.
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         let mut space = [0; 16];
         let mut buffer = ReadBuf::new(&mut space);
@@ -271,7 +269,6 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
         }
     }
 
-    /// Ready when everything is written.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             if self.pieces.is_empty() {
@@ -312,7 +309,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
     }
 }
 
-/// What was taken and not written is lost.
+/// Discards frames that were dequeued but not written.
 impl<T> Drop for Writer<'_, T> {
     fn drop(&mut self) {
         self.link.queue.forget(self.pieces.iter().map(Bytes::len).sum());
@@ -334,7 +331,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Future for Writer<'_, T> {
                     if this.timer.as_mut().poll(cx).is_pending() {
                         return Poll::Pending;
                     }
-                    // Behind what another thread may have begun to write since.
+                    // Use the queue, because another thread may have written a partial frame.
                     this.link.queue.push(Parcel { pieces: vec![Bytes::from_static(&ALIVE)], bytes: ALIVE.len() });
                 }
                 Poll::Pending => {

@@ -1,5 +1,4 @@
-//! Numbers about the other members, one set each: what was sent and received, connections that broke, round trips and
-//! snapshots.
+//! Collects per-peer metrics: traffic, connection failures, round-trip times and snapshots.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,32 +8,30 @@ use std::time::{Duration, Instant};
 use cetera_net::histogram::{Histogram, family, histograms};
 use cetera_node::published::Published;
 
-/// Buckets of round trips: 0.1 ms, doubled 15 times.
 const ROUND_TRIP_BUCKETS: usize = 16;
 const ROUND_TRIP_FIRST: Duration = Duration::from_micros(100);
-/// Buckets of snapshots: 100 ms, doubled nine times.
 const SNAPSHOT_BUCKETS: usize = 10;
 const SNAPSHOT_FIRST: Duration = Duration::from_millis(100);
-/// Members told apart; ids come from the log, yet there must be an end. What comes later is not counted.
+/// Bounds memory use. Further members are not counted.
 const MEMBERS_MAX: usize = 1_024;
 
 /// The peer metrics of this process.
 pub static PEERS: PeerNumbers = PeerNumbers::new();
 
-/// All members' numbers.
+/// The metrics of all peers.
 #[derive(Debug)]
 pub struct PeerNumbers(Mutex<BTreeMap<u64, Arc<PeerCounters>>>);
 
-/// One member's. Kept after it is gone: counters do not go back.
+/// One peer's metrics. They outlive the peer, because counters must not reset.
 #[derive(Debug)]
 pub(crate) struct PeerCounters {
     pub(crate) sent_bytes: AtomicU64,
     pub(crate) received_bytes: AtomicU64,
-    /// Messages dropped on the way out.
+    /// Outbound messages that were dropped.
     pub(crate) sent_failures: AtomicU64,
-    /// Connections from it that ended in an error.
+    /// Inbound connections that ended with an error.
     pub(crate) received_failures: AtomicU64,
-    /// 1 while it is connected.
+    /// 1 while connected.
     pub(crate) active: AtomicU64,
     pub(crate) disconnected: AtomicU64,
     pub(crate) round_trips: Histogram<ROUND_TRIP_BUCKETS>,
@@ -42,23 +39,22 @@ pub(crate) struct PeerCounters {
     snapshots_received: Snapshots,
 }
 
-/// Snapshots in one direction.
+/// Snapshot metrics for one direction.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     under_way: AtomicU64,
     failed: AtomicU64,
-    /// How long those took that arrived.
+    /// Durations of successful transfers.
     done: Histogram<SNAPSHOT_BUCKETS>,
 }
 
-/// Which direction.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Side {
     Sent,
     Received,
 }
 
-/// A snapshot under way; failed, unless it is said to have arrived before this is dropped.
+/// A transfer in flight. It counts as failed if dropped without a call to `arrived`.
 pub(crate) struct SnapshotUnderWay {
     peer: Arc<PeerCounters>,
     side: Side,
@@ -112,13 +108,11 @@ impl PeerCounters {
         }
     }
 
-    /// A snapshot begins.
     pub(crate) fn snapshot_begins(self: Arc<Self>, side: Side) -> SnapshotUnderWay {
         self.snapshots(side).under_way.fetch_add(1, Ordering::Relaxed);
         SnapshotUnderWay { peer: self, side, begun: Instant::now(), arrived: false }
     }
 
-    /// It is connected from now on, or not.
     pub(crate) fn set_active(&self, active: bool) {
         let before = self.active.swap(u64::from(active), Ordering::Relaxed);
         self.disconnected.fetch_add(u64::from(before == 1 && !active), Ordering::Relaxed);
@@ -142,7 +136,7 @@ impl PeerNumbers {
     pub fn render(&self, published: &Published, out: &mut String) {
         let local = published.member_id;
         let pair = |remote: u64| format!("Local=\"{local:x}\",Remote=\"{remote:x}\"");
-        // This member among them, as in etcd.
+        // As in etcd, this includes the local member.
         let known = published.members.iter().map(|member| (pair(member.id), 1));
         family(out, "gauge", "etcd_network_known_peers", "The current number of known peers.", known);
         let peers = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();

@@ -1,4 +1,7 @@
-//! Who the peers are and what goes where. All of it lives on the peers' thread.
+//! Tracks the set of peers and routes the node's messages to their connections. Runs on the peer thread.
+//!
+//! Invariant: a slow or dead peer uses a bounded amount of memory and does not delay other peers. Messages that do not
+//! fit in its queue are dropped.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,66 +37,60 @@ use crate::inquiry::already_bootstrapped;
 use crate::metrics::PEERS;
 use crate::metrics::PeerCounters;
 
-/// Bytes of proposals in one message: a large batch is sent as several, so that no frame grows with the load.
+/// Larger proposal batches are split, so that frame size does not grow with load.
 const PROPOSAL_BYTES_MAX: usize = 1 << 20;
-/// How long what was sent to a member that was removed may take to be written.
+/// How long a removed peer's queues may take to drain.
 const PARTING: Duration = Duration::from_secs(1);
-/// Pause between two looks at that.
 const PARTING_LOOKS: Duration = Duration::from_millis(5);
-/// Members known only because they called, at most.
+/// The limit on members known only from their inbound connections.
 const REMOTES_MAX: usize = 64;
 
-/// Every so many rounds one may take as long as [`LONG_ROUND`].
+/// Every Nth inquiry round uses the [`LONG_ROUND`] timeout.
 const LONG_ROUND_EVERY: u32 = 4;
-/// See [`LONG_ROUND_EVERY`].
 const LONG_ROUND: Duration = Duration::from_secs(10);
-/// Between looks whether this member is told to stop meanwhile.
+/// How often an inquiry checks for shutdown.
 const STOP_LOOKS: Duration = Duration::from_millis(100);
-/// URLs of one member that are tried, at most.
+/// The limit on URLs per member.
 const URLS_MAX: usize = 64;
 
-/// Entries that a cluster may have which gives way to another one of its name.
+/// A cluster with fewer applied entries counts as newly bootstrapped; see [`Net::called_by_stranger`].
 const YOUNG_ENTRIES_MAX: u64 = 1_000;
 
-/// Between two rounds of the inquiry.
+/// The delay between inquiry rounds, for the first [`EARLY`].
 const INQUIRY_PAUSE: Duration = Duration::from_millis(50);
-/// How long that is the pause.
 const EARLY: Duration = Duration::from_secs(2);
-/// The pause after that.
 const LATER_INQUIRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Everything the connections share.
+/// State shared by all connections.
 pub(super) struct Net {
     options: PeerOptions,
     shared: PeersHandle,
     node: Arc<dyn PeerNode>,
     http: Arc<dyn PeerHttp>,
     http_places: Arc<Semaphore>,
-    /// For those who call over TLS.
     acceptor: Option<Acceptor>,
     roster: RefCell<Roster>,
-    /// Members the log does not name (yet).
+    /// Members that are not in the log yet.
     remotes: RefCell<Vec<Member>>,
     peers: RefCell<BTreeMap<u64, Peer>>,
     incoming: RefCell<BTreeMap<(u64, &'static str), Incoming>>,
     next_incoming: Cell<u64>,
-    /// It takes part: nothing stands against it any more.
+    /// Whether the inquiry has passed.
     admitted: Cell<bool>,
 }
 
-/// A peer and the connections to it.
 struct Peer {
     counters: Arc<PeerCounters>,
     probing: JoinHandle<()>,
-    /// As the log names them, and as the peer did when it called last.
+    /// `named` holds the URLs from the log, and `told` those from the peer's latest upgrade request.
     named: Vec<Url>,
     told: Vec<Url>,
-    /// Both, in this order: it may have moved after what this member has applied.
+    /// `named` followed by `told`: the peer may have moved in an entry that is not applied here yet.
     urls: Rc<RefCell<Vec<Url>>>,
     links: [Rc<Link>; Kind::LINKS.len()],
     encoders: [Encoder; Kind::LINKS.len()],
     tasks: [JoinHandle<()>; Kind::LINKS.len()],
-    /// Entries did not get into an empty queue.
+    /// Entries were dropped although the queue was empty.
     dropped: bool,
 }
 
@@ -110,7 +107,6 @@ impl Drop for Peer {
     }
 }
 
-/// A connection from a peer.
 struct Incoming {
     number: u64,
     close: Rc<Notify>,
@@ -141,12 +137,12 @@ impl Net {
         }
     }
 
-    /// Asks the others until this member may take part. False: it may not, or is told to stop.
+    /// Repeats the inquiry until it passes. Returns `false` on rejection or shutdown.
     async fn is_admitted(&self) -> bool {
         let (begun, mut round, mut told) = (Instant::now(), 0, BTreeSet::new());
         while let Some(inquiry) = self.options.inquiry.clone() {
             round += 1;
-            // The others may be slow: names that are looked up, distant members.
+            // Allow for slow DNS and distant members.
             let is_long = round % LONG_ROUND_EVERY == 0;
             let timeout = self.options.dial_timeout.max(if is_long { LONG_ROUND } else { Duration::ZERO });
             let mut asking = tokio::task::spawn_blocking(move || inquiry.ask(timeout));
@@ -163,7 +159,7 @@ impl Net {
                     lock(&self.shared.0.facts).refused = Some(why);
                     return false;
                 }
-                // Founders are started one after another: at first nobody is missed.
+                // Members start one at a time, so do not warn at first.
                 _ if begun.elapsed() < EARLY => tokio::time::sleep(INQUIRY_PAUSE).await,
                 heard => {
                     for (address, error) in heard.into_iter().flatten().flat_map(|heard| heard.silent) {
@@ -182,23 +178,22 @@ impl Net {
                 return false;
             }
         }
-        // What the node said to nobody meanwhile is of no use to anybody.
+        // Messages posted during the inquiry are stale.
         lock(&self.shared.0.outbox).messages.clear();
         self.admitted.set(true);
         true
     }
 
-    /// Whether connections of peers are taken.
     pub(super) fn takes_peers(&self) -> bool {
         self.admitted.get()
     }
 
-    /// Carries what the node posts to the links until it is told to stop.
+    /// Routes the node's messages until shutdown.
     pub(super) async fn run(self: Rc<Self>) {
         if !self.is_admitted().await {
             return;
         }
-        // Nobody departs from an empty list.
+        // There are no peers yet, so none can depart.
         let _ = self.follow_roster();
         let mut messages = Vec::new();
         loop {
@@ -218,7 +213,7 @@ impl Net {
             };
             self.send(messages.drain(..));
             departed.into_iter().for_each(|id| self.part(id));
-            // From here on the node may write past this thread again.
+            // Direct writes are safe again.
             lock(&self.shared.0.outbox).busy = false;
             for snapshot in snapshots {
                 spawn_local(snapshot::send(Rc::clone(&self), snapshot));
@@ -230,7 +225,7 @@ impl Net {
         }
     }
 
-    /// Waits until no link that is connected has anything left to write.
+    /// Waits until every connected link has drained.
     async fn written(&self) {
         let left = || {
             let peers = self.peers.borrow();
@@ -272,7 +267,7 @@ impl Net {
         }
     }
 
-    /// Lets go of a peer that is none any more, once it has what was sent to it: how else is it to know.
+    /// Drops a removed peer after its queues drain, so that it can learn of its removal.
     fn part(self: &Rc<Self>, id: u64) {
         let Some(peer) = self.peers.borrow_mut().remove(&id) else { return };
         lock(&self.shared.0.outbox).queues.remove(&id);
@@ -286,7 +281,7 @@ impl Net {
             };
             let _ = tokio::time::timeout(PARTING, written).await;
             drop(peer);
-            // It may be a peer again by now.
+            // It may have been added again.
             if !this.peers.borrow().contains_key(&id) {
                 Kind::LINKS.iter().for_each(|kind| lock(&this.shared.0.facts).dialled_ended(id, *kind));
                 this.tell_active(id);
@@ -294,7 +289,7 @@ impl Net {
         });
     }
 
-    /// Makes the peers those that the roster and the remotes name, besides those that are none any more; returns them.
+    /// Starts or updates a peer for every member and remote. Returns the IDs of peers that are no longer listed.
     fn follow_roster(self: &Rc<Self>) -> Vec<u64> {
         let roster = self.roster.borrow().clone();
         let me = self.options.member_id;
@@ -354,7 +349,7 @@ impl Net {
     }
 
     fn hello(&self, to: u64, kind: Kind) -> Hello {
-        // The flag is of the first start, and may be wrong by now.
+        // The flag dates from the first start and may be stale.
         let roster = self.roster.borrow();
         let own = roster.members.iter().find(|member| member.id == self.options.member_id);
         let named = own.map_or(&[][..], |own| &own.peer_urls);
@@ -371,7 +366,7 @@ impl Net {
         }
     }
 
-    /// A connection for a snapshot, by whichever of the peer's URLs answers.
+    /// Opens a snapshot connection, trying each of the peer's URLs.
     pub(super) async fn dial_for_snapshot(&self, to: u64) -> io::Result<PeerStream> {
         let urls = self.peers.borrow().get(&to).map(|peer| peer.urls.borrow().clone()).unwrap_or_default();
         let hello = self.hello(to, Kind::Snapshot);
@@ -385,14 +380,14 @@ impl Net {
         Err(last)
     }
 
-    /// Gives messages to the node; returns when it may be given more.
+    /// Delivers messages to the node and waits until it can accept more.
     pub(super) async fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) {
         if !self.node.hear(messages, bytes) {
             self.node.room().await;
         }
     }
 
-    /// A connection from `from` begins; one that it had before ends.
+    /// Registers an inbound connection and closes the previous one of its kind.
     pub(super) fn accepted(&self, from: u64, kind: Kind) -> (u64, Rc<Notify>) {
         let number = self.next_incoming.replace(self.next_incoming.get() + 1);
         let close = Rc::new(Notify::new());
@@ -446,7 +441,7 @@ impl Net {
         self.tell_active(peer);
         self.ended("lost TCP streaming connection with remote peer", peer, kind, end);
         if kind == Kind::Append {
-            // What was on its way may or may not have got there.
+            // Messages in flight may have been lost.
             self.node.send(Event::PeerUnreachable(peer));
         }
     }
@@ -458,7 +453,7 @@ impl Net {
         }
     }
 
-    /// `dropped`: something waited for the connection and is lost.
+    /// `dropped` says whether queued messages were discarded.
     pub(super) fn dial_failed(&self, peer: u64, kind: Kind, error: &DialError, dropped: bool) {
         if dropped {
             PEERS.of(peer).sent_failures.fetch_add(1, Ordering::Relaxed);
@@ -467,7 +462,7 @@ impl Net {
             self.node.send(Event::PeerUnreachable(peer));
         }
         match error {
-            // Somebody who is heard from is there, whatever the port says.
+            // A peer with an inbound connection is alive, even if its port refuses connections.
             DialError::Refused if !lock(&self.shared.0.facts).is_heard(peer) => self.node.send(Event::PeerGone(peer)),
             DialError::Foreign => self.node.send(Event::PeerForeign(peer)),
             DialError::Removed { by_force } => {
@@ -481,13 +476,13 @@ impl Net {
         }
     }
 
-    /// Whether `id` was removed, and whether it is a peer.
+    /// Returns `(is_removed, is_peer)` for `id`.
     pub(super) fn knows(&self, id: u64) -> (bool, bool) {
         (self.roster.borrow().removed.contains(&id), self.peers.borrow().contains_key(&id))
     }
 
-    /// A caller the log does not name: it may have joined after what this member has applied. Not if this one is alone: it
-    /// would have let it in itself, and who calls is of a cluster that was here before.
+    /// Adds an unknown caller as a remote, because it may have joined in an entry that is not applied here yet. A sole
+    /// member would have added the caller itself, so in that case the caller belongs to an earlier cluster.
     pub(super) fn learn(self: &Rc<Self>, id: u64, peer_urls: Vec<String>) {
         if self.is_alone() {
             return;
@@ -504,8 +499,9 @@ impl Net {
         departed.into_iter().for_each(|id| self.part(id));
     }
 
-    /// A member of this cluster calls that this one does not know. If this one is alone, has never removed anybody and holds
-    /// next to nothing, it has founded a second cluster of the same name in an empty directory: what it takes is lost.
+    /// Handles a connection from an unknown member with this cluster's ID. If this member is alone, has never removed a
+    /// member and holds almost no data, it has bootstrapped a duplicate cluster in an empty directory. It must stop,
+    /// because writes that it accepts would be lost.
     pub(super) fn called_by_stranger(&self) {
         let published = self.node.published();
         let is_young = published.applied_index < YOUNG_ENTRIES_MAX && !published.history.history.is_restored();
@@ -518,12 +514,12 @@ impl Net {
         self.node.published().members.iter().map(|member| member.id).eq([self.options.member_id])
     }
 
-    /// A peer called, from `ip`, and said where it can be reached.
+    /// Records the URLs that a peer advertised and the IP address that it connected from.
     pub(super) fn heard_urls(&self, id: u64, peer_urls: &[String], ip: Option<IpAddr>) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&id) {
-            // Of a member that was not told what to say it is the default, and here somebody else.
+            // An unconfigured peer advertises the loopback default, which is valid only if it runs on this host.
             let is_near = peer.named.iter().any(is_loopback);
-            // Its host may have moved, and neither a flag nor a nameserver know yet.
+            // The peer may have moved before its flags or DNS were updated.
             let there = ip.into_iter().flat_map(|ip| {
                 let plain = peer.named.iter().filter(|url| url.scheme == "http");
                 plain.map(move |url| Url { host: ip.to_canonical().to_string(), ..url.clone() })
@@ -534,7 +530,7 @@ impl Net {
         }
     }
 
-    /// Whether a peer is connected is a metric, too.
+    /// Updates the peer's connectivity metrics.
     fn tell_active(&self, peer: u64) {
         let connected = lock(&self.shared.0.facts).connected_since_ms(peer).is_some();
         PEERS.of(peer).set_active(connected);
@@ -585,7 +581,7 @@ impl Net {
     }
 }
 
-/// What `first` has, and then what only `more` has.
+/// Yields `first`, then the items of `more` that are not in `first`.
 fn joined<'a, T: PartialEq>(first: &'a [T], more: &'a [T]) -> impl Iterator<Item = &'a T> {
     first.iter().chain(more.iter().filter(|it| !first.contains(it)))
 }
@@ -594,12 +590,11 @@ fn is_loopback(url: &Url) -> bool {
     url.host == "localhost" || url.host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// At most [`URLS_MAX`], without those that are none.
 fn parsed(urls: &[String]) -> Vec<Url> {
     urls.iter().filter_map(|url| Url::parse(url).ok()).take(URLS_MAX).collect()
 }
 
-/// Longest answer to questions about leases that goes where heartbeats go.
+/// The largest lease response that shares a connection with heartbeats.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn kind_of(message: &PeerMessage) -> Kind {
@@ -608,13 +603,13 @@ pub(super) fn kind_of(message: &PeerMessage) -> Kind {
             MessageType::MsgApp | MessageType::MsgProp | MessageType::MsgSnap => Kind::Append,
             _ => Kind::Other,
         },
-        // With all the keys of a lease it may be long, and heartbeats do not wait behind it.
+        // A response that lists a lease's keys can be large and must not delay heartbeats.
         Some(Body::LeaseAnswer(answer)) if answer.encoded_len() > ANSWER_BYTES_MAX => Kind::Append,
         _ => Kind::Other,
     }
 }
 
-/// A large batch of proposals as several messages; everything else as it is.
+/// Splits a large proposal batch into several messages.
 fn split(message: PeerMessage) -> impl Iterator<Item = PeerMessage> {
     let (first, rest) = match message {
         PeerMessage { from, to, body: Some(Body::Raft(raft)), history } if raft.r#type() == MessageType::MsgProp => {

@@ -1,8 +1,7 @@
-//! A connection on which only the peer speaks.
+//! Reads a receive-only connection with delayed TCP ACKs.
 //!
-//! Where nothing is ever answered, the kernel acknowledges each short message while it is read, with a packet of its own that
-//! is sent before the reader sees the message. Told that an answer will come, it acknowledges two at once, or what there
-//! is after 40 ms.
+//! On a connection that never sends, the kernel acknowledges each small message during the read, before the reader sees
+//! it. With delayed ACKs, it acknowledges every second message, or after 40 ms.
 
 use std::io;
 use std::pin::Pin;
@@ -14,9 +13,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 
-/// See the module.
 pub(super) struct OneWay {
-    /// What was read with the request that was upgraded.
+    /// Bytes that were read along with the upgrade request.
     early: Bytes,
     stream: TcpStream,
 }
@@ -36,7 +34,7 @@ impl AsyncRead for OneWay {
             return Poll::Ready(Ok(()));
         }
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
-        // After each read, as the kernel forgets it. Without it messages come a little later.
+        // The kernel resets this option, so set it after every read. A failure only adds latency.
         #[cfg(target_os = "linux")]
         let _ = rustix::net::sockopt::set_tcp_quickack(&self.stream, false);
         Poll::Ready(Ok(()))

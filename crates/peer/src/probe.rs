@@ -1,5 +1,4 @@
-//! How long a small question to a peer takes (P-7), asked now and then on a connection of its own. For the metric alone:
-//! nothing is decided by it.
+//! Measures the round-trip time to a peer on a dedicated connection (P-7). The result is used only for a metric.
 
 use std::cell::RefCell;
 use std::io;
@@ -16,14 +15,12 @@ use super::stream::{PeerStream, look_up};
 use crate::metrics::PeerCounters;
 use crate::remote::HEADERS_MAX;
 
-/// Between two questions (etcd `ConnReadTimeout - time.Second`).
+/// The probe interval (etcd's `ConnReadTimeout - time.Second`).
 pub(super) const EVERY: Duration = Duration::from_secs(4);
-/// An answer that takes longer is not waited for.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Longest answer.
 const ANSWER_BYTES_MAX: usize = 4 << 10;
 
-/// Asks until the task is ended.
+/// Probes until the task is aborted.
 pub(super) async fn run(urls: Rc<RefCell<Vec<Url>>>, counters: Arc<PeerCounters>, tls: Option<Tls>, every: Duration) {
     let mut at = 0;
     let mut line = None;
@@ -34,14 +31,14 @@ pub(super) async fn run(urls: Rc<RefCell<Vec<Url>>>, counters: Arc<PeerCounters>
             urls.get(at % urls.len().max(1)).cloned()
         };
         let Some(url) = url else { continue };
-        // An open line needs none.
+        // An open connection needs no lookup.
         let addresses = if line.is_none() { look_up(&url).await.unwrap_or_default() } else { Vec::new() };
         match tokio::time::timeout(PATIENCE, ask(line.take(), &url, &addresses, tls.as_ref())).await {
             Ok(Ok((stream, took))) => {
                 counters.round_trips.observe(took);
                 line = Some(stream);
             }
-            // The next question goes to the next URL, on a new connection.
+            // Try the next URL on a new connection.
             Ok(Err(_)) | Err(_) => at += 1,
         }
     }
@@ -72,7 +69,7 @@ async fn ask(
     Ok((stream, begun.elapsed()))
 }
 
-/// Whether an answer is there with its body.
+/// Returns whether the response is complete, including its body.
 fn is_whole(answer: &[u8]) -> io::Result<bool> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Response::new(&mut headers);
@@ -108,7 +105,7 @@ mod tests {
         }
     }
 
-    /// The first connection ends after an answer; the next question opens another.
+    /// The first connection closes after one response, so the next probe opens another.
     #[test]
     fn round_trips_are_measured() {
         const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
@@ -126,7 +123,7 @@ mod tests {
                 assert!(question[..count].starts_with(b"GET /raft/probing HTTP/1.1\r\n"));
                 stream.write_all(ANSWER).await.expect("taken");
             }
-            // A third: the second answer was heard.
+            // A third connection shows that the second response was read.
             listener.accept().await.expect("asked");
             asking.abort();
         });

@@ -1,8 +1,9 @@
-//! What waits for one connection, under a lock that the node thread and the peers' thread share.
+//! Queues frames for one connection. The peer thread shares the queue with whichever thread steps the node.
 //!
-//! While nothing waits, a short parcel is written by the thread that made it, without waking the other: that saves the
-//! most of what a small message costs. The socket takes it at once or the rest is queued; whoever finds something queued
-//! queues behind it, so order holds.
+//! If the queue is empty, the producer writes small frames directly, which avoids a wake-up: most of the cost of a
+//! small message. Bytes that the socket does not accept immediately are queued.
+//!
+//! Invariant: frames are written in order. A direct write never overtakes queued bytes.
 
 use std::collections::VecDeque;
 use std::io::{IoSlice, Write as _};
@@ -17,10 +18,9 @@ use super::frame::Parcel;
 use super::lock;
 use crate::metrics::PeerCounters;
 
-/// Slices of one write at most.
+/// The limit on slices per vectored write.
 pub(super) const SLICES_MAX: usize = 64;
 
-/// A queue of frames before a connection.
 pub(super) struct Queue {
     state: Mutex<State>,
     counters: Arc<PeerCounters>,
@@ -29,13 +29,12 @@ pub(super) struct Queue {
 #[derive(Default)]
 struct State {
     pieces: VecDeque<Bytes>,
-    /// Of the pieces here and of those the writer holds.
+    /// Unwritten bytes, including those held by the writer.
     bytes: usize,
-    /// Bytes at the front whose beginning went to the present connection.
+    /// Leading bytes that remain from a partial write to the current connection.
     torn: usize,
-    /// The connection, if there is one that may be written to without its writer.
+    /// The connection, if it allows direct writes.
     socket: Option<TcpStream>,
-    /// Whom to wake when something was queued.
     writer: Option<Waker>,
 }
 
@@ -48,23 +47,22 @@ impl Queue {
         lock(&self.state)
     }
 
-    /// Bytes not written yet.
+    /// Returns the number of unwritten bytes.
     pub(super) fn bytes(&self) -> usize {
         self.lock().bytes
     }
 
-    /// Queues frames for the writer.
     pub(super) fn push(&self, parcel: Parcel) {
         self.lock().push(parcel);
     }
 
-    /// Whether frames could be written from here now.
+    /// Returns whether a direct write is possible.
     pub(super) fn is_open(&self) -> bool {
         let state = self.lock();
         state.bytes == 0 && state.socket.is_some()
     }
 
-    /// Writes frames now if nothing is before them; what the socket does not take is queued.
+    /// Writes frames directly if the queue is empty, and queues whatever remains.
     pub(super) fn write(&self, parcel: Parcel) {
         let mut state = self.lock();
         let mut written = 0;
@@ -73,7 +71,7 @@ impl Queue {
             for (slice, piece) in slices.iter_mut().zip(&parcel.pieces) {
                 *slice = IoSlice::new(piece);
             }
-            // An error shows itself to the writer, which is woken for what is left.
+            // On error, the bytes are queued and the writer runs into the error itself.
             written = socket.write_vectored(&slices[..parcel.pieces.len().min(SLICES_MAX)]).unwrap_or(0);
             self.counters.sent_bytes.fetch_add(written as u64, Ordering::Relaxed);
         }
@@ -88,8 +86,7 @@ impl Queue {
         }
     }
 
-    /// There is a connection from now on, or none; what was begun on the one before is lost with it. `socket`: if others
-    /// than the writer may write to it.
+    /// Sets or clears the socket for direct writes, and discards the remainder of a partial write to the previous one.
     pub(super) fn connect(&self, socket: Option<TcpStream>) {
         let mut state = self.lock();
         state.socket = socket;
@@ -98,7 +95,7 @@ impl Queue {
         state.bytes -= torn;
     }
 
-    /// Takes everything queued, which stays counted until it is [`Queue::written`], and notes whom to wake for more.
+    /// Takes all queued bytes and registers `writer` for a wake-up. The bytes count until [`Queue::written`].
     pub(super) fn take(&self, pieces: &mut VecDeque<Bytes>, writer: &Waker) {
         let mut state = self.lock();
         std::mem::swap(&mut state.pieces, pieces);
@@ -108,18 +105,17 @@ impl Queue {
         }
     }
 
-    /// The writer got rid of bytes, this way or that.
+    /// Stops counting bytes that the writer has written or discarded.
     pub(super) fn forget(&self, bytes: usize) {
         self.lock().bytes -= bytes;
     }
 
-    /// The writer wrote bytes.
     pub(super) fn written(&self, bytes: usize) {
         self.forget(bytes);
         self.counters.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Drops what is queued. Whether there was anything.
+    /// Empties the queue and returns whether it held anything.
     pub(super) fn clear(&self) -> bool {
         let mut state = self.lock();
         state.pieces.clear();
@@ -138,7 +134,7 @@ impl State {
     }
 }
 
-/// Drops the first `bytes`.
+/// Drops the first `bytes` bytes.
 pub(super) fn skip(pieces: &mut VecDeque<Bytes>, mut bytes: usize) {
     while let Some(piece) = pieces.front_mut() {
         if bytes < piece.len() {
@@ -189,11 +185,11 @@ mod tests {
         assert!(read == sent);
         queue.written(waiting);
         assert!(queue.is_open());
-        // What another connection began is not gone on with.
+        // A partial write does not continue on a new connection.
         let socket = TcpStream::connect(listener.local_addr().expect("bound")).expect("listening");
         socket.set_nonblocking(true).expect("nonblocking");
         queue.connect(Some(socket));
-        // Either a part of it was taken or nothing.
+        // The last write is either partial or not started.
         while queue.bytes() == 0 {
             queue.write(parcel(&[7; 50_000]));
         }

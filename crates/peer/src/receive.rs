@@ -1,4 +1,4 @@
-//! One connection from a peer: frames in, one event per read for the node.
+//! Reads frames from an inbound connection and delivers them to the node, one event per read.
 
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use super::link::End;
 use super::net::Net;
 use crate::metrics::PEERS;
 
-/// Reads until the connection ends. A node that has not taken what it was given is not given more.
+/// Reads until the connection ends, pausing while the node applies backpressure.
 pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<Net>) -> End {
     let mut splitter = Splitter::default();
     let counters = PEERS.of(from);

@@ -1,7 +1,6 @@
-//! Short questions to other members over their peer ports, in plain HTTP/1.1 as etcd's members ask and answer them: a
-//! member has to ask them before it has any other connection.
+//! Sends blocking HTTP/1.1 requests to etcd's peer endpoints. A member needs these before its transport is running.
 //!
-//! Loose, one connection per question, bounded in time and bytes. Follows no redirect, keeps nothing.
+//! Each request uses a new connection and is limited in time and size. Redirects are not followed.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
@@ -16,34 +15,33 @@ use cetera_state::member::{self, Member};
 use cetera_tls::Tls;
 use httparse::Status;
 
-/// Longest answer taken, in bytes: a list of a thousand members is shorter.
+/// Enough for a list of a thousand members.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of headers in a response, which is also hyper's default.
 pub(crate) const HEADERS_MAX: usize = 100;
 
-/// Header in the answers to `/version`: the highest feature level that the member knows.
+/// The `/version` response header that carries the member's highest supported feature level.
 pub const FEATURE_LEVEL_HEADER: &str = "x-cetera-feature-level";
 
-/// How this process asks other members outside the transport; set once at a start.
 static PEER_CLIENT: OnceLock<Tls> = OnceLock::new();
 
-/// Lets this module ask members over TLS. The first word counts.
+/// Sets the TLS configuration for peer requests. Only the first call has an effect.
 pub fn set_peer_client(tls: &Tls) {
     let _ = PEER_CLIENT.set(tls.clone());
 }
 
-/// The certificates for asking other members.
+/// Returns the TLS configuration for peer requests.
 ///
 /// # Errors
-/// There are none.
+/// Fails if none was set.
 pub fn peer_client() -> std::io::Result<&'static Tls> {
     PEER_CLIENT.get().ok_or_else(|| std::io::Error::other("this member has no certificates for its peers"))
 }
 
-/// What came back.
+/// An HTTP response.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Answer {
-    /// HTTP status.
+    /// The status code.
     pub status: u16,
     headers: Vec<(String, String)>,
     /// The body.
@@ -51,30 +49,30 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// A header's value.
+    /// Returns a header's value.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 }
 
-/// What a member says of its versions (P-9).
+/// The versions that a member reports (P-9).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Versions {
-    /// `etcdserver`.
+    /// The `etcdserver` field.
     pub server: String,
-    /// `etcdcluster`.
+    /// The `etcdcluster` field.
     pub cluster: String,
-    /// The highest level of features of our own that the member knows; `None` for an etcd.
+    /// The highest supported Cetera feature level, or `None` for etcd.
     pub feature_level: Option<u64>,
 }
 
-/// A cluster's id and members.
+/// A cluster's ID and members.
 pub type Cluster = (u64, Vec<Member>);
 
-/// The cluster's id and members as the member at `url` knows them (P-8).
+/// Fetches the cluster ID and members from the member at `url` (P-8).
 ///
 /// # Errors
-/// No answer, or none that makes sense.
+/// Fails if the request fails or the response is invalid.
 pub fn members(url: &str, timeout: Duration) -> Result<Cluster, String> {
     let answer = get(url, "/members", timeout)?;
     let members = member::read_members(&answer.body).map_err(|error| format!("{url}/members: {error}"))?;
@@ -86,8 +84,8 @@ pub fn members(url: &str, timeout: Duration) -> Result<Cluster, String> {
     Ok((cluster_id, members))
 }
 
-/// Asks all of `urls` at once; what each answered comes as it comes, with what stands beside the URL. A thread of its own for
-/// each: resolving a name may hang for long, and nobody waits for that. One that cannot be started is one that does not answer.
+/// Queries all `urls` concurrently and yields each result with its tag as it arrives. Each request runs on a detached
+/// thread, because DNS lookups can hang. A thread that fails to start yields no result.
 pub fn members_of_all<T: Send + 'static>(
     urls: impl IntoIterator<Item = (T, String)>,
     timeout: Duration,
@@ -97,7 +95,7 @@ pub fn members_of_all<T: Send + 'static>(
         let sender = sender.clone();
         let ask = move || {
             let answer = members(&url, timeout);
-            // Too late is as good as never.
+            // The caller may have stopped waiting.
             let _ = sender.send((of, url, answer));
         };
         drop(std::thread::Builder::new().name("members".into()).spawn(ask));
@@ -105,12 +103,12 @@ pub fn members_of_all<T: Send + 'static>(
     answers
 }
 
-/// The versions of a member, by the first of its URLs that answers.
+/// Fetches a member's versions from the first URL that responds.
 pub fn version_of(member: &Member, timeout: Duration) -> Option<Versions> {
     ask_member(member, "/version", timeout, read_versions)
 }
 
-/// Whether a downgrade is under way, as a member knows (P-13).
+/// Asks a member whether a downgrade is in progress (P-13).
 pub fn downgrade_enabled_at(member: &Member, timeout: Duration) -> Option<bool> {
     ask_member(member, "/downgrade/enabled", timeout, |answer| match answer.body.trim_ascii() {
         b"true" => Ok(true),
@@ -146,10 +144,10 @@ fn read_versions(answer: &Answer) -> Result<Versions, String> {
     Ok(Versions { server: text("etcdserver"), cluster: text("etcdcluster"), feature_level })
 }
 
-/// GETs a path of the member at `url`.
+/// Sends a GET request to the member at `url`.
 ///
 /// # Errors
-/// What stood in the way, with the address.
+/// Fails if the request fails or the status is not 200.
 pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
     let answer = ask("GET", url, path, timeout)?;
     if answer.status == 200 {
@@ -159,10 +157,10 @@ pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
     Err(format!("Get {:?}: status {}: {}", format!("{url}{path}"), answer.status, text.trim_end()))
 }
 
-/// POSTs nothing to a path of the member at `url`; whatever it answers is an answer.
+/// Sends an empty POST request to the member at `url`, and returns the response whatever its status.
 ///
 /// # Errors
-/// What stood in the way, with the address.
+/// Fails if no valid response arrives.
 pub fn post(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
     ask("POST", url, path, timeout)
 }
@@ -179,7 +177,7 @@ trait ReadWrite: std::io::Read + std::io::Write {}
 
 impl<T: std::io::Read + std::io::Write> ReadWrite for T {}
 
-/// The look-up of the name does not count as part of `timeout`: nobody waits for it longer than they want to.
+/// `timeout` excludes the DNS lookup; callers that need a hard limit stop waiting on their own.
 fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::Result<Vec<u8>> {
     let addresses = match url.is_unix() {
         true => Vec::new(),
@@ -202,7 +200,7 @@ fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::
         }
     }
     let socket = connected?;
-    // A handshake reads, too.
+    // The TLS handshake needs both timeouts.
     socket.set_write_timeout(left()?)?;
     socket.set_read_timeout(left()?)?;
     let mut stream: Box<dyn ReadWrite> = match url.is_secure() {
@@ -210,17 +208,17 @@ fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::
         false => Box::new(socket.try_clone()?),
     };
     let head = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n", url.authority());
-    // Go's servers want to be told that a POST has no body; on a GET it says nothing.
+    // Go servers expect a length on an empty POST. It is harmless on a GET.
     write!(stream, "{head}Content-Length: 0\r\n\r\n")?;
     let mut bytes = Vec::new();
     let mut chunk = [0; 16 << 10];
     loop {
         socket.set_read_timeout(left()?)?;
         match stream.read(&mut chunk) {
-            // A member that closes without a last word of TLS has said all of it if its length says so.
+            // Tolerate a missing TLS `close_notify`; `parse` checks the body length.
             Ok(0) => return Ok(bytes),
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Ok(bytes),
-            // The system's word for a read that took too long.
+            // The OS reports a read timeout as `WouldBlock`.
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
                 return Err(std::io::ErrorKind::TimedOut.into());
             }
@@ -231,7 +229,7 @@ fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::
     }
 }
 
-/// Reads an answer that ended with its connection.
+/// Parses a response that was read to EOF.
 fn parse(bytes: &[u8]) -> Result<Answer, String> {
     const CUT: &str = "unexpected EOF";
     const MALFORMED: &str = "malformed HTTP response";
@@ -254,7 +252,7 @@ fn parse(bytes: &[u8]) -> Result<Answer, String> {
     Ok(answer)
 }
 
-/// The body out of its chunks; `None` if the last one is missing.
+/// Decodes a chunked body. Returns `None` if it is incomplete.
 fn unchunk(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     loop {
@@ -298,7 +296,7 @@ mod tests {
         }
     }
 
-    /// Answers one question with `answer`.
+    /// Serves one request with `answer`.
     fn one_answer(answer: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -316,7 +314,7 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(20);
 
-    /// P-8: as etcd answers.
+    /// Parses etcd's response (P-8).
     #[test]
     fn members_are_asked_for() {
         let url = one_answer(concat!(
@@ -339,7 +337,7 @@ mod tests {
         assert_eq!(told, Versions { server: "3.6.1".into(), cluster: "not_decided".into(), feature_level: Some(4) });
     }
 
-    /// P-11: what is refused is an answer to a request, and an error of a question.
+    /// `post` returns an error status as a response, and `get` returns it as an error (P-11).
     #[test]
     fn refusals_are_told() {
         const REFUSED: &str = "HTTP/1.1 412 Precondition Failed\r\nContent-Length: 3\r\n\r\nno\n";

@@ -1,11 +1,14 @@
-//! Snapshots on their way between members, each on a connection of its own.
+//! Transfers snapshots between members, each on its own connection.
 //!
-//! After the upgrade the sender's header goes first and the receiver answers with the position from which it wants the
-//! rest: the start, or where an earlier connection broke off. Then chunks, one way. At the end the receiver verifies what
-//! it has, saying now and then that it is not done yet, and at last that it has everything; if something is damaged, it
-//! ends the connection, and the sender begins anew. Files are read and written on threads that may block, one chunk at a time: a snapshot holds two
-//! chunks in memory, however large it is, and a receiver that is slow slows its sender through the socket. The sender
-//! pauses after each chunk for as long as that took, so that disk, processor and line are never its alone.
+//! 1. The sender writes a header.
+//! 2. The receiver responds with a start position: zero, or where an earlier transfer stopped.
+//! 3. The sender streams chunks. It pauses after each for as long as the chunk took, up to [`PAUSE_MAX`], so that it
+//!    does not monopolize the disk, CPU or network. A slow receiver applies backpressure through the socket.
+//! 4. The receiver verifies the files, sending keepalives, and then confirms. On corruption it closes the connection,
+//!    and the sender starts over.
+//!
+//! Invariant: each side holds only one chunk in memory, apart from the state that the receiver restores. File I/O runs
+//! on blocking threads.
 
 use std::io;
 use std::rc::Rc;
@@ -29,21 +32,20 @@ use super::net::Net;
 use crate::metrics::PEERS;
 use crate::metrics::Side;
 
-/// Longest frame on such a connection: a header that names as many files as a snapshot may have.
+/// Fits a header with the maximum number of files.
 const FRAME_BYTES_MAX: usize = 4 << 20;
-/// Longest wait for the other side to take or give one frame. A file's sync lies in it.
+/// The timeout for one frame, which may include an fsync on the other side.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Between signs of life of a receiver that verifies.
+/// The keepalive interval during verification.
 const VERIFYING_SIGN_EVERY: Duration = Duration::from_secs(5);
-/// How long a part of a snapshot is kept that nobody sends on.
+/// How long an interrupted transfer can be resumed.
 const KEPT_FOR: Duration = Duration::from_secs(10 * 60);
-/// Longest pause between chunks.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// What the receiving side writes to; shared by the connections, of which one is of use.
+/// Shared by all snapshot connections; only one transfer is active at a time.
 pub(super) type Receiver = Arc<Mutex<SnapshotReceiver>>;
 
-/// Sends a snapshot and tells the node how it went.
+/// Sends a snapshot and reports the result to the node.
 pub(super) async fn send(net: Rc<Net>, snapshot: SnapshotSend) {
     let (to, id, bytes) = (snapshot.to(), snapshot.id(), snapshot.bytes());
     log::info!("sending database snapshot", "remote-peer-id" = log::Hex(to), "bytes" = bytes);
@@ -80,7 +82,7 @@ async fn transfer(net: &Rc<Net>, snapshot: &SnapshotSend) -> io::Result<()> {
         let started = Instant::now();
         let reading = snapshot.clone();
         let Some(chunk) = blocking(move || reading.chunk(at)).await? else { break };
-        // Asked only while there is more: a receiver may have taken over what it was sent before it says so here.
+        // Check only while chunks remain: the receiver may install the snapshot before it confirms here.
         if snapshot.is_cancelled() {
             return Err(io::Error::other("it is not wanted any more"));
         }
@@ -91,7 +93,7 @@ async fn transfer(net: &Rc<Net>, snapshot: &SnapshotSend) -> io::Result<()> {
     await_end(&mut line, files, || snapshot.is_cancelled()).await
 }
 
-/// Waits until the receiver has all `files`, and found them good.
+/// Waits until the receiver has verified all `files`.
 async fn await_end<T>(line: &mut Line<T>, files: usize, is_cancelled: impl Fn() -> bool) -> io::Result<()>
 where
     T: AsyncRead + AsyncWrite + Unpin,
@@ -109,7 +111,7 @@ fn behind(chunk: &SnapshotChunk) -> SnapshotPosition {
     SnapshotPosition { offset: at.offset + chunk.data.len() as u64, ..at }
 }
 
-/// Receives a snapshot; when it is whole, the node is given it.
+/// Receives a snapshot and passes it to the node.
 pub(super) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>) -> End {
     let under_way = PEERS.of(from).snapshot_begins(Side::Received);
     match take(io, from, net).await {
@@ -121,7 +123,7 @@ pub(super) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, 
     }
 }
 
-/// What broke off is kept for a while, to be gone on with, and not for ever: it may be as large as the store.
+/// Deletes an interrupted transfer after [`KEPT_FOR`] unless it resumes, because it can be as large as the store.
 pub(super) async fn forget(receiver: Receiver) {
     let of_look = Arc::clone(&receiver);
     if let Ok(Some(stood)) = blocking(move || Ok(lock(&of_look).stands())).await {
@@ -138,7 +140,7 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
         return Err(io::Error::new(io::ErrorKind::InvalidData, "a snapshot of or for another member"));
     }
     if let Some(message) = old_news(&header, net) {
-        // The sender learns from the answer how far this member is.
+        // The node's response tells the sender how far this member has advanced.
         net.node().send(Event::Peer(vec![PeerMessage::raft(message, header.history)]));
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, "what the snapshot holds is here already"));
     }
@@ -167,7 +169,7 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
     line.write(&at).await
 }
 
-/// Gives the node a snapshot that is good. That goes on when the connection ends.
+/// Verifies a snapshot and passes it to the node, even if the connection closes in the meantime.
 async fn verify<T>(received: ReceivedSnapshot, line: &mut Line<T>, net: &Rc<Net>) -> io::Result<()>
 where
     T: AsyncRead + AsyncWrite + Unpin,
@@ -186,7 +188,7 @@ where
     with_signs_of_life(verifying, VERIFYING_SIGN_EVERY, line).await
 }
 
-/// Waits for `work`, saying every so often that the end is not reached.
+/// Waits for `work`, sending periodic keepalives.
 async fn with_signs_of_life<T>(
     mut work: JoinHandle<io::Result<()>>,
     every: Duration,
@@ -203,7 +205,7 @@ where
     }
 }
 
-/// The message of a snapshot of which everything is committed here, unless it is to replace a state that went wrong.
+/// Returns the snapshot's Raft message if its index is already committed here, unless the snapshot is a resync.
 fn old_news(header: &SnapshotHeader, net: &Net) -> Option<raftpb::Message> {
     let message = header.message.as_ref().filter(|_| !header.resync)?;
     let index = message.snapshot.as_ref()?.metadata.as_ref()?.index;
@@ -214,7 +216,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
-/// A connection with frames in both directions.
+/// A bidirectional framed connection.
 struct Line<T> {
     io: T,
     splitter: Splitter,
@@ -260,7 +262,7 @@ mod tests {
     const FILES: usize = 3;
     const OFTEN: Duration = Duration::from_millis(1);
 
-    /// A receiver that verifies until it has been heard of `signs` times, and what its sender makes of that.
+    /// Returns the sender's result when verification lasts for `signs` keepalives.
     async fn sent(signs: u32, verified: io::Result<()>, is_wanted: bool) -> io::Result<()> {
         let (sender, receiver) = tokio::io::duplex(1 << 10);
         let (mut sender, mut receiver) = (Line::new(sender), Line::new(receiver));

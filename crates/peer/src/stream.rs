@@ -1,4 +1,4 @@
-//! A connection that was dialled, plain or under TLS.
+//! Opens outbound peer connections, with or without TLS.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,15 +13,13 @@ use cetera_tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
-/// How long the look-up of a name may take.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// See the module.
 pub(super) struct PeerStream(Stream);
 
 impl PeerStream {
-    /// Connects to `url`, whose host has these `addresses`; that may take `timeout`, of which each address has its share. The
-    /// connection ends if the peer's kernel acknowledges nothing for `write_timeout`.
+    /// Connects to `url`, dividing `timeout` among its `addresses`. On Linux, the connection closes if sent data stays
+    /// unacknowledged for `write_timeout`.
     #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
     pub(super) async fn connect(
         url: &Url,
@@ -50,7 +48,7 @@ impl PeerStream {
         Ok(PeerStream(Either::Right(Box::new(stream.into()))))
     }
 
-    /// A second descriptor, to be written to by others, where bytes go out as they are.
+    /// Duplicates the descriptor for direct writes from other threads. Only plaintext TCP supports this.
     pub(super) fn second(&self) -> Option<std::net::TcpStream> {
         match &self.0 {
             Either::Left(Either::Left(stream)) => stream.as_fd().try_clone_to_owned().ok().map(Into::into),
@@ -59,8 +57,7 @@ impl PeerStream {
     }
 }
 
-/// The addresses of `url`'s host, in the order in which they are to be tried. With a nameserver that is down this takes longer
-/// than a connection may.
+/// Resolves `url` to addresses in dial order. If a name server is down, this can outlast the dial timeout.
 pub(super) async fn look_up(url: &Url) -> io::Result<Vec<SocketAddr>> {
     if url.is_unix() {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! Handshakes with those who call, so that a crowd of them, or one that says nothing, holds up nobody else.
+//! Accepts TLS handshakes, with limits that keep a flood or a silent client from stalling other connections.
 
 use std::io;
 use std::net::IpAddr;
@@ -15,43 +15,43 @@ use crate::tls::explained;
 use crate::verify::Check;
 use crate::{Identity, Tls, address, reason};
 
-/// How long the other side may take for a handshake (etcd's `tlsHandshakeTimeout`).
+/// The handshake timeout (etcd's `tlsHandshakeTimeout`).
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Handshakes of one thread under way at most; each holds some ten kilobytes. Others wait without having begun.
+/// The limit on concurrent handshakes per thread; others wait. Each holds tens of kilobytes.
 pub const HANDSHAKES_MAX: usize = 1_024;
-/// Bytes that a connection encrypts ahead of its socket. What a front gathers in one turn leaves in one write.
+/// The encrypted write buffer limit, sized so that one frontend batch needs only one write.
 const AHEAD_BYTES_MAX: usize = 320 << 10;
 
-/// Takes the handshakes of one thread. Clones share its limits.
+/// Accepts handshakes for one thread. Clones share the limits.
 #[derive(Clone)]
 pub struct Acceptor {
     tls: Tls,
     places: Arc<Semaphore>,
-    /// Who signs next.
+    /// Serializes signing.
     turn: Arc<Semaphore>,
-    /// [`HANDSHAKE_TIMEOUT`], but in tests.
+    /// [`HANDSHAKE_TIMEOUT`], except in tests.
     patience: Duration,
 }
 
-/// A connection whose handshake is done.
+/// A connection that has completed its handshake.
 pub struct Accepted<S> {
     /// The connection.
     pub stream: TlsStream<S>,
-    /// Whose certificate the other side has shown; `None` where none is asked for.
+    /// The identity in the client's certificate, or `None` if none was requested.
     pub caller: Option<Arc<Identity>>,
 }
 
 impl Acceptor {
-    /// For one thread.
+    /// Creates an acceptor for one thread.
     pub fn new(tls: Tls) -> Acceptor {
         let semaphore = |places| Arc::new(Semaphore::new(places));
         Acceptor { tls, places: semaphore(HANDSHAKES_MAX), turn: semaphore(1), patience: HANDSHAKE_TIMEOUT }
     }
 
-    /// Shakes hands. `from` is where the other side calls from, if that is an address.
+    /// Performs the handshake. `from` is the client's IP address, if it has one.
     ///
     /// # Errors
-    /// Why there is no connection, for the log.
+    /// Returns the reason for the failure, for logging.
     pub async fn accept<S>(&self, stream: S, from: Option<IpAddr>) -> Result<Accepted<S>, String>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -67,8 +67,8 @@ impl Acceptor {
         Ok(Accepted { stream, caller })
     }
 
-    /// Answers a greeting with a signature, which takes a millisecond with some keys, and nobody has shown a certificate yet:
-    /// between two of them all other work of the thread has its turn.
+    /// Signing can take a millisecond and happens before the client is authenticated, so the thread yields to other
+    /// work between signatures.
     async fn shake_hands<S>(&self, stream: S) -> io::Result<(TlsStream<S>, Option<Arc<Check>>)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -77,7 +77,7 @@ impl Acceptor {
         let greeted = LazyConfigAcceptor::new(Greeting::default(), stream).await.map_err(unexplained)?;
         let turn = self.turn.acquire().await;
         let (config, check) = self.tls.for_caller()?;
-        // Signs here, and not when it is polled.
+        // This call signs immediately, not when the future is polled.
         let answering = greeted.into_stream(config);
         tokio::task::yield_now().await;
         drop(turn);
@@ -94,8 +94,8 @@ mod tests {
     use super::*;
     use crate::Settings;
 
-    /// H-18; CVE-2026-73500, GHSA-6vch-q96h-7gc3: who connects and says nothing is sent away, and until then takes one of a
-    /// bounded number of places. Others get in after it.
+    /// A silent client holds one of a bounded number of slots until it times out, and then others can connect (H-18;
+    /// CVE-2026-73500, GHSA-6vch-q96h-7gc3).
     #[tokio::test]
     async fn who_says_nothing_is_sent_away() {
         let file = |name: &str| format!("{}/tests/certificates/{name}.pem", env!("CARGO_MANIFEST_DIR"));
@@ -107,7 +107,7 @@ mod tests {
         let acceptor = Acceptor { places: Arc::new(Semaphore::new(1)), patience: Duration::from_millis(100), ..usual };
         let (_silent, far) = tokio::io::duplex(1 << 10);
         let mut refused = std::pin::pin!(acceptor.accept(far, None));
-        // It has the only place.
+        // The silent client holds the only slot.
         assert!(tokio::time::timeout(Duration::ZERO, &mut refused).await.is_err());
         assert_eq!(acceptor.places.available_permits(), 0);
         let (near, far) = tokio::io::duplex(64 << 10);

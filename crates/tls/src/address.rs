@@ -1,4 +1,4 @@
-//! Whether a certificate is for the address that its owner calls from, as etcd asks of members.
+//! Checks that a peer's certificate covers the address that it connects from, as etcd does.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -7,13 +7,9 @@ use tokio::net::lookup_host;
 
 use crate::Identity;
 
-/// How long name servers may take.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Takes certificates without a host or an address, and those for `address`: by itself, or by one of the names.
-///
-/// # Errors
-/// What the certificate is for instead.
+/// Accepts a certificate that covers `address` directly or through DNS, or that has no DNS or IP names.
 pub(crate) async fn check(identity: &Identity, address: IpAddr) -> Result<(), String> {
     let address = address.to_canonical();
     let Identity { dns_names, ip_addresses, .. } = identity;
@@ -30,7 +26,7 @@ pub(crate) async fn check(identity: &Identity, address: IpAddr) -> Result<(), St
     ))
 }
 
-/// Whether one of the names leads to the address, or the address to one of the names with a star.
+/// Returns whether a name resolves to `address`, or a reverse lookup of `address` matches a wildcard name.
 async fn is_named(address: IpAddr, names: &[String]) -> bool {
     let (stars, plain): (Vec<&str>, Vec<&str>) =
         names.iter().map(String::as_str).partition(|name| name.starts_with("*."));

@@ -1,5 +1,5 @@
-//! What a certificate says, taken out of it once. What Go's `x509.ParseCertificate` takes is taken: version 1, no names, any
-//! order of extensions.
+//! Parses X.509 certificates. Like Go's `x509.ParseCertificate`, it accepts version 1, missing names and extensions in
+//! any order.
 
 use std::net::IpAddr;
 
@@ -10,47 +10,43 @@ use crate::constraints::Constraints;
 use crate::der::{Element, Reader, shown_oid, tag};
 use crate::names::{ADDRESS, EMAIL, HOST, Identity, URI};
 
-/// Extensions and usages by the bytes of their identifiers.
+/// Encoded object identifiers.
 mod oid {
     pub(super) const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-    /// All extensions that are read begin so, and have one more byte.
+    /// Every supported extension's OID is this prefix plus one byte.
     pub(super) const EXTENSIONS: &[u8] = &[0x55, 0x1d];
     pub(super) const ANY_USAGE: &[u8] = &[0x55, 0x1d, 0x25, 0x00];
     pub(super) const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
     pub(super) const CLIENT_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02];
 }
 
-/// A certificate's facts.
+/// A parsed certificate.
 #[derive(Debug)]
 pub(crate) struct Cert {
-    /// All of it.
     pub(crate) der: CertificateDer<'static>,
-    /// Whom it is for.
     pub(crate) identity: Identity,
-    /// The subject's name as it is encoded.
+    /// The DER-encoded subject.
     pub(crate) subject: Vec<u8>,
-    /// The issuer's name as it is encoded.
+    /// The DER-encoded issuer.
     pub(crate) issuer: Vec<u8>,
-    /// The same two for people.
+    /// The subject and issuer, formatted for display.
     pub(crate) shown_subject: String,
     pub(crate) shown_issuer: String,
     /// Without leading zeros.
     pub(crate) serial: Vec<u8>,
-    /// Seconds since 1970, both included.
+    /// Unix time in seconds.
     pub(crate) valid: std::ops::RangeInclusive<i64>,
-    /// What is signed with its key.
     pub(crate) key: SubjectPublicKeyInfoDer<'static>,
-    /// Whether it says that it may sign others; `None` if it says nothing, as those of version 1.
+    /// The basic constraints CA flag, or `None` if the extension is absent, as in version 1.
     pub(crate) is_authority: Option<bool>,
-    /// Authorities between it and the last certificate at most.
+    /// The maximum number of intermediate CAs below this one.
     pub(crate) path_max: Option<u32>,
     /// Whether the key may sign certificates.
     pub(crate) key_signs: bool,
-    /// What it may be shown for; `None` is anything.
+    /// The extended key usages. `None` allows any.
     pub(crate) usages: Option<Usages>,
-    /// Which names it may sign.
     pub(crate) constraints: Option<Constraints>,
-    /// An extension that must be understood, and is not.
+    /// The OID of an unsupported critical extension.
     pub(crate) unknown: Option<String>,
     is_version_3: bool,
     key_algorithm: Vec<u8>,
@@ -68,10 +64,7 @@ pub(crate) struct Usages {
 }
 
 impl Cert {
-    /// Reads a certificate.
-    ///
-    /// # Errors
-    /// What is wrong with it.
+    /// Parses a DER certificate.
     pub(crate) fn read(der: &[u8]) -> Result<Cert, String> {
         let mut outer = Reader(der);
         let mut certificate = outer.sequence().ok_or("malformed certificate")?;
@@ -135,9 +128,9 @@ impl Cert {
         Ok(cert)
     }
 
-    /// Reads what stands behind the key.
+    /// Parses the fields after the public key.
     fn extend(&mut self, mut body: Reader<'_>) -> Result<(), String> {
-        // Two identifiers that nobody uses.
+        // Skip the issuer and subject unique IDs.
         for number in [1, 2] {
             let _ = body.element(tag::context(number)).or_else(|| body.element(tag::explicit(number)));
         }
@@ -161,12 +154,12 @@ impl Cert {
         Ok(())
     }
 
-    /// Whether the extension is understood; `None` if it is malformed.
+    /// Returns whether the extension is supported, or `None` if it is malformed.
     fn extension(&mut self, id: &[u8], value: &[u8]) -> Option<bool> {
         let mut value = Reader(value);
         let Some([number]) = id.strip_prefix(oid::EXTENSIONS) else { return Some(false) };
         match number {
-            // Key usage: the sixth bit is for signing certificates.
+            // Key usage: bit 5 is `keyCertSign`.
             15 => {
                 let bits = value.content(tag::BIT_STRING)?.get(1..)?;
                 self.key_signs = bits.iter().all(|byte| *byte == 0) || bits[0] & 0x04 != 0;
@@ -197,14 +190,14 @@ impl Cert {
                 }
                 self.usages = Some(usages);
             }
-            // Key identifiers, policies and places of revocation lists: nothing depends on them.
+            // Key identifiers, policies and CRL distribution points are accepted but ignored.
             14 | 31 | 32 | 33 | 35 => {}
             _ => return Some(false),
         }
         Some(true)
     }
 
-    /// Whether there was a name of a kind that is known; `None` if one is malformed.
+    /// Parses the alternative names. Returns whether any has a supported type, or `None` if one is malformed.
     fn name(&mut self, mut names: Reader<'_>) -> Option<bool> {
         let ascii = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.is_ascii());
         let identity = &mut self.identity;
@@ -223,16 +216,13 @@ impl Cert {
         Some(known)
     }
 
-    /// What the signature covers.
+    /// Returns the bytes that the signature covers.
     #[cfg(feature = "fuzz")]
     pub(crate) fn signed(&self) -> &[u8] {
         &self.signed
     }
 
-    /// Whether `issuer` may sign certificates and has signed this one.
-    ///
-    /// # Errors
-    /// Why not.
+    /// Checks that `issuer` may sign certificates and has signed this one.
     pub(crate) fn check_signed_by(
         &self,
         issuer: &Cert,
@@ -254,7 +244,7 @@ impl Cert {
             .map_err(|_| format!("{} has its issuer's name but has not signed it", issuer.shown_subject))
     }
 
-    /// Whether `algorithm` takes signatures of this key, and the signature is good.
+    /// Verifies a signature with this certificate's key.
     pub(crate) fn has_signed(
         &self,
         algorithm: &dyn SignatureVerificationAlgorithm,
@@ -266,18 +256,17 @@ impl Cert {
     }
 }
 
-/// An address as names and constraints hold it.
 fn address(bytes: &[u8]) -> Option<IpAddr> {
     let four = |bytes: &[u8]| <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from);
     four(bytes).or_else(|| <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from))
 }
 
-/// A number without leading zeros.
+/// Strips leading zeros.
 pub(crate) fn magnitude(bytes: &[u8]) -> &[u8] {
     &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..]
 }
 
-/// A name for people, and its common name: the last one if there are several, as in Go.
+/// Returns a distinguished name's display form and its common name. As in Go, the last common name wins.
 fn name(content: &[u8]) -> Result<(String, String), String> {
     let malformed = || "malformed name".to_owned();
     let (mut shown, mut common_name) = (Vec::new(), String::new());
@@ -306,7 +295,7 @@ fn name(content: &[u8]) -> Result<(String, String), String> {
     Ok((shown.join(", "), common_name))
 }
 
-/// A name's text, in the encodings that Go reads.
+/// Decodes the string types that Go supports.
 fn string(value: Element<'_>) -> Option<String> {
     match value.tag {
         tag::T61_STRING => Some(value.content.iter().copied().map(char::from).collect()),
@@ -327,7 +316,7 @@ mod tests {
     use super::*;
     use crate::pem;
 
-    /// Of all that others send, certificates are read first, and before anybody is known.
+    /// Certificates are parsed before the sender is authenticated.
     #[test]
     fn no_damage_to_a_certificate_brings_the_reader_down() {
         let dir = format!("{}/tests/certificates", env!("CARGO_MANIFEST_DIR"));
@@ -340,7 +329,7 @@ mod tests {
                     for bits in [0x01, 0x80, 0xff] {
                         let mut damaged = block.der.clone();
                         damaged[at] ^= bits;
-                        // Good or not: what counts is the signature.
+                        // Parsing may succeed, because the signature check catches the corruption.
                         let _ = Cert::read(&damaged);
                     }
                 }

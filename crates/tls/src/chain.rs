@@ -1,8 +1,7 @@
-//! Whether a certificate leads to a trusted authority, by the rules of Go's `x509.Certificate.Verify`, with which etcd
-//! decides.
+//! Validates certificate chains, following Go's `x509.Certificate.Verify`, which etcd uses.
 //!
-//! webpki, which rustls uses otherwise, asks for more: version 3, a certificate that is no authority itself. People make
-//! theirs with one line of `openssl`, which gives neither.
+//! webpki, the default in rustls, rejects version 1 certificates and leaves that are also CAs. Common `openssl`
+//! one-liners produce both.
 
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use tokio_rustls::rustls;
@@ -10,24 +9,21 @@ use tokio_rustls::rustls;
 use crate::cert::{Cert, Usages};
 use crate::der::shown_time;
 
-/// Signatures checked for one certificate at most, whatever chain it brings (`maxChainSignatureChecks`).
+/// The limit on signature checks per validation (Go's `maxChainSignatureChecks`).
 const SIGNATURES_MAX: usize = 100;
 
-/// Why a certificate is refused.
+/// The reason for rejecting a certificate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Refusal {
-    /// Before or after its time.
+    /// Expired or not yet valid.
     Time(String),
-    /// No way to an authority that is trusted.
+    /// No chain leads to a trusted CA.
     Authority(String),
-    /// On the list of those revoked.
     Revoked(String),
-    /// Anything else.
     Other(String),
 }
 
 impl Refusal {
-    /// One line for the log.
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::Time(text) | Self::Authority(text) | Self::Revoked(text) | Self::Other(text) => text,
@@ -35,32 +31,28 @@ impl Refusal {
     }
 }
 
-/// What a certificate is shown for.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
     Server,
     Client,
 }
 
-/// All that a chain is made of.
+/// The inputs to chain validation.
 pub(crate) struct Path<'a> {
     pub(crate) roots: &'a [Cert],
-    /// What came with the certificate.
+    /// The intermediates that were sent with the leaf.
     pub(crate) others: &'a [Cert],
     pub(crate) algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
     pub(crate) purpose: Purpose,
-    /// Seconds since 1970.
+    /// Unix time in seconds.
     pub(crate) now: i64,
 }
 
 impl Path<'_> {
-    /// Whether there is a way from `leaf` to one of the roots.
-    ///
-    /// # Errors
-    /// The first thing that stood in the way.
+    /// Checks that `leaf` chains to a root, and returns the first problem found otherwise.
     pub(crate) fn check(&self, leaf: &Cert) -> Result<(), Refusal> {
         self.check_alone(leaf, None)?;
-        // One that is trusted by itself: made by `openssl req -x509`, say.
+        // The leaf itself is trusted, as with a certificate from `openssl req -x509`.
         if self.roots.iter().any(|root| root.der == leaf.der) {
             return self.check_whole(&[leaf]);
         }
@@ -78,7 +70,7 @@ impl Path<'_> {
         Err(Refusal::Authority(format!("certificate signed by unknown authority: {name:?} by {issuer:?}, {why}")))
     }
 
-    /// Goes on from the last of `chain`.
+    /// Extends `chain` depth-first and returns whether it reached a root.
     fn is_found<'c>(&'c self, chain: &mut Vec<&'c Cert>, search: &mut Search) -> bool {
         let last = chain[chain.len() - 1];
         let roots = self.roots.iter().map(|cert| (cert, true));
@@ -113,7 +105,7 @@ impl Path<'_> {
         false
     }
 
-    /// What can be said of one certificate. `issuer`: how many certificates are below it, and whether it is a root.
+    /// Checks one certificate. For an issuer, `issuer` is the number of certificates below it and whether it is a root.
     fn check_alone(&self, cert: &Cert, issuer: Option<(usize, bool)>) -> Result<(), Refusal> {
         let name = &cert.shown_subject;
         if let Some(oid) = &cert.unknown {
@@ -143,7 +135,7 @@ impl Path<'_> {
         Ok(())
     }
 
-    /// What a whole chain, from the certificate to its root, must keep.
+    /// Checks the extended key usages and name constraints of a complete chain.
     fn check_whole(&self, chain: &[&Cert]) -> Result<(), Refusal> {
         let allows = |usages: Usages| match self.purpose {
             Purpose::Server => usages.server,
@@ -173,7 +165,7 @@ impl Path<'_> {
 
 struct Search {
     signatures: usize,
-    /// The first reason why some way ended.
+    /// The first reason that a candidate chain failed.
     hint: Option<Refusal>,
 }
 
@@ -183,7 +175,7 @@ impl Search {
     }
 }
 
-/// The same authority, though perhaps under another certificate: no chain needs it twice.
+/// Returns whether two certificates identify the same CA, which a chain never needs twice.
 fn is_same(one: &Cert, other: &Cert) -> bool {
     one.subject == other.subject
         && one.key == other.key

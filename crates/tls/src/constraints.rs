@@ -1,11 +1,11 @@
-//! Which names an authority may put into certificates, by the rules of Go's `x509` package.
+//! Enforces X.509 name constraints, following Go's `x509` package.
 
 use std::net::IpAddr;
 
 use crate::der::{Reader, tag};
 use crate::names::{ADDRESS, EMAIL, HOST, Identity, URI};
 
-/// The names that an authority, and all below it, may give and may not give.
+/// The names that a CA and its subordinates may and may not certify.
 #[derive(Debug, Default)]
 pub(crate) struct Constraints {
     permitted: Names,
@@ -22,7 +22,7 @@ struct Names {
 }
 
 impl Constraints {
-    /// The constraints, and whether all of them are of a kind that is known. `None` if they are malformed.
+    /// Returns the constraints and whether all their types are supported, or `None` if they are malformed.
     pub(crate) fn read(mut from: Reader<'_>) -> Option<(Constraints, bool)> {
         let mut constraints = Constraints::default();
         let mut all = true;
@@ -34,10 +34,7 @@ impl Constraints {
         from.is_empty().then_some((constraints, all))
     }
 
-    /// Whether a certificate with these names may stand below the authority.
-    ///
-    /// # Errors
-    /// The name that it may not have.
+    /// Checks that the constraints allow every name in `identity`.
     pub(crate) fn check(&self, identity: &Identity) -> Result<(), String> {
         let forbidden = |name: &dyn std::fmt::Display| Err(format!("its authority may not sign for {name}"));
         for host in &identity.dns_names {
@@ -49,7 +46,7 @@ impl Constraints {
             let covers_mailbox = |rule: &String, excludes| match (rule.split_once('@'), email.rsplit_once('@')) {
                 (Some((user, domain)), Some((of, at))) => user == of && domain.eq_ignore_ascii_case(at),
                 (None, Some((_, at))) => covers(rule, at, excludes),
-                // A mailbox that is none.
+                // A malformed email address.
                 (_, None) => excludes,
             };
             if !self.allow(|names| &names.emails, covers_mailbox) {
@@ -57,7 +54,7 @@ impl Constraints {
             }
         }
         for uri in &identity.uris {
-            // One without a host, or with an address, is never allowed where there are constraints.
+            // A URI with no host, or with an IP address, never satisfies constraints.
             let host = host_of(uri).filter(|host| host.parse::<IpAddr>().is_err() && !host.starts_with('['));
             let covers_uri = |rule: &String, excludes| host.map_or(excludes, |host| covers(rule, host, excludes));
             if host.is_none() || !self.allow(|names| &names.uris, covers_uri) {
@@ -80,7 +77,7 @@ impl Constraints {
         Ok(())
     }
 
-    /// Where some names of a kind are permitted, others are not.
+    /// An empty permitted list allows every name that is not excluded.
     fn allow<R>(&self, of: impl Fn(&Names) -> &Vec<R>, covers: impl Fn(&R, bool) -> bool) -> bool {
         let permitted = of(&self.permitted);
         (permitted.is_empty() || permitted.iter().any(|rule| covers(rule, false)))
@@ -89,7 +86,7 @@ impl Constraints {
 }
 
 impl Names {
-    /// Whether all were of a kind that is known.
+    /// Returns whether all name types were supported.
     fn fill(&mut self, mut trees: Reader<'_>) -> Option<bool> {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().filter(|text| text.is_ascii());
         let mut all = true;
@@ -111,8 +108,8 @@ impl Names {
     }
 }
 
-/// Whether `name` is `domain` or below it; behind a dot only below it. A name with a star is excluded with any name that it
-/// could stand for.
+/// Returns whether `name` is `domain` or a subdomain; a leading dot matches only subdomains. A wildcard is excluded if
+/// any name that it matches is excluded.
 fn covers(domain: &str, name: &str, excludes: bool) -> bool {
     let (domain, name) = (domain.to_ascii_lowercase(), name.to_ascii_lowercase());
     let is_below = |name: &str, domain: &str| match domain.starts_with('.') {
@@ -126,7 +123,6 @@ fn covers(domain: &str, name: &str, excludes: bool) -> bool {
     excludes && name.starts_with("*.") && behind_first(&name) == behind_first(&domain)
 }
 
-/// The host in a URI.
 fn host_of(uri: &str) -> Option<&str> {
     let (_, rest) = uri.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;

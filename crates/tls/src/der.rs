@@ -1,5 +1,4 @@
-//! The encoding of certificates (DER), read as far as they use it. Nothing here trusts a length: whatever does not fit is an
-//! error, and no input makes a read leave its slice.
+//! Reads the subset of DER that certificates use. Every length is checked, so no input can cause an out-of-bounds read.
 
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
@@ -25,43 +24,41 @@ pub(crate) mod tag {
     pub(crate) const SEQUENCE: u8 = 0x30;
     pub(crate) const SET: u8 = 0x31;
 
-    /// A tag whose meaning depends on where it stands.
+    /// Returns a primitive context-specific tag.
     pub(crate) const fn context(number: u8) -> u8 {
         0x80 | number
     }
 
-    /// The same around other elements.
+    /// Returns a constructed context-specific tag.
     pub(crate) const fn explicit(number: u8) -> u8 {
         0xa0 | number
     }
 }
 
-/// What stands between tag and end of an element.
 #[derive(Copy, Clone, Debug)]
 pub(crate) struct Element<'a> {
     pub(crate) tag: u8,
     pub(crate) content: &'a [u8],
-    /// With tag and length.
+    /// Includes the tag and length.
     pub(crate) whole: &'a [u8],
 }
 
-/// Elements one after the other. `None` where something else stands, or what there is goes beyond the end.
+/// Reads consecutive elements. Methods return `None` on an unexpected tag or truncated input.
 #[derive(Copy, Clone, Debug)]
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    /// The next element, whatever it is.
     pub(crate) fn any(&mut self) -> Option<Element<'a>> {
         let (&tag, rest) = self.0.split_first()?;
         let (&first, mut rest) = rest.split_first()?;
-        // Longer tags are used by nothing that is read here.
+        // Certificates do not use multi-byte tags.
         if tag & 0x1f == 0x1f {
             return None;
         }
         let mut length = usize::from(first);
         if first >= 0x80 {
             let digits = usize::from(first & 0x7f);
-            // In the shortest form, and never without a length.
+            // DER requires a definite length in its shortest form.
             if !(1..=4).contains(&digits) || rest.len() < digits || rest[0] == 0 {
                 return None;
             }
@@ -77,27 +74,25 @@ impl<'a> Reader<'a> {
         Some(Element { tag, content, whole })
     }
 
-    /// What the next element holds, which must have this tag.
     pub(crate) fn content(&mut self, tag: u8) -> Option<&'a [u8]> {
         Some(self.element(tag)?.content)
     }
 
-    /// What the next element holds, which must be a sequence.
     pub(crate) fn sequence(&mut self) -> Option<Reader<'a>> {
         self.content(tag::SEQUENCE).map(Reader)
     }
 
-    /// The next element if it has this tag; otherwise it is left.
+    /// Reads the next element only if it has this tag.
     pub(crate) fn element(&mut self, tag: u8) -> Option<Element<'a>> {
         if self.0.first() == Some(&tag) { self.any() } else { None }
     }
 
-    /// The bytes of a string of bits whose last byte is whole.
+    /// Reads a bit string that has no unused bits.
     pub(crate) fn bits(&mut self) -> Option<&'a [u8]> {
         self.content(tag::BIT_STRING)?.strip_prefix(&[0])
     }
 
-    /// A point in time, in seconds since 1970.
+    /// Reads a time as Unix seconds.
     pub(crate) fn time(&mut self) -> Option<i64> {
         let element = self.any()?;
         let text = std::str::from_utf8(element.content).ok()?.strip_suffix('Z')?;
@@ -114,7 +109,7 @@ impl<'a> Reader<'a> {
         };
         let two = |at: usize| rest.get(at..at + 2)?.parse::<i8>().ok();
         let (month, day, hour, minute) = (two(0)?, two(2)?, two(4)?, two(6)?);
-        // Old ones leave the seconds out.
+        // Old certificates omit the seconds.
         let second = if rest.len() == 8 { 0 } else { two(8)? };
         // Every month accepts days 1 to 31; a day past its end carries over into the next month.
         let first = DateTime::new(year, month, 1, hour, minute, second, 0).ok()?;
@@ -122,18 +117,17 @@ impl<'a> Reader<'a> {
             .then(|| first.duration_since(EPOCH).as_secs() + i64::from(day - 1) * 86_400)
     }
 
-    /// Whether nothing is left.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// A time for people.
+/// Formats Unix seconds for display.
 pub(crate) fn shown_time(seconds: i64) -> String {
     EPOCH.saturating_add(SignedDuration::from_secs(seconds)).strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
-/// An identifier with dots, as tools print it.
+/// Formats an OID in dotted notation.
 pub(crate) fn shown_oid(bytes: &[u8]) -> String {
     let mut numbers = Vec::new();
     let mut number = 0_u64;

@@ -1,5 +1,5 @@
-//! What fuzz targets need of this crate's insides: its readers of certificates, keys and revocation lists, without files or
-//! connections. Behind the feature `fuzz`, which no program enables.
+//! Exposes the certificate, key and CRL parsers to fuzz targets. Requires the `fuzz` feature, which the product never
+//! enables.
 
 use std::path::Path;
 
@@ -11,19 +11,19 @@ use crate::chain::{self, Purpose};
 use crate::keypair::{self, KeyPair};
 use crate::revoked::Revoked;
 
-/// What a certificate came to.
+/// The result of validating a certificate.
 #[derive(Debug)]
 pub struct Judged {
-    /// The part that its signature covers.
+    /// The bytes that the signature covers.
     pub signed: Vec<u8>,
-    /// Whether a caller may show it.
+    /// Whether it is valid as a client certificate.
     pub is_trusted: bool,
 }
 
-/// Reads a certificate, and judges it at the beginning of its time by one authority.
+/// Validates a certificate against one CA, at the later of their start times.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Fails if either certificate is malformed.
 pub fn certificate(der: &[u8], authority: &[u8]) -> Result<Judged, String> {
     let (cert, root) = (Cert::read(der)?, Cert::read(authority)?);
     let now = *cert.valid.start().max(root.valid.start());
@@ -32,28 +32,28 @@ pub fn certificate(der: &[u8], authority: &[u8]) -> Result<Judged, String> {
     Ok(Judged { is_trusted: path.check(&cert).is_ok(), signed: cert.signed().to_vec() })
 }
 
-/// The number of certificates in a file.
+/// Returns the number of certificates in a file.
 ///
 /// # Errors
-/// What is wrong with the file.
+/// Fails if the file is malformed or has no certificates.
 pub fn certificates(file: &[u8]) -> Result<usize, String> {
     keypair::certificates(Path::new("file"), file).map(|found| found.len())
 }
 
-/// The number of certificates that are shown with a key.
+/// Returns the length of a key pair's chain.
 ///
 /// # Errors
-/// What is wrong with one of the files.
+/// Fails if either file is malformed or the key does not match.
 pub fn key_pair(certificates: &[u8], key: &[u8]) -> Result<usize, String> {
     let provider = aws_lc_rs::default_provider();
     let pair = KeyPair::read((Path::new("certificate"), certificates), (Path::new("key"), key), &provider)?;
     Ok(pair.certified.cert.len())
 }
 
-/// Whether a certificate is on a revocation list.
+/// Returns whether a certificate is on a CRL.
 ///
 /// # Errors
-/// What is wrong with the list.
+/// Fails if the CRL or the certificate is malformed.
 pub fn is_revoked(list: &[u8], der: &[u8]) -> Result<bool, String> {
     let revoked = Revoked::read(Path::new("list"), list.to_vec())?;
     Ok(revoked.find(&[Cert::read(der)?]).is_some())

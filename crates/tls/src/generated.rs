@@ -1,4 +1,4 @@
-//! The certificate of `--auto-tls` and `--peer-auto-tls`: made once, and kept where etcd keeps it.
+//! Generates the self-signed certificate for `--auto-tls` and `--peer-auto-tls`, and stores it where etcd does.
 
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -11,38 +11,33 @@ use rcgen::{
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// What to make, and where to keep it.
+/// The settings for a generated certificate.
 #[derive(Clone, Debug)]
 pub struct Generated {
-    /// Gets `cert.pem` and `key.pem`.
+    /// The directory for `cert.pem` and `key.pem`.
     pub dir: PathBuf,
-    /// Hosts and addresses that the certificate is for.
+    /// The host names and IP addresses to certify.
     pub hosts: Vec<String>,
     /// `--self-signed-cert-validity`, in years.
     pub years: u64,
 }
 
-/// The PEM text of both files.
+/// A generated certificate and key, as PEM.
 pub(crate) struct Made {
     certificate: String,
     key: String,
 }
 
 impl Generated {
-    /// The certificate's file.
     pub(crate) fn certificate(&self) -> PathBuf {
         self.dir.join("cert.pem")
     }
 
-    /// The key's file.
     pub(crate) fn key(&self) -> PathBuf {
         self.dir.join("key.pem")
     }
 
-    /// Makes certificate and key, unless both are there from an earlier start.
-    ///
-    /// # Errors
-    /// What cannot be made.
+    /// Generates a certificate and key, unless both files already exist.
     pub(crate) fn make(&self) -> Result<Option<Made>, String> {
         if self.certificate().exists() && self.key().exists() {
             return Ok(None);
@@ -53,13 +48,13 @@ impl Generated {
         let failed = |error: rcgen::Error| format!("cannot make a certificate: {error}");
         let mut params = CertificateParams::new(self.hosts.clone()).map_err(failed)?;
         let now = SystemTime::now();
-        // Beyond the year 9999 a certificate cannot say when it ends.
+        // X.509 cannot represent dates after the year 9999.
         let years = u32::try_from(self.years).unwrap_or(u32::MAX).min(1_000);
         params.not_before = now.into();
         params.not_after = (now + YEAR * years).into();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "etcd");
-        // Clients may name it as their authority.
+        // Clients may use the certificate as their CA.
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -68,10 +63,7 @@ impl Generated {
         Ok(Some(Made { certificate: certificate.pem(), key: key.serialize_pem() }))
     }
 
-    /// Keeps what was made for the next start.
-    ///
-    /// # Errors
-    /// The file that cannot be written.
+    /// Saves the certificate and key for the next start.
     pub(crate) fn keep(&self, made: &Made) -> Result<(), String> {
         let failed = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
         std::fs::DirBuilder::new()
@@ -79,7 +71,7 @@ impl Generated {
             .mode(0o700)
             .create(&self.dir)
             .map_err(|error| failed(&self.dir, error))?;
-        // The certificate last: only both together are used again.
+        // Write the certificate last; the files are reused only if both exist.
         for (path, text) in [(self.key(), &made.key), (self.certificate(), &made.certificate)] {
             let new = path.with_extension("new");
             let mut options = std::fs::OpenOptions::new();
@@ -96,7 +88,7 @@ impl Generated {
 }
 
 impl Made {
-    /// Both texts in one, as a file might have them.
+    /// Returns the certificate and key as one PEM file.
     pub(crate) fn text(&self) -> String {
         format!("{}{}", self.certificate, self.key)
     }

@@ -1,4 +1,4 @@
-//! A certificate with its key, out of the files that people have: the chain in any order, keys in any form.
+//! Loads a certificate chain and its private key. The chain may be in any order, and the files may be PEM or DER.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,27 +11,20 @@ use tokio_rustls::rustls;
 use crate::cert::Cert;
 use crate::pem::{self, Block};
 
-/// What is shown to the other side, and how it is proved.
 #[derive(Debug)]
 pub(crate) struct KeyPair {
     pub(crate) certified: Arc<CertifiedKey>,
-    /// The certificate that the key belongs to.
+    /// The certificate that matches the key.
     pub(crate) leaf: Cert,
 }
 
 impl KeyPair {
-    /// Loads two files, which may be one.
-    ///
-    /// # Errors
-    /// The file, what is wrong with it, and how to mend it.
+    /// Loads a key pair. Both paths may name the same file.
     pub(crate) fn load(certificate: &Path, key: &Path, provider: &CryptoProvider) -> Result<KeyPair, String> {
         KeyPair::read((certificate, &pem::read(certificate)?), (key, &pem::read(key)?), provider)
     }
 
-    /// The same out of what the files hold.
-    ///
-    /// # Errors
-    /// As for [`KeyPair::load`].
+    /// Parses a key pair from file contents. The paths are used only in errors.
     pub(crate) fn read(
         (certificate, chain): (&Path, &[u8]),
         (key, keys): (&Path, &[u8]),
@@ -56,10 +49,7 @@ impl KeyPair {
     }
 }
 
-/// All certificates of a file.
-///
-/// # Errors
-/// The file and what is wrong with it; also if it has none.
+/// Parses all certificates in a file. Fails if there are none.
 pub(crate) fn certificates(path: &Path, bytes: &[u8]) -> Result<Vec<Cert>, String> {
     let named = |why: String| format!("{}: {why}", path.display());
     let found: Result<Vec<Cert>, String> = if pem::is_der(bytes) {
@@ -96,7 +86,7 @@ fn signing_keys(path: &Path, bytes: &[u8], provider: &CryptoProvider) -> Result<
                  write it without: openssl pkey -in {file} -out new-key.pem"
             ));
         }
-        // By what it holds: labels are wrong at times.
+        // Detect the format from the content, because PEM labels are sometimes wrong.
         let der =
             PrivateKeyDer::try_from(block.der.clone()).map_err(|_| format!("{file}: the private key is malformed"))?;
         let key = provider.key_provider.load_private_key(der);
@@ -105,7 +95,7 @@ fn signing_keys(path: &Path, bytes: &[u8], provider: &CryptoProvider) -> Result<
     Ok(loaded)
 }
 
-/// The chain from the certificate number `first` on, each followed by its issuer; behind it what belongs nowhere.
+/// Orders the chain from index `first` through its issuers, followed by any unrelated certificates.
 fn ordered(mut certificates: Vec<Cert>, first: usize) -> Vec<Cert> {
     let mut chain = vec![certificates.remove(first)];
     while let Some(at) = certificates.iter().position(|cert| cert.subject == chain[chain.len() - 1].issuer) {

@@ -1,12 +1,11 @@
-//! TLS as etcd's flags ask for it: from the files that they name to what sockets are wrapped with, for clients and for
-//! members, on both sides of a call.
+//! Implements etcd's TLS flags for inbound and outbound connections on the client and peer ports.
 //!
-//! [`Tls::load`] reads all files and says in one line what is wrong with them. From then on changed files count for the next
-//! connections, without a restart; a file that is damaged, or half replaced, leaves what was loaded before. Who may call,
-//! and who is called, is decided by the rules of Go's `crypto/x509`, so that certificates that etcd takes are taken.
+//! [`Tls::load`] reads and validates the files. Later changes apply to new connections without a restart; if a file is
+//! corrupt or only partly replaced, the previous version stays in use. Validation follows Go's `crypto/x509`, so that
+//! certificates made for etcd keep working.
 //!
-//! rustls speaks the protocol, with aws-lc beneath it, which knows all curves that Go does. Nothing here logs: an operator's
-//! news go to whoever calls [`Tls::load`].
+//! The protocol comes from rustls with aws-lc, which supports all of Go's curves. This crate does not log; it passes
+//! each [`Notice`] to a callback.
 
 #![forbid(unsafe_code)]
 

@@ -1,32 +1,32 @@
-//! Whose certificate it is, and which hosts it is good for, by the rules of Go's `x509.Certificate.VerifyHostname`.
+//! Matches host names against a certificate's identity, following Go's `x509.Certificate.VerifyHostname`.
 
 use std::net::IpAddr;
 
 use crate::der::tag;
 
-/// Kinds of alternative names, by their tags.
+/// The tags of subject alternative name types.
 pub(crate) const EMAIL: u8 = tag::context(1);
 pub(crate) const HOST: u8 = tag::context(2);
 pub(crate) const URI: u8 = tag::context(6);
 pub(crate) const ADDRESS: u8 = tag::context(7);
 
-/// Who a certificate is for.
+/// The names in a certificate.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Identity {
-    /// The subject's common name; empty without one. It is the user's name where users log in by certificate.
+    /// The subject's common name, or empty. Certificate authentication uses it as the user name.
     pub common_name: String,
-    /// Alternative names: hosts.
+    /// DNS alternative names.
     pub dns_names: Vec<String>,
-    /// Alternative names: addresses.
+    /// IP alternative names.
     pub ip_addresses: Vec<IpAddr>,
-    /// Alternative names: mailboxes.
+    /// Email alternative names.
     pub emails: Vec<String>,
-    /// Alternative names: URIs.
+    /// URI alternative names.
     pub uris: Vec<String>,
 }
 
 impl Identity {
-    /// Whether a host of this name or address may show the certificate. The common name does not count.
+    /// Returns whether the certificate is valid for a host name or IP address. The common name is ignored.
     pub fn is_for_host(&self, host: &str) -> bool {
         let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         if let Ok(address) = address.parse::<IpAddr>() {
@@ -35,7 +35,7 @@ impl Identity {
         self.dns_names.iter().any(|pattern| matches(pattern, host))
     }
 
-    /// All alternative names, for people.
+    /// Formats the DNS and IP names for display.
     pub(crate) fn shown(&self) -> String {
         let ips = self.ip_addresses.iter().map(IpAddr::to_string);
         let names: Vec<String> = self.dns_names.iter().cloned().chain(ips).collect();
@@ -43,7 +43,7 @@ impl Identity {
     }
 }
 
-/// A `*` stands for the first label. Names that are none are compared letter by letter.
+/// A `*` matches the first label. Invalid host names are compared literally, ignoring case.
 fn matches(pattern: &str, host: &str) -> bool {
     if !is_host(host.strip_suffix('.').unwrap_or(host), false) || !is_host(pattern, true) {
         return !host.is_empty() && host != "." && pattern.eq_ignore_ascii_case(host);
@@ -56,7 +56,7 @@ fn matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// As Go's `validHostname`: underscores are common outside the web.
+/// Follows Go's `validHostname`, which allows underscores.
 fn is_host(name: &str, is_pattern: bool) -> bool {
     let is_label = |label: &str| {
         !label.is_empty()
@@ -73,7 +73,7 @@ fn is_host(name: &str, is_pattern: bool) -> bool {
 mod tests {
     use super::*;
 
-    /// Each line was tried with Go's `VerifyHostname`.
+    /// Every case was checked against Go's `VerifyHostname`.
     #[test]
     fn hosts() {
         let identity = Identity {

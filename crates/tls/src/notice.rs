@@ -1,30 +1,30 @@
-//! What whoever runs the server should know, and no handshake can tell.
+//! Defines the TLS events that are reported to the operator.
 
 use std::sync::Arc;
 
-/// See the module.
+/// An event or warning for the operator.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Notice {
-    /// These files were replaced, and count from now on.
+    /// These files changed and were reloaded.
     Reloaded(String),
-    /// Files were replaced by something that cannot be used, for this reason. What was loaded before goes on counting.
+    /// Reloading failed for this reason, so the previous files stay in use.
     KeptOld(String),
-    /// A certificate ends soon, or has ended.
+    /// A certificate expires soon or has expired.
     Ends {
-        /// Its file.
+        /// The certificate file.
         file: String,
-        /// Its subject.
+        /// The certificate's subject.
         subject: String,
-        /// When, for people.
+        /// The expiry time, formatted for display.
         at: String,
-        /// Whether that is past.
+        /// Whether it has already expired.
         past: bool,
     },
-    /// Cipher suites that are left out, because the library has none of this name.
+    /// These cipher suites are unsupported and were skipped.
     Skipped(Vec<String>),
-    /// A setting that does nothing beside the others, or leaves a door open.
+    /// A setting has no effect or is insecure.
     Odd(&'static str),
 }
 
-/// Takes notices, on any thread that has a handshake.
+/// A callback for notices. It can run on any thread that performs handshakes.
 pub type Say = Arc<dyn Fn(&Notice) + Send + Sync>;

@@ -1,46 +1,44 @@
-//! PEM as people save it: Windows line ends, a byte order mark, UTF-16, indentation, text around, several blocks in any
-//! order. A block without an end is an error, not the end of the file: somebody may be writing it.
+//! Parses PEM leniently, accepting CRLF, byte order marks, UTF-16, indentation, surrounding text and any block order.
+//! An unterminated block is an error, because the file may be partly written.
 
 use std::path::Path;
 
 use rustls::pki_types::pem::{PemObject as _, SectionKind};
 use tokio_rustls::rustls;
 
-/// Largest file read. Lists of revoked certificates are long; all else has some kilobytes.
+/// Sized for CRLs; other files are only a few kilobytes.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// One block of a file.
+/// A PEM block.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Block {
-    /// What stands behind `BEGIN`.
+    /// The label after `BEGIN`.
     pub label: String,
-    /// Nobody can read it without a password.
+    /// Whether the block is password-protected.
     pub encrypted: bool,
-    /// What it holds; empty where it is encrypted, or none of our business.
+    /// The decoded content. Empty if the block is encrypted or has an unknown label.
     pub der: Vec<u8>,
 }
 
 impl Block {
-    /// Whether it is a certificate.
     pub(crate) fn is_certificate(&self) -> bool {
         self.label == "CERTIFICATE"
     }
 
-    /// What errors call the block. An unknown label is never quoted: in a damaged file it may contain the key.
+    /// Names the block in errors. An unknown label is never quoted, because in a corrupt file it may contain the key.
     fn noun(&self) -> String {
         if KNOWN.contains(&self.label.as_str()) { self.label.to_lowercase() } else { "PEM block".to_owned() }
     }
 
-    /// Whether it is a key that signs.
     pub(crate) fn is_private_key(&self) -> bool {
         self.label.ends_with("PRIVATE KEY")
     }
 }
 
-/// The bytes of a file.
+/// Reads a file.
 ///
 /// # Errors
-/// The file, and why it cannot be read.
+/// Fails if the file is unreadable or too large.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let named = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let length = std::fs::metadata(path).map_err(|error| named(&error))?.len();
@@ -50,7 +48,6 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     std::fs::read(path).map_err(|error| named(&error))
 }
 
-/// Whether a file is no text but what PEM wraps.
 pub(crate) fn is_der(bytes: &[u8]) -> bool {
     bytes.first() == Some(&0x30) && !bytes.windows(BEGIN.len()).any(|window| window == BEGIN.as_bytes())
 }
@@ -59,10 +56,10 @@ const BEGIN: &str = "-----BEGIN ";
 /// Labels of the blocks that are decoded.
 const KNOWN: [&str; 6] = ["CERTIFICATE", "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "PUBLIC KEY", "X509 CRL"];
 
-/// All blocks of a text.
+/// Parses all blocks in a PEM file.
 ///
 /// # Errors
-/// The line at which it is damaged.
+/// Reports the line of a malformed block.
 pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
     let text = text(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let mut blocks = Vec::new();
@@ -85,7 +82,7 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
                 } else if line.starts_with("-----") {
                     break;
                 } else if line.contains(':') {
-                    // A header, as old keys have them.
+                    // Legacy keys have headers.
                     block.encrypted |= line.contains("ENCRYPTED");
                 } else {
                     body.push_str(line);
@@ -105,7 +102,7 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
     }
 }
 
-/// `None` if that is not what it says.
+/// Returns `None` if the body is malformed.
 fn decode(block: &Block, body: &str) -> Option<Vec<u8>> {
     if block.encrypted || !KNOWN.contains(&block.label.as_str()) {
         return Some(Vec::new());
@@ -115,7 +112,7 @@ fn decode(block: &Block, body: &str) -> Option<Vec<u8>> {
     Some(der).filter(|der| !der.is_empty())
 }
 
-/// What is written around the blocks may be in any encoding.
+/// Decodes lossily, because the text around the blocks may be in any encoding.
 fn text(bytes: &[u8]) -> String {
     let utf16 = |number: fn([u8; 2]) -> u16, bytes: &[u8]| {
         let numbers: Vec<u16> = bytes.chunks_exact(2).map(|two| number([two[0], two[1]])).collect();

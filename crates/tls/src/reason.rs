@@ -1,12 +1,10 @@
-//! Why a handshake failed, in words that say what to look at. Where the other side refused, they are Go's, which people and
-//! tools look for in etcd's log.
+//! Describes handshake failures. Alerts from the other side use Go's wording, which operators and tools search for.
 
 use std::io;
 
 use rustls::{AlertDescription, Error, InvalidMessage, PeerIncompatible};
 use tokio_rustls::rustls;
 
-/// One line about the error of a handshake.
 pub(crate) fn of(error: &io::Error) -> String {
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() {
@@ -30,7 +28,7 @@ pub(crate) fn of(error: &io::Error) -> String {
     }
 }
 
-/// As Go's `alertText`.
+/// Matches Go's `alertText`.
 fn alert_text(alert: AlertDescription) -> String {
     let known = match alert {
         AlertDescription::CloseNotify => "close notify",

@@ -1,5 +1,5 @@
-//! Certificates that count no more, as etcd reads them: by their serial numbers alone, whoever signed the list, and until the
-//! list itself is replaced. PEM is taken too, which etcd 3.7 does not.
+//! Reads certificate revocation lists (CRLs). As in etcd, only serial numbers count: the list's signer and expiry are
+//! ignored. Unlike etcd 3.7, this module also accepts PEM.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -13,18 +13,12 @@ use crate::pem;
 pub(crate) struct Revoked(HashSet<Vec<u8>>);
 
 impl Revoked {
-    /// Loads a file with one list or several.
-    ///
-    /// # Errors
-    /// The file and what is wrong with it.
+    /// Loads a file that contains one or more CRLs.
     pub(crate) fn load(path: &Path) -> Result<Revoked, String> {
         Revoked::read(path, pem::read(path)?)
     }
 
-    /// The same out of what the file holds.
-    ///
-    /// # Errors
-    /// As for [`Revoked::load`].
+    /// Parses file contents. `path` is used only in errors.
     pub(crate) fn read(path: &Path, bytes: Vec<u8>) -> Result<Revoked, String> {
         let named = |why: &str| format!("{}: {why}", path.display());
         let lists = if pem::is_der(&bytes) {
@@ -43,13 +37,13 @@ impl Revoked {
         Ok(Revoked(revoked))
     }
 
-    /// The first of `certificates` that is revoked.
+    /// Returns the first revoked certificate.
     pub(crate) fn find<'a>(&self, certificates: impl IntoIterator<Item = &'a Cert>) -> Option<&'a Cert> {
         certificates.into_iter().find(|cert| self.0.contains(&cert.serial))
     }
 }
 
-/// Puts the serial numbers of one list into `revoked`.
+/// Adds one CRL's serial numbers to `revoked`.
 fn serials(list: &[u8], revoked: &mut HashSet<Vec<u8>>) -> Option<()> {
     let mut body = Reader(list).sequence()?.sequence()?;
     let _version = body.element(tag::INTEGER);

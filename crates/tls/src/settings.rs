@@ -1,33 +1,33 @@
-//! What etcd's flags say about TLS on one port.
+//! Holds the TLS flags of one port.
 
 use crate::Generated;
 
-/// Which port the flags are for; they have other names, and some other meaning.
+/// The port that the flags configure. Flag names and some behavior differ between ports.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Port {
-    /// `--cert-file` and its kin.
+    /// `--cert-file` and related flags.
     #[default]
     Client,
-    /// `--peer-cert-file` and its kin. The certificate is also the one for calls to other members.
+    /// `--peer-cert-file` and related flags. The certificate is also used to dial peers.
     Peer,
 }
 
-/// What the flags name; empty where they do not.
+/// The values of the TLS flags. Unset flags are empty.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Whose flags these are.
+    /// The port that these settings configure.
     pub port: Port,
     /// `--cert-file`.
     pub cert: String,
     /// `--key-file`.
     pub key: String,
-    /// `--client-cert-file`: for calls to others; the same as `cert` where empty.
+    /// `--client-cert-file`, for outbound connections. Defaults to `cert`.
     pub client_cert: String,
     /// `--client-key-file`.
     pub client_key: String,
-    /// `--trusted-ca-file`: who may sign the certificates of others. With it, callers must show one.
+    /// `--trusted-ca-file`. Setting it also requires clients to present a certificate.
     pub ca: String,
-    /// `--client-cert-auth`: callers must show a certificate. Without `ca`, one that the system trusts.
+    /// `--client-cert-auth`: requires client certificates. Without `ca`, the system's CAs verify them.
     pub client_cert_auth: bool,
     /// `--client-crl-file`.
     pub crl: String,
@@ -35,8 +35,8 @@ pub struct Settings {
     pub allowed_common_names: Vec<String>,
     /// `--client-cert-allowed-hostname`.
     pub allowed_hostnames: Vec<String>,
-    /// Whether a caller's certificate must be for the address that it calls from. Among members it must, but for
-    /// `--peer-skip-client-san-verification`.
+    /// Whether a client's certificate must cover its source address. Peers require this unless
+    /// `--peer-skip-client-san-verification` is set.
     pub check_address: bool,
     /// `--cipher-suites`.
     pub cipher_suites: Vec<String>,
@@ -44,25 +44,23 @@ pub struct Settings {
     pub min_version: String,
     /// `--tls-max-version`.
     pub max_version: String,
-    /// `--auto-tls`: without `cert`, a certificate is made.
+    /// `--auto-tls`: generates a certificate if `cert` is empty.
     pub generated: Option<Generated>,
-    /// What is spoken below TLS, the best first. Empty: whatever the other side asks for.
+    /// The ALPN protocols in order of preference. If empty, any protocol is accepted.
     pub protocols: &'static [&'static str],
 }
 
 impl Settings {
-    /// Whether no certificate is named, and none is to be made.
+    /// Returns whether no certificate is configured or generated.
     pub fn is_empty(&self) -> bool {
         self.cert.is_empty() && self.key.is_empty() && self.generated.is_none()
     }
 
-    /// Whether the certificate is a made one.
     pub(crate) fn is_generated(&self) -> bool {
         self.cert.is_empty() && self.key.is_empty() && self.generated.is_some()
     }
 
-    /// # Errors
-    /// What does not go together, in etcd's words, and what to change.
+    /// Rejects inconsistent flags with etcd's messages.
     pub(crate) fn check(&self) -> Result<(), String> {
         let Settings { cert, key, client_cert, client_key, .. } = self;
         let prefix = if self.port == Port::Peer { "peer-" } else { "" };

@@ -1,4 +1,4 @@
-//! Cipher suites and versions by the names that etcd's flags take, which are Go's.
+//! Parses cipher suite and TLS version flags, which use Go's names.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion, version};
 use tokio_rustls::rustls;
 
-/// The suites of TLS 1.3 that Go knows. It always offers all of them, whatever the flag says.
+/// Go always enables these TLS 1.3 suites, regardless of the flag.
 const OF_TLS13: [&str; 3] = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/// What Go knows and rustls leaves out, all of it without forward secrecy or authenticated encryption.
+/// Suites that Go supports and rustls omits, because they lack forward secrecy or authenticated encryption.
 const LEFT_OUT: [&str; 16] = [
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA",
     "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
@@ -29,7 +29,7 @@ const LEFT_OUT: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// What connections may be made of.
+/// The enabled cipher suites and TLS versions.
 #[derive(Clone)]
 pub(crate) struct Protocols {
     pub(crate) provider: Arc<CryptoProvider>,
@@ -44,10 +44,7 @@ impl std::fmt::Debug for Protocols {
 }
 
 impl Protocols {
-    /// Reads `--cipher-suites`, `--tls-min-version` and `--tls-max-version`. `skipped` gets the suites that are left out.
-    ///
-    /// # Errors
-    /// etcd's words for a name that is none, or for what does not go together.
+    /// Parses `--cipher-suites`, `--tls-min-version` and `--tls-max-version`. Adds unsupported suites to `skipped`.
     pub(crate) fn read(
         suites: &[String],
         min: &str,
@@ -75,7 +72,7 @@ impl Protocols {
             };
             provider.cipher_suites.retain(is_wanted);
         }
-        // Without a suite of its own TLS 1.2 is as good as switched off.
+        // TLS 1.2 is disabled if none of its suites remain.
         let has_tls12 = provider.cipher_suites.iter().any(|suite| suite.tls13().is_none());
         if highest == 2 && !has_tls12 {
             return Err(none_left(suites));
@@ -87,12 +84,12 @@ impl Protocols {
     }
 }
 
-/// The names that rustls has suites for.
+/// Returns the requested suites that rustls supports.
 fn wanted(suites: &[String], skipped: &mut Vec<String>) -> Result<Vec<String>, String> {
     let all: Vec<String> = aws_lc_rs::ALL_CIPHER_SUITES.iter().map(go_name).collect();
     let mut wanted = Vec::new();
     for name in suites {
-        // Older names, which etcd takes too.
+        // etcd also accepts these older names.
         let full = match name.as_str() {
             "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305" | "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305" => {
                 format!("{name}_SHA256")
@@ -118,7 +115,7 @@ fn none_left(suites: &[String]) -> String {
 
 fn go_name(suite: &SupportedCipherSuite) -> String {
     let name = format!("{:?}", suite.suite());
-    // rustls has a name of its own for those of TLS 1.3.
+    // rustls names TLS 1.3 suites differently.
     name.strip_prefix("TLS13_").map_or_else(|| name.clone(), |rest| format!("TLS_{rest}"))
 }
 
@@ -142,7 +139,7 @@ mod tests {
         assert_eq!(read(&["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"], "", "TLS1.2"), Ok((1, 4, 0)));
         assert_eq!(read(&["TLS_AES_128_GCM_SHA256"], "TLS1.2", ""), Ok((1, 3, 0)));
         assert_eq!(read(&[], "TLS1.3", ""), Ok((1, 9, 0)));
-        // Every suite is known by exactly one list.
+        // Every suite is in exactly one list.
         let ours: Vec<String> = aws_lc_rs::ALL_CIPHER_SUITES.iter().map(go_name).collect();
         assert!(OF_TLS13.iter().all(|name| ours.iter().any(|ours| ours == name)));
         assert!(!LEFT_OUT.iter().any(|name| ours.iter().any(|ours| ours == name)));

@@ -1,4 +1,4 @@
-//! One port's TLS: loaded at a start, and kept up with its files from then on.
+//! Loads one port's TLS configuration and keeps it up to date with its files.
 
 use std::io;
 use std::net::TcpStream;
@@ -24,27 +24,28 @@ use crate::verify::{Allowed, Authorities, Check, Trust};
 use crate::watched::Watched;
 use crate::{Notice, Port, Say, Settings, reason};
 
-/// Between two warnings about one certificate.
+/// The interval between expiry warnings.
 const REMIND_EVERY: Duration = Duration::from_secs(24 * 3600);
-/// A certificate ends soon when less than this is left, or a tenth of its life: those for a day are renewed by machines.
+/// Warn when less than this and less than a tenth of the lifetime remain. Short-lived certificates are usually renewed
+/// automatically.
 const SOON_SECONDS: i64 = 30 * 24 * 3600;
 
-/// What sockets of one port are wrapped with. Cheap to clone.
+/// The TLS configuration of one port. Cheap to clone.
 #[derive(Clone)]
 pub struct Tls(Arc<Inner>);
 
 struct Inner {
     settings: Settings,
     protocols: Protocols,
-    /// Shown to callers, and to whom we call unless there is another one.
+    /// The server certificate. Outbound connections also use it, unless `shown_to_servers` is set.
     shown: Option<Watched<KeyPair>>,
     shown_to_servers: Option<Watched<KeyPair>>,
     authorities: Option<Watched<Authorities>>,
     revoked: Option<Watched<Revoked>>,
     allowed: Arc<Allowed>,
-    /// What was made and is not kept yet.
+    /// A generated certificate that has not been saved yet.
     made: Mutex<Option<Made>>,
-    /// What certificates of servers must be for, in place of their hosts.
+    /// Overrides the host name when verifying servers.
     server_name: OnceLock<String>,
     next_reminder: Mutex<Instant>,
     say: Say,
@@ -57,10 +58,10 @@ impl std::fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Loads all that `settings` name. `say` hears now, and at later handshakes, what an operator should know.
+    /// Loads the files in `settings`. `say` receives notices now and during later handshakes.
     ///
     /// # Errors
-    /// One line: the file or the setting, what is wrong with it, and what to change.
+    /// Returns a one-line message that names the file or setting at fault.
     pub fn load(settings: Settings, say: Say) -> Result<Tls, String> {
         settings.check()?;
         let mut skipped = Vec::new();
@@ -116,22 +117,22 @@ impl Tls {
         Ok(Tls(Arc::new(inner)))
     }
 
-    /// Whether there is a certificate for those who call. Others can be called without.
+    /// Returns whether there is a server certificate. Outbound connections do not need one.
     pub fn can_listen(&self) -> bool {
         self.0.shown.is_some()
     }
 
-    /// The common name in the certificate that servers are shown; None without one.
+    /// Returns the common name of the certificate used for outbound connections, if any.
     pub fn common_name(&self) -> Option<String> {
         let pair = self.0.shown_to_servers.as_ref().or(self.0.shown.as_ref())?;
         Some(pair.get(&self.0.say).leaf.identity.common_name.clone())
     }
 
-    /// Writes a certificate that was made to where the next start finds it. Until then it is in memory alone, as the data
-    /// directory may not be there yet.
+    /// Saves a generated certificate for the next start. This is separate from loading, when the data directory may not
+    /// exist yet.
     ///
     /// # Errors
-    /// The file that cannot be written.
+    /// Fails if a file cannot be written.
     pub fn keep_generated(&self) -> Result<(), String> {
         let made = self.0.made.lock().unwrap_or_else(PoisonError::into_inner).take();
         match (&self.0.settings.generated, made) {
@@ -140,8 +141,8 @@ impl Tls {
         }
     }
 
-    /// From now on the certificates of servers must be for this name, whatever their hosts are called: for hosts that
-    /// somebody named who is not trusted. The first word counts.
+    /// Verifies server certificates against `name` instead of the dialed host. Use this when host names come from an
+    /// untrusted source. Only the first call has an effect.
     pub fn expect_server_name(&self, name: &str) {
         let _ = self.0.server_name.set(name.to_owned());
     }
@@ -150,7 +151,7 @@ impl Tls {
         &self.0.settings
     }
 
-    /// For one caller: the configuration, and what remembers whose certificate it was.
+    /// Returns the configuration and the verifier for one inbound connection.
     pub(crate) fn for_caller(&self) -> io::Result<(Arc<ServerConfig>, Option<Arc<Check>>)> {
         let inner = &*self.0;
         inner.remind();
@@ -168,20 +169,20 @@ impl Tls {
         let pair = shown.get(&inner.say);
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&pair.certified))));
         config.alpn_protocols = inner.alpn();
-        // A session taken up again would pass by all checks. Go's clients never ask for it.
+        // Session resumption would bypass the certificate checks, and Go clients do not request it.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok((Arc::new(config), check))
     }
 
-    /// For one call to a server at `host`.
+    /// Returns the configuration and the verifier for one connection to `host`.
     fn for_server(&self, host: &str) -> io::Result<(ServerName<'static>, Arc<ClientConfig>, Arc<Check>)> {
         let inner = &*self.0;
         let host = inner.server_name.get().map_or(host, String::as_str);
         let Protocols { provider, versions } = &inner.protocols;
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?} is no host name")))?;
-        // Members with certificates made for them know nothing of each other.
+        // Self-signed peers cannot verify each other.
         let trust = (!inner.settings.is_generated()).then(|| inner.trust());
         let check = Check::of_server(trust, host, provider.signature_verification_algorithms);
         let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
@@ -201,10 +202,10 @@ impl Tls {
         Ok((name, Arc::new(config), check))
     }
 
-    /// Wraps what was dialled.
+    /// Performs the client handshake on `stream`.
     ///
     /// # Errors
-    /// The network's, or why one side refuses the other.
+    /// Fails on a network error or if either side rejects the handshake.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,
@@ -214,10 +215,10 @@ impl Tls {
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| explained(error, &check))
     }
 
-    /// The same for a thread that may block, after the handshake.
+    /// Performs the client handshake on a blocking `stream`.
     ///
     /// # Errors
-    /// As for [`Tls::connect`].
+    /// See [`Tls::connect`].
     pub fn connect_blocking<S: io::Read + io::Write>(
         &self,
         host: &str,
@@ -239,7 +240,7 @@ impl Inner {
 
     fn asks_callers(&self) -> bool {
         let Settings { port, ca, client_cert_auth, .. } = &self.settings;
-        // Nobody signs the certificates that members make for themselves.
+        // Generated peer certificates have no CA to verify them.
         (!ca.is_empty() || *client_cert_auth) && !(*port == Port::Peer && self.settings.is_generated())
     }
 
@@ -252,7 +253,7 @@ impl Inner {
         Trust { authorities, revoked, allowed: Arc::clone(&self.allowed) }
     }
 
-    /// Once a day, tells of certificates that end soon.
+    /// Reports expiring certificates, at most once a day.
     fn remind(&self) {
         {
             let mut next = self.next_reminder.lock().unwrap_or_else(PoisonError::into_inner);
@@ -278,7 +279,7 @@ impl Inner {
                 tell(file, &pair.get(&self.say).leaf);
             }
         }
-        // Of several authorities old ones may end: they were replaced by the last.
+        // Check only the CA that expires last, because it presumably replaces the others.
         if let Some(authorities) = &self.authorities {
             let authorities = authorities.get(&self.say);
             if let Some(last) = authorities.certificates.iter().max_by_key(|cert| *cert.valid.end()) {
@@ -317,7 +318,7 @@ fn say_what_is_odd(settings: &Settings, say: &Say) {
     }
 }
 
-/// The check knows better than the library why a certificate was refused.
+/// Describes a handshake error, preferring the verifier's reason to the less specific one from rustls.
 pub(crate) fn explained(error: io::Error, check: &Check) -> io::Error {
     let text = match check.refusal() {
         Some(refusal) => format!("tls: {}", refusal.text()),
@@ -326,5 +327,5 @@ pub(crate) fn explained(error: io::Error, check: &Check) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
-/// A blocking connection under TLS.
+/// A blocking TLS connection.
 pub type Blocking = StreamOwned<ClientConnection, TcpStream>;

@@ -1,5 +1,5 @@
-//! The check of the other side's certificate, one value for each handshake: it remembers whose certificate it was, and why
-//! it was refused.
+//! Verifies the other side's certificate. Each handshake has its own [`Check`], which records the certificate and the
+//! reason for any rejection.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -17,34 +17,30 @@ use crate::keypair;
 use crate::pem;
 use crate::revoked::Revoked;
 
-/// Certificates of one chain at most; who sends more is up to something.
+/// Longer chains are rejected as abusive.
 const CHAIN_MAX: usize = 64;
 
-/// Who may sign the other side's certificate.
+/// The trusted CAs.
 #[derive(Debug, Default)]
 pub(crate) struct Authorities {
     pub(crate) certificates: Vec<Cert>,
-    /// Their names, told to callers so that they choose the right certificate.
+    /// The CA names, sent to help clients choose a certificate.
     hints: Vec<DistinguishedName>,
 }
 
 impl Authorities {
-    /// Those of a file, in any order.
-    ///
-    /// # Errors
-    /// The file and what is wrong with it.
     pub(crate) fn load(path: &Path) -> Result<Authorities, String> {
         let certificates = keypair::certificates(path, &pem::read(path)?)?;
         let hints = certificates.iter().map(|cert| DistinguishedName::from(cert.subject.clone())).collect();
         Ok(Authorities { certificates, hints })
     }
 
-    /// Those that the system trusts, read once. They are too many to be told.
+    /// Returns the system's CAs, loaded once. There are too many to send as hints.
     pub(crate) fn of_system() -> Arc<Authorities> {
         static SYSTEM: OnceLock<Arc<Authorities>> = OnceLock::new();
         let load = || {
             let found = rustls_native_certs::load_native_certs().certs;
-            // Old systems trust some that cannot be read; the others still count.
+            // Skip certificates that do not parse, which old systems have.
             let certificates = found.iter().filter_map(|der| Cert::read(der).ok()).collect();
             Arc::new(Authorities { certificates, hints: Vec::new() })
         };
@@ -52,7 +48,7 @@ impl Authorities {
     }
 }
 
-/// Of those whose certificate is good, the ones that are welcome. Empty lists are no limit.
+/// Allowlists that apply after chain validation. An empty list allows everything.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Allowed {
     pub(crate) common_names: Vec<String>,
@@ -81,7 +77,6 @@ impl Allowed {
     }
 }
 
-/// What a certificate is measured by.
 #[derive(Clone, Debug)]
 pub(crate) struct Trust {
     pub(crate) authorities: Arc<Authorities>,
@@ -89,12 +84,11 @@ pub(crate) struct Trust {
     pub(crate) allowed: Arc<Allowed>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Check {
-    /// `None` takes anybody's certificate, if the other side has its key.
+    /// `None` accepts any certificate whose key the other side holds.
     trust: Option<Trust>,
-    /// The server that was called.
+    /// The dialed host, for outbound connections.
     host: Option<String>,
     algorithms: WebPkiSupportedAlgorithms,
     leaf: OnceLock<Cert>,
@@ -102,31 +96,27 @@ pub(crate) struct Check {
 }
 
 impl Check {
-    /// For who calls us.
     pub(crate) fn of_caller(trust: Trust, algorithms: WebPkiSupportedAlgorithms) -> Arc<Check> {
         let (leaf, refusal) = Default::default();
         Arc::new(Check { trust: Some(trust), host: None, algorithms, leaf, refusal })
     }
 
-    /// For whom we call at `host`.
     pub(crate) fn of_server(trust: Option<Trust>, host: &str, algorithms: WebPkiSupportedAlgorithms) -> Arc<Check> {
         let (leaf, refusal) = Default::default();
         Arc::new(Check { trust, host: Some(host.to_owned()), algorithms, leaf, refusal })
     }
 
-    /// The certificate that was shown.
     pub(crate) fn leaf(&self) -> Option<&Cert> {
         self.leaf.get()
     }
 
-    /// Why it was refused.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         self.refusal.get()
     }
 
     fn check(&self, leaf: &[u8], others: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         self.judge(leaf, others, now).map_err(|refusal| {
-            // The alert is Go's for the same reason.
+            // Send the same alert as Go.
             let error = match &refusal {
                 Refusal::Time(_) => CertificateError::Expired,
                 Refusal::Authority(_) => CertificateError::UnknownIssuer,
@@ -172,7 +162,7 @@ impl Check {
         trust.allowed.check(leaf)
     }
 
-    /// In TLS 1.2 a scheme says nothing of the curve.
+    /// In TLS 1.2, a signature scheme does not specify the curve.
     fn check_tls12(&self, message: &[u8], signed: &DigitallySignedStruct) -> Result<HandshakeSignatureValid, Error> {
         let possible = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
         let possible = possible.map(|(_, algorithms)| *algorithms).unwrap_or_default();

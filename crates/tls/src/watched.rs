@@ -1,7 +1,7 @@
-//! What comes out of files that may be replaced at any time.
+//! Caches a value loaded from files, and reloads it when they change.
 //!
-//! Whoever needs the value asks for it; the files are looked at once a second at most, however many ask, and read again if
-//! they changed. What cannot be loaded (half of a pair replaced, a file cut off) leaves the value as it was.
+//! Accessing the value checks the files, at most once a second. If loading fails, for example because a file is
+//! truncated or only half of a key pair was replaced, the previous value stays in use.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -10,12 +10,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::{Notice, Say};
 
-/// Between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A file that changed less than this ago may change again without a new time of change.
+/// A file modified this recently may change again without getting a new timestamp.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
 
-/// See the module.
 pub(crate) struct Watched<T> {
     files: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
@@ -25,23 +23,19 @@ pub(crate) struct Watched<T> {
 struct State<T> {
     value: Arc<T>,
     stamps: Vec<Option<Stamp>>,
-    /// Whether equal stamps mean equal files.
+    /// Whether unchanged stamps imply unchanged contents.
     settled: bool,
     next_look: Instant,
-    /// Somebody reads the files. Others take the value that there is.
+    /// One thread is reloading; the others use the current value.
     loading: bool,
-    /// Why the last attempt failed.
+    /// The last reported error.
     told: Option<String>,
 }
 
-/// Tells one state of a file from another: device, inode, length, and times with nanoseconds.
+/// Identifies a file version: device, inode, length, mtime and ctime.
 type Stamp = (u64, u64, u64, (i64, i64), (i64, i64));
 
 impl<T> Watched<T> {
-    /// Loads the value for the first time.
-    ///
-    /// # Errors
-    /// Those of `load`.
     pub(crate) fn new(
         files: &[&Path],
         load: impl Fn() -> Result<T, String> + Send + Sync + 'static,
@@ -59,7 +53,7 @@ impl<T> Watched<T> {
         Ok(Watched { files, load: Box::new(load), state: Mutex::new(state) })
     }
 
-    /// The value as the files have it now, or had it when they were good.
+    /// Returns the latest value that loaded successfully.
     pub(crate) fn get(&self, say: &Say) -> Arc<T> {
         let mut state = self.lock();
         let now = Instant::now();
@@ -104,7 +98,7 @@ impl<T> Watched<T> {
     }
 }
 
-/// `None` for a file that is not there.
+/// A missing file has the stamp `None`.
 fn stamps(files: &[PathBuf]) -> Vec<Option<Stamp>> {
     let stamp = |file: &PathBuf| {
         let data = std::fs::metadata(file).ok()?;
@@ -125,7 +119,6 @@ mod tests {
     use super::*;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    /// Until the value is another one.
     fn wait_for(watched: &Watched<String>, say: &Say, value: &str) {
         let deadline = Instant::now() + Duration::from_secs(30);
         while *watched.get(say) != value {
@@ -154,7 +147,7 @@ mod tests {
             assert_eq!(*watched.get(&say), "one");
         }
         assert!(reads.load(Ordering::Relaxed) < 10, "a storm of handshakes must not be one of reads");
-        // Of the same length, and perhaps in the same tick of the clock.
+        // Same length, and possibly the same timestamp.
         std::fs::write(&file, "two").expect("written");
         wait_for(&watched, &say, "two");
         std::fs::write(&file, "bad").expect("written");
