@@ -151,7 +151,7 @@ fn a_founder_that_waits_says_for_whom() {
     // Nobody listens there any more.
     let missing = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
     let others = format!(",two=http://{missing}");
-    let line = Server::spawn_with(&dir.path().join("data"), "info", &others).logs("a founder does not answer");
+    let line = Server::spawn_with(&dir.path().join("data"), "info", &others).logs("no response from an initial member");
     assert!(line.contains(&missing.to_string()) && line.contains("refused"), "{line}");
 }
 

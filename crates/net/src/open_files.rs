@@ -23,7 +23,7 @@ pub fn raise() -> Result<u64, String> {
     let current = candidates.into_iter().find(accepted).unwrap_or(before.current);
     match current.unwrap_or(u64::MAX) {
         limit if limit <= RESERVED => Err(format!(
-            "the limit of open files is {limit}, and {RESERVED} are needed before the first client is served; raise it"
+            "the open-file limit is {limit}, but {RESERVED} descriptors are reserved; raise it with ulimit -n"
         )),
         limit => Ok(limit),
     }

@@ -48,7 +48,9 @@ impl Listener {
             let path = Path::new(&url.host);
             match std::fs::symlink_metadata(path) {
                 Ok(found) if found.file_type().is_socket() => std::fs::remove_file(path)?,
-                Ok(_) => return Err(io::Error::new(io::ErrorKind::AlreadyExists, "there is a file that is no socket")),
+                Ok(_) => {
+                    return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket"));
+                }
                 Err(_) => {}
             }
             let listener = unix::UnixListener::bind(path)?;

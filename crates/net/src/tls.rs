@@ -17,11 +17,11 @@ fn say(notice: &Notice) {
     match notice {
         Notice::Reloaded(files) => log::info!("reloaded certificates", "files" = files),
         Notice::KeptOld(why) => {
-            log::warning!("cannot reload certificates; those loaded before go on counting", "error" = why);
+            log::warning!("cannot reload certificates; still using the previous ones", "error" = why);
         }
         Notice::Ends { file, subject, at, past: false } => {
             log::warning!(
-                "a certificate ends soon; replace the file",
+                "a certificate expires soon; replace the file",
                 "file" = file,
                 "subject" = subject,
                 "not-after" = at

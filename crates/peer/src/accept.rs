@@ -68,7 +68,7 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
         match listener.accept().await {
             // The OS assigns the lowest free descriptor, so its number shows how many are in use.
             Ok(stream) if stream.as_raw_fd() as u64 >= most_files => {
-                log::warning!("refused a connection: there are too many", "open-files" = stream.as_raw_fd());
+                log::warning!("rejected a peer connection: too many open files", "open-files" = stream.as_raw_fd());
                 drop(stream);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

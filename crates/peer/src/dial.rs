@@ -79,7 +79,7 @@ impl std::fmt::Display for DialError {
                 f.write_str("the member has been permanently removed from the cluster")
             }
             Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
-            Self::Rejected(code, text) => write!(f, "answered {code}: {text}"),
+            Self::Rejected(code, text) => write!(f, "HTTP status {code}: {text}"),
             Self::Failed(error) => error.fmt(f),
         }
     }
@@ -111,7 +111,7 @@ async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: Histo
         Some(code) => {
             Err(DialError::Rejected(code, String::from_utf8_lossy(&body).lines().next().unwrap_or("").to_owned()))
         }
-        None => Err(DialError::Failed(io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))),
+        None => Err(DialError::Failed(io::Error::new(io::ErrorKind::InvalidData, "malformed HTTP response"))),
     }
 }
 
@@ -140,7 +140,7 @@ async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
             return Ok((read, body));
         }
         if read.len() >= ANSWER_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "an answer without an end"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "response headers are too long"));
         }
         if stream.take((ANSWER_BYTES_MAX - read.len()) as u64).read_buf(&mut read).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

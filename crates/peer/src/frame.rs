@@ -134,7 +134,7 @@ impl Encoder {
         }
         crc = crc32c_append(crc, &arena[at..]);
         written += arena.len() - at;
-        assert_eq!(written, len, "a frame is as long as its head says");
+        assert_eq!(written, len, "the frame length must match its header");
         arena[start + 4..start + HEAD_BYTES].copy_from_slice(&crc.to_le_bytes());
         let mut gone = 0;
         for (cut, data) in cuts {
@@ -174,9 +174,9 @@ pub enum FrameError {
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooLong(len) => write!(f, "a frame of {len} bytes"),
-            Self::Checksum => f.write_str("a frame with a wrong checksum"),
-            Self::Malformed => f.write_str("a frame that holds no message"),
+            Self::TooLong(len) => write!(f, "frame of {len} bytes is too large"),
+            Self::Checksum => f.write_str("frame checksum mismatch"),
+            Self::Malformed => f.write_str("frame does not contain a valid message"),
         }
     }
 }

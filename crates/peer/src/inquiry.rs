@@ -92,15 +92,14 @@ impl Inquiry {
     fn agreeing(&self, timeout: Duration) -> Result<(usize, BTreeMap<String, String>), String> {
         let others = self.members.iter().filter(|member| member.id != self.member_id);
         let urls: Vec<_> = others.flat_map(|other| other.peer_urls.iter().map(|url| (other.id, url.clone()))).collect();
-        let mut silent: BTreeMap<_, _> =
-            urls.iter().map(|(_, url)| (url.clone(), "no answer in time".into())).collect();
+        let mut silent: BTreeMap<_, _> = urls.iter().map(|(_, url)| (url.clone(), "timed out".into())).collect();
         let answers = remote::members_of_all(urls, timeout);
         let mut until = Instant::now() + timeout;
         let mut agreeing = BTreeSet::new();
         while let Ok((id, url, answer)) = answers.recv_timeout(until.saturating_duration_since(Instant::now())) {
             match answer {
                 Ok((cluster_id, members)) if self.replaces(cluster_id, &members) => {
-                    let why = format!("still of cluster {cluster_id:x}, which this one is to replace");
+                    let why = format!("still belongs to cluster {cluster_id:x}, which this cluster replaces");
                     silent.insert(url, why);
                 }
                 Ok((cluster_id, members)) => {
@@ -111,7 +110,7 @@ impl Inquiry {
                     }
                 }
                 Err(error) => {
-                    log::debug!("a founder does not answer", "address" = url, "error" = error);
+                    log::debug!("no response from an initial member", "address" = url, "error" = error);
                     silent.insert(url, error);
                 }
             }
@@ -133,16 +132,17 @@ impl Inquiry {
         }
         if cluster_id != self.cluster_id {
             return Err(format!(
-                "the member at {url} is of cluster {cluster_id:x}, not of {:x} that --initial-cluster and \
-                 --initial-cluster-token describe; to join it: member add, then --initial-cluster-state=existing on an empty \
-                 data directory; or, if that one was started with wrong flags at first, correct them and empty its directory",
+                "the member at {url} belongs to cluster {cluster_id:x}, but --initial-cluster and \
+                 --initial-cluster-token describe cluster {:x}; to join it, run member add, then start with \
+                 --initial-cluster-state=existing and an empty data directory; if that member was bootstrapped with \
+                 the wrong flags, correct them and empty its data directory",
                 self.cluster_id
             ));
         }
         if own.is_none() {
             return Err(format!(
-                "member {:x} was removed from cluster {cluster_id:x}, says the member at {url}; to come back: member add, \
-                 then --initial-cluster-state=existing on an empty data directory",
+                "member {:x} was removed from cluster {cluster_id:x}, according to the member at {url}; to rejoin, \
+                 run member add, then start with --initial-cluster-state=existing and an empty data directory",
                 self.member_id
             ));
         }
@@ -153,9 +153,9 @@ impl Inquiry {
 /// Returns etcd's "already been bootstrapped" error, with recovery steps.
 pub fn already_bootstrapped(member_id: u64) -> String {
     format!(
-        "member {member_id:x} has already been bootstrapped, and its data is not in this directory; give it its data \
-         directory back, or replace it: member remove, member add, then --initial-cluster-state=existing on an empty \
-         data directory"
+        "member {member_id:x} has already been bootstrapped, but its data is not in this directory; use its original \
+         data directory, or replace the member: run member remove and member add, then start with \
+         --initial-cluster-state=existing and an empty data directory"
     )
 }
 
@@ -179,7 +179,7 @@ mod tests {
         for (cluster_id, members, text) in [
             (0xc, &[member(1, &[]), member(2, &["http://c"])][..], "member 2 has already been bootstrapped"),
             (0xd, &[member(2, &["http://c"])], "member 2 has already been bootstrapped"),
-            (0xd, &[member(1, &[]), member(2, &[])], "the member at http://h:1 is of cluster d, not of c"),
+            (0xd, &[member(1, &[]), member(2, &[])], "the member at http://h:1 belongs to cluster d, but"),
             (0xc, &[member(1, &[])], "member 2 was removed from cluster c"),
         ] {
             let error = judge(cluster_id, members).expect_err(text);

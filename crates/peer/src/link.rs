@@ -150,7 +150,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
         };
         let dialled = match &url {
             Some(url) => dial::in_time(url, &hello, net.history()).await,
-            None => Err(DialError::Failed(io::Error::new(io::ErrorKind::NotFound, "no URL is known"))),
+            None => Err(DialError::Failed(io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL"))),
         };
         backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
         let mut pause = backoff;
@@ -229,7 +229,7 @@ impl std::fmt::Display for End {
             End::Broken(error) => error.fmt(f),
             End::Stalled => f.write_str("i/o timeout"),
             End::Nonsense(text) => f.write_str(text),
-            End::Superseded => f.write_str("the peer has connected again"),
+            End::Superseded => f.write_str("the peer reconnected"),
         }
     }
 }
@@ -265,7 +265,7 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Err(error)) => Poll::Ready(End::Broken(error)),
             Poll::Ready(Ok(())) if buffer.filled().is_empty() => Poll::Ready(End::Closed),
-            Poll::Ready(Ok(())) => Poll::Ready(End::Nonsense("the peer speaks on a connection that is ours".into())),
+            Poll::Ready(Ok(())) => Poll::Ready(End::Nonsense("unexpected data on a send-only connection".into())),
         }
     }
 

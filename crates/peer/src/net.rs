@@ -165,7 +165,7 @@ impl Net {
                     for (address, error) in heard.into_iter().flatten().flat_map(|heard| heard.silent) {
                         if told.insert((address.clone(), error.clone())) {
                             log::warning!(
-                                "a founder does not answer; this member waits for more of them",
+                                "no response from an initial member; waiting for a quorum",
                                 "address" = address,
                                 "error" = error
                             );
@@ -370,7 +370,7 @@ impl Net {
     pub(super) async fn dial_for_snapshot(&self, to: u64) -> io::Result<PeerStream> {
         let urls = self.peers.borrow().get(&to).map(|peer| peer.urls.borrow().clone()).unwrap_or_default();
         let hello = self.hello(to, Kind::Snapshot);
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "no URL is known");
+        let mut last = io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL");
         for url in urls {
             match dial::in_time(&url, &hello, self.history()).await {
                 Ok(stream) => return Ok(stream),
@@ -413,7 +413,7 @@ impl Net {
         }
         if kind == Kind::Snapshot {
             return log::info!(
-                "a connection for a snapshot ended",
+                "snapshot connection closed",
                 "remote-peer-id" = log::Hex(from),
                 "error" = log::Shown(end)
             );
@@ -636,7 +636,7 @@ fn split_proposal(mut message: raftpb::Message) -> Vec<raftpb::Message> {
             bytes = 0;
         }
         bytes += entry.data.len();
-        out.last_mut().expect("there is one by now").entries.push(entry);
+        out.last_mut().expect("the first entry adds a message").entries.push(entry);
     }
     out
 }

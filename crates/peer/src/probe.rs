@@ -60,7 +60,7 @@ async fn ask(
     let mut answer = Vec::new();
     while !is_whole(&answer)? {
         if answer.len() >= ANSWER_BYTES_MAX {
-            return Err(invalid("an answer without an end"));
+            return Err(invalid("probe response is too long"));
         }
         if (&mut stream).take(ANSWER_BYTES_MAX as u64).read_buf(&mut answer).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -76,11 +76,11 @@ fn is_whole(answer: &[u8]) -> io::Result<bool> {
     let parsed = head.parse(answer).map_err(|_| invalid("malformed HTTP response"))?;
     let httparse::Status::Complete(end) = parsed else { return Ok(false) };
     if (head.version, head.code) != (Some(1), Some(200)) {
-        return Err(invalid("not an answer to a probe"));
+        return Err(invalid("unexpected probe response"));
     }
     let length = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
     let length = length.and_then(|header| str::from_utf8(header.value).ok()?.parse::<usize>().ok());
-    Ok(answer.len() - end >= length.ok_or_else(|| invalid("an answer without a length"))?)
+    Ok(answer.len() - end >= length.ok_or_else(|| invalid("probe response has no Content-Length"))?)
 }
 
 fn invalid(what: &str) -> io::Error {

@@ -28,7 +28,7 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<
             match splitter.next() {
                 Ok(None) => break None,
                 Ok(Some(message)) if message.from == from && message.to == net.member_id() => messages.push(message),
-                Ok(Some(_)) => break Some(End::Nonsense("a message of or for another member".into())),
+                Ok(Some(_)) => break Some(End::Nonsense("message has the wrong sender or recipient".into())),
                 Err(error) => break Some(End::Nonsense(error.to_string())),
             }
         };

@@ -35,7 +35,7 @@ pub fn set_peer_client(tls: &Tls) {
 /// # Errors
 /// Fails if none was set.
 pub fn peer_client() -> std::io::Result<&'static Tls> {
-    PEER_CLIENT.get().ok_or_else(|| std::io::Error::other("this member has no certificates for its peers"))
+    PEER_CLIENT.get().ok_or_else(|| std::io::Error::other("peer TLS is not configured"))
 }
 
 /// An HTTP response.
@@ -77,7 +77,8 @@ pub fn members(url: &str, timeout: Duration) -> Result<Cluster, String> {
     let answer = get(url, "/members", timeout)?;
     let members = member::read_members(&answer.body).map_err(|error| format!("{url}/members: {error}"))?;
     let header = answer.header("X-Etcd-Cluster-ID").unwrap_or_default();
-    let cluster_id = u64::from_str_radix(header, 16).map_err(|_| format!("{url}/members: cluster id {header:?}"))?;
+    let cluster_id =
+        u64::from_str_radix(header, 16).map_err(|_| format!("{url}/members: bad cluster ID {header:?}"))?;
     if members.is_empty() {
         return Err(format!("{url}/members: failed to get raft cluster member(s) from the given URLs"));
     }
@@ -223,7 +224,7 @@ fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::
                 return Err(std::io::ErrorKind::TimedOut.into());
             }
             Err(error) => return Err(error),
-            Ok(_) if bytes.len() > ANSWER_BYTES_MAX => return Err(std::io::Error::other("the answer is too long")),
+            Ok(_) if bytes.len() > ANSWER_BYTES_MAX => return Err(std::io::Error::other("response is too long")),
             Ok(count) => bytes.extend_from_slice(&chunk[..count]),
         }
     }

@@ -84,7 +84,7 @@ async fn transfer(net: &Rc<Net>, snapshot: &SnapshotSend) -> io::Result<()> {
         let Some(chunk) = blocking(move || reading.chunk(at)).await? else { break };
         // Check only while chunks remain: the receiver may install the snapshot before it confirms here.
         if snapshot.is_cancelled() {
-            return Err(io::Error::other("it is not wanted any more"));
+            return Err(io::Error::other("the snapshot is no longer needed"));
         }
         at = behind(&chunk);
         line.write(&chunk).await?;
@@ -100,7 +100,7 @@ where
 {
     while (line.read::<SnapshotPosition>().await?.file as usize) < files {
         if is_cancelled() {
-            return Err(io::Error::other("it is not wanted any more"));
+            return Err(io::Error::other("the snapshot is no longer needed"));
         }
     }
     Ok(())
@@ -137,12 +137,12 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
     let header: SnapshotHeader = line.read().await?;
     let message = header.message.as_ref().map(|message| (message.from, message.to));
     if message != Some((from, net.member_id())) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a snapshot of or for another member"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "snapshot has the wrong sender or recipient"));
     }
     if let Some(message) = old_news(&header, net) {
         // The node's response tells the sender how far this member has advanced.
         net.node().send(Event::Peer(vec![PeerMessage::raft(message, header.history)]));
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, "what the snapshot holds is here already"));
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the snapshot's index is already committed"));
     }
     let (id, files) = (header.id, header.files.len());
     let bytes: u64 = header.files.iter().map(|file| file.bytes).sum();
@@ -181,7 +181,7 @@ where
             Ok(())
         }
         Err(error) => {
-            log::error!("a received snapshot is not used", "error" = log::Shown(&error));
+            log::error!("discarded a received snapshot", "error" = log::Shown(&error));
             Err(io::Error::other(error))
         }
     });
@@ -292,6 +292,6 @@ mod tests {
         let error = sent(2, Err(io::Error::other("damaged")), true).await.expect_err("the line ends");
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
         let error = sent(9, Ok(()), false).await.expect_err("given up");
-        assert!(error.to_string().contains("not wanted any more"), "{error}");
+        assert!(error.to_string().contains("no longer needed"), "{error}");
     }
 }

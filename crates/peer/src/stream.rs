@@ -43,7 +43,7 @@ impl PeerStream {
         if !url.is_secure() {
             return Ok(PeerStream(Either::Left(socket)));
         }
-        let missing = || io::Error::new(io::ErrorKind::Unsupported, "this member has no certificates for its peers");
+        let missing = || io::Error::new(io::ErrorKind::Unsupported, "peer TLS is not configured");
         let stream = tls.ok_or_else(missing)?.connect(url.tls_host(), socket).await?;
         Ok(PeerStream(Either::Right(Box::new(stream.into()))))
     }

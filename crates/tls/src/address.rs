@@ -20,7 +20,7 @@ pub(crate) async fn check(identity: &Identity, address: IpAddr) -> Result<(), St
         return Ok(());
     }
     Err(format!(
-        "tls: its certificate is for {}, and {address} is none of these; make it for this address, mend the name server, \
+        "tls: the peer's certificate is valid for {}, not {address}; add this address to its subjectAltName, fix DNS, \
          or set --peer-skip-client-san-verification",
         identity.shown()
     ))

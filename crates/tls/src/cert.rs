@@ -69,7 +69,7 @@ impl Cert {
         let mut outer = Reader(der);
         let mut certificate = outer.sequence().ok_or("malformed certificate")?;
         if !outer.is_empty() {
-            return Err("malformed certificate: there is more behind it".to_owned());
+            return Err("malformed certificate: trailing data".to_owned());
         }
         let signed = certificate.element(tag::SEQUENCE).ok_or("malformed certificate")?;
         let algorithm = certificate.content(tag::SEQUENCE).ok_or("malformed signature algorithm")?;
@@ -79,7 +79,7 @@ impl Cert {
             None => 1,
             Some(version) => match Reader(version.content).content(tag::INTEGER) {
                 Some([number @ 0..=2]) => number + 1,
-                _ => return Err("unknown version".to_owned()),
+                _ => return Err("unknown certificate version".to_owned()),
             },
         };
         let serial = body.content(tag::INTEGER).ok_or("malformed serial number")?;
@@ -230,18 +230,18 @@ impl Cert {
     ) -> Result<(), String> {
         let may_sign = issuer.is_authority.unwrap_or(!issuer.is_version_3) && issuer.key_signs;
         if !may_sign {
-            return Err(format!("{} may not sign certificates", issuer.shown_subject));
+            return Err(format!("but {} is not allowed to sign certificates", issuer.shown_subject));
         }
         let fits = |algorithm: &&&dyn SignatureVerificationAlgorithm| {
             algorithm.signature_alg_id().as_ref() == self.signature_algorithm
                 && algorithm.public_key_alg_id().as_ref() == issuer.key_algorithm
         };
         let Some(algorithm) = algorithms.iter().find(fits) else {
-            return Err("it is signed in a way that is not trusted any more (SHA-1, say), or not known".to_owned());
+            return Err("but the signature algorithm is unsupported or insecure (such as SHA-1)".to_owned());
         };
         algorithm
             .verify_signature(&issuer.key_bits, &self.signed, &self.signature)
-            .map_err(|_| format!("{} has its issuer's name but has not signed it", issuer.shown_subject))
+            .map_err(|_| format!("but the signature does not match the key of {}", issuer.shown_subject))
     }
 
     /// Verifies a signature with this certificate's key.

@@ -64,8 +64,8 @@ impl Path<'_> {
         let why = match search.hint {
             Some(Refusal::Authority(why)) => why,
             Some(other) => return Err(other),
-            None if self.roots.is_empty() => "no authority is trusted".to_owned(),
-            None => "which is not trusted".to_owned(),
+            None if self.roots.is_empty() => "and no trusted CAs were found".to_owned(),
+            None => "which is not a trusted CA".to_owned(),
         };
         Err(Refusal::Authority(format!("certificate signed by unknown authority: {name:?} by {issuer:?}, {why}")))
     }
@@ -80,7 +80,7 @@ impl Path<'_> {
             }
             search.signatures += 1;
             if search.signatures > SIGNATURES_MAX {
-                search.keep(Refusal::Other("its chain of certificates is too tangled".to_owned()));
+                search.keep(Refusal::Other("certificate chain needs too many signature checks".to_owned()));
                 return false;
             }
             let fits = last
@@ -109,28 +109,26 @@ impl Path<'_> {
     fn check_alone(&self, cert: &Cert, issuer: Option<(usize, bool)>) -> Result<(), Refusal> {
         let name = &cert.shown_subject;
         if let Some(oid) = &cert.unknown {
-            return Err(Refusal::Other(format!(
-                "{name:?} has the extension {oid}, which must be understood, and is not"
-            )));
+            return Err(Refusal::Other(format!("{name:?} has unsupported critical extension {oid}")));
         }
         if self.now < *cert.valid.start() {
             return Err(Refusal::Time(format!(
-                "certificate has expired or is not yet valid: {name:?} begins at {}; is this clock right?",
+                "certificate has expired or is not yet valid: {name:?} is not valid until {}; check the system clock",
                 shown_time(*cert.valid.start())
             )));
         }
         if self.now > *cert.valid.end() {
             return Err(Refusal::Time(format!(
-                "certificate has expired or is not yet valid: {name:?} ended at {}",
+                "certificate has expired or is not yet valid: {name:?} expired at {}",
                 shown_time(*cert.valid.end())
             )));
         }
         let Some((below, is_root)) = issuer else { return Ok(()) };
         if !is_root && cert.is_authority != Some(true) {
-            return Err(Refusal::Other(format!("{name:?} may not sign certificates")));
+            return Err(Refusal::Other(format!("{name:?} is not a CA and cannot sign certificates")));
         }
         if cert.path_max.is_some_and(|max| below - 1 > max as usize) {
-            return Err(Refusal::Other(format!("{name:?} allows fewer authorities below it")));
+            return Err(Refusal::Other(format!("the chain exceeds the path length limit of {name:?}")));
         }
         Ok(())
     }
@@ -147,8 +145,8 @@ impl Path<'_> {
                 Purpose::Client => ("client", "clientAuth"),
             };
             return Err(Refusal::Other(format!(
-                "certificate specifies an incompatible key usage: {:?} is not for a {side}; make it with \
-                 extendedKeyUsage={usage}, or without",
+                "certificate specifies an incompatible key usage: {:?} is not valid for a {side}; reissue it with \
+                 extendedKeyUsage={usage}",
                 cert.shown_subject
             )));
         }

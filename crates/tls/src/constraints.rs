@@ -36,7 +36,7 @@ impl Constraints {
 
     /// Checks that the constraints allow every name in `identity`.
     pub(crate) fn check(&self, identity: &Identity) -> Result<(), String> {
-        let forbidden = |name: &dyn std::fmt::Display| Err(format!("its authority may not sign for {name}"));
+        let forbidden = |name: &dyn std::fmt::Display| Err(format!("the CA's name constraints do not allow {name}"));
         for host in &identity.dns_names {
             if !self.allow(|names| &names.hosts, |rule, excludes| covers(rule, host, excludes)) {
                 return forbidden(host);

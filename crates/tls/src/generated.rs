@@ -45,7 +45,7 @@ impl Generated {
         if self.years == 0 {
             return Err("selfSignedCertValidity is invalid,it should be greater than 0".to_owned());
         }
-        let failed = |error: rcgen::Error| format!("cannot make a certificate: {error}");
+        let failed = |error: rcgen::Error| format!("cannot generate a certificate: {error}");
         let mut params = CertificateParams::new(self.hosts.clone()).map_err(failed)?;
         let now = SystemTime::now();
         // X.509 cannot represent dates after the year 9999.

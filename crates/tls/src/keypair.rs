@@ -37,12 +37,12 @@ impl KeyPair {
             if let Some(at) = of_key {
                 let chain = ordered(certificates, at);
                 let ders = chain.iter().map(|cert| cert.der.clone()).collect();
-                let leaf = chain.into_iter().next().expect("the certificate of the key is in it");
+                let leaf = chain.into_iter().next().expect("the chain starts with the leaf");
                 return Ok(KeyPair { certified: Arc::new(CertifiedKey::new(ders, signing)), leaf });
             }
         }
         Err(format!(
-            "{}: private key does not match the certificate in {}; name two files that were made together",
+            "{}: private key does not match the certificate in {}; use the key that the certificate was issued for",
             key.display(),
             certificate.display()
         ))
@@ -59,7 +59,7 @@ pub(crate) fn certificates(path: &Path, bytes: &[u8]) -> Result<Vec<Cert>, Strin
         blocks.iter().filter(|block| block.is_certificate()).map(|block| Cert::read(&block.der)).collect()
     };
     match found {
-        Ok(found) if found.is_empty() => Err(named("there is no certificate in it".to_owned())),
+        Ok(found) if found.is_empty() => Err(named("no certificate found".to_owned())),
         found => found.map_err(named),
     }
 }
@@ -73,17 +73,16 @@ fn signing_keys(path: &Path, bytes: &[u8], provider: &CryptoProvider) -> Result<
     let keys: Vec<&Block> = blocks.iter().filter(|block| block.is_private_key()).collect();
     if keys.is_empty() {
         let instead = match blocks.iter().any(Block::is_certificate) {
-            true => ", but a certificate; are the two files swapped?",
+            true => ", only a certificate; are the certificate and key files swapped?",
             false => "",
         };
-        return Err(format!("{file}: there is no private key in it{instead}"));
+        return Err(format!("{file}: no private key found{instead}"));
     }
     let mut loaded = Vec::new();
     for block in keys {
         if block.encrypted {
             return Err(format!(
-                "{file}: the private key is encrypted, and nobody can be asked for its password; \
-                 write it without: openssl pkey -in {file} -out new-key.pem"
+                "{file}: the private key is encrypted; decrypt it with: openssl pkey -in {file} -out new-key.pem"
             ));
         }
         // Detect the format from the content, because PEM labels are sometimes wrong.

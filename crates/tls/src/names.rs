@@ -39,7 +39,7 @@ impl Identity {
     pub(crate) fn shown(&self) -> String {
         let ips = self.ip_addresses.iter().map(IpAddr::to_string);
         let names: Vec<String> = self.dns_names.iter().cloned().chain(ips).collect();
-        if names.is_empty() { "no host at all".to_owned() } else { names.join(", ") }
+        if names.is_empty() { "no hosts".to_owned() } else { names.join(", ") }
     }
 }
 

@@ -43,7 +43,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let named = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let length = std::fs::metadata(path).map_err(|error| named(&error))?.len();
     if length > FILE_BYTES_MAX {
-        return Err(named(&format_args!("{length} bytes are too many")));
+        return Err(named(&format_args!("file is too large ({length} bytes)")));
     }
     std::fs::read(path).map_err(|error| named(&error))
 }
@@ -77,7 +77,7 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
             Some((begun, block, body)) => {
                 if label("-----END ").as_ref() == Some(&block.label) {
                     block.der =
-                        decode(block, body).ok_or_else(|| format!("line {begun}: the {} is damaged", block.noun()))?;
+                        decode(block, body).ok_or_else(|| format!("line {begun}: the {} is corrupt", block.noun()))?;
                     blocks.extend(open.take().map(|(_, block, _)| block));
                 } else if line.starts_with("-----") {
                     break;
@@ -93,7 +93,7 @@ pub fn blocks(bytes: &[u8]) -> Result<Vec<Block>, String> {
     let flattened = text.lines().position(|line| line.contains(BEGIN) && line.contains("-----END "));
     match (open, flattened) {
         (Some((begun, block, _)), _) if flattened != Some(begun - 1) => {
-            Err(format!("line {begun}: the {} has no end; is the file cut off?", block.noun()))
+            Err(format!("line {begun}: the {} has no end marker; is the file truncated?", block.noun()))
         }
         (open, Some(at)) if open.is_some() || blocks.is_empty() => {
             Err(format!("line {}: the PEM block is on a single line; restore its line breaks", at + 1))
@@ -160,13 +160,16 @@ mod tests {
     #[test]
     fn what_is_damaged_or_locked_is_known() {
         for (text, why) in [
-            (&CLEAN[..40], "line 1: the certificate has no end; is the file cut off?"),
-            (&format!("{CLEAN}{}", &CLEAN[..40]), "line 5: the certificate has no end; is the file cut off?"),
-            (&format!("\n{}{CLEAN}", &CLEAN[..33]), "line 2: the certificate has no end; is the file cut off?"),
-            (&CLEAN.replace("AAEC", "A*EC"), "line 1: the certificate is damaged"),
+            (&CLEAN[..40], "line 1: the certificate has no end marker; is the file truncated?"),
+            (&format!("{CLEAN}{}", &CLEAN[..40]), "line 5: the certificate has no end marker; is the file truncated?"),
+            (
+                &format!("\n{}{CLEAN}", &CLEAN[..33]),
+                "line 2: the certificate has no end marker; is the file truncated?",
+            ),
+            (&CLEAN.replace("AAEC", "A*EC"), "line 1: the certificate is corrupt"),
             (&CLEAN.replace('\n', " "), "line 1: the PEM block is on a single line; restore its line breaks"),
             (&CLEAN.replace('\n', "\\n"), "line 1: the PEM block is on a single line; restore its line breaks"),
-            ("-----BEGIN PRIVATE KEY AAEC-----", "line 1: the PEM block has no end; is the file cut off?"),
+            ("-----BEGIN PRIVATE KEY AAEC-----", "line 1: the PEM block has no end marker; is the file truncated?"),
         ] {
             assert_eq!(blocks(text.as_bytes()).expect_err(text), why);
         }

@@ -14,11 +14,10 @@ pub(crate) fn of(error: &io::Error) -> String {
     };
     match error {
         Error::NoCertificatesPresented => {
-            "tls: client didn't provide a certificate; it must be started with one".to_owned()
+            "tls: client didn't provide a certificate; configure the client with a certificate and key".to_owned()
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "tls: first record does not look like a TLS handshake; is the URL of this port http where it must be https?"
-                .to_owned()
+            "tls: first record does not look like a TLS handshake; check that both sides use https URLs".to_owned()
         }
         Error::AlertReceived(alert) => format!("remote error: tls: {}", alert_text(*alert)),
         Error::PeerIncompatible(

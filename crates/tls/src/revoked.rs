@@ -28,7 +28,7 @@ impl Revoked {
             blocks.into_iter().filter(|block| block.label == "X509 CRL").map(|block| block.der).collect()
         };
         if lists.is_empty() {
-            return Err(named("there is no certificate revocation list in it"));
+            return Err(named("no certificate revocation list found"));
         }
         let mut revoked = HashSet::new();
         for list in lists {

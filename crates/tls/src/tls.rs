@@ -181,7 +181,7 @@ impl Tls {
         let host = inner.server_name.get().map_or(host, String::as_str);
         let Protocols { provider, versions } = &inner.protocols;
         let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?} is no host name")))?;
+            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?} is not a valid host name")))?;
         // Self-signed peers cannot verify each other.
         let trust = (!inner.settings.is_generated()).then(|| inner.trust());
         let check = Check::of_server(trust, host, provider.signature_verification_algorithms);
@@ -305,15 +305,15 @@ fn say_what_is_odd(settings: &Settings, say: &Say) {
     }
     if settings.is_generated() && *port == Port::Peer && asks {
         say(&Notice::Odd(
-            "ignoring the peers' CA file and client cert auth: with --peer-auto-tls no member is verified",
+            "ignoring --peer-trusted-ca-file and --peer-client-cert-auth: --peer-auto-tls does not verify peers",
         ));
     }
     if !cert.is_empty() && *port == Port::Peer && !asks {
-        say(&Notice::Odd("whoever reaches the peer port can join in: set --peer-trusted-ca-file"));
+        say(&Notice::Odd("the peer port accepts unauthenticated connections; set --peer-trusted-ca-file"));
     }
     if !crl.is_empty() && !asks {
         say(&Notice::Odd(
-            "the certificate revocation list does nothing: callers show no certificate without a trusted CA file",
+            "the certificate revocation list has no effect: without a trusted CA file, clients send no certificate",
         ));
     }
 }

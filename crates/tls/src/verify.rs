@@ -61,14 +61,14 @@ impl Allowed {
         let identity = &cert.identity;
         if !common_names.is_empty() && !common_names.contains(&identity.common_name) {
             return Err(Refusal::Other(format!(
-                "client certificate authentication failed: the common name {:?} is none of those allowed ({})",
+                "client certificate authentication failed: the common name {:?} is not in the allowed list ({})",
                 identity.common_name,
                 common_names.join(", ")
             )));
         }
         if !hosts.is_empty() && !hosts.iter().any(|host| identity.is_for_host(host)) {
             return Err(Refusal::Other(format!(
-                "client certificate authentication failed: it is for {}, none of which is allowed ({})",
+                "client certificate authentication failed: it is valid for {}, not for an allowed host ({})",
                 identity.shown(),
                 hosts.join(", ")
             )));
@@ -131,7 +131,7 @@ impl Check {
         let read =
             |der: &[u8]| Cert::read(der).map_err(|why| Refusal::Other(format!("failed to parse certificate: {why}")));
         if others.len() >= CHAIN_MAX {
-            return Err(Refusal::Other(format!("a chain of {} certificates", others.len() + 1)));
+            return Err(Refusal::Other(format!("chain is too long ({} certificates)", others.len() + 1)));
         }
         let shown = read(leaf)?;
         let leaf = self.leaf.get_or_init(|| shown);
@@ -139,7 +139,7 @@ impl Check {
         let others = others.iter().map(|der| read(der)).collect::<Result<Vec<_>, _>>()?;
         if let Some(host) = self.host.as_deref().filter(|host| !leaf.identity.is_for_host(host)) {
             let only = if leaf.identity.common_name.eq_ignore_ascii_case(host) {
-                "; it has this name as its common name only, which does not count: make it with a subjectAltName"
+                "; the common name is ignored, so reissue the certificate with a subjectAltName"
             } else {
                 ""
             };

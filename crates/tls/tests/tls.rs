@@ -38,19 +38,19 @@ async fn refusals_say_what_is_wrong() {
     let nobody = Settings { ca: certificate("ca"), ..Settings::default() };
     for (server, caller, why) in [
         (usual(), nobody, "tls: client didn't provide a certificate"),
-        (usual(), shows("ended"), "\"CN=ended\" ended at "),
+        (usual(), shows("ended"), "\"CN=ended\" expired at "),
         (usual(), shows("foreign"), "certificate signed by unknown authority: \"CN=foreign\" by \"CN=stranger\""),
-        (usual(), shows("forged"), "CN=ca has its issuer's name but has not signed it"),
-        (usual(), shows("for-servers"), "make it with extendedKeyUsage=clientAuth"),
+        (usual(), shows("forged"), "the signature does not match the key of CN=ca"),
+        (usual(), shows("for-servers"), "reissue it with extendedKeyUsage=clientAuth"),
         (
             Settings { allowed_common_names: vec!["a".into(), "b".into()], ..usual() },
             usual(),
-            "the common name \"usual\" is none of those allowed (a, b)",
+            "the common name \"usual\" is not in the allowed list (a, b)",
         ),
         (
             Settings { allowed_hostnames: vec!["a".into()], ..usual() },
             usual(),
-            "it is for localhost, 127.0.0.1, none of which is allowed (a)",
+            "it is valid for localhost, 127.0.0.1, not for an allowed host (a)",
         ),
     ] {
         let found = refusal(server, caller).await;
@@ -61,7 +61,7 @@ async fn refusals_say_what_is_wrong() {
     assert_eq!(by_client, Err("tls: certificate is valid for localhost, 127.0.0.1, not 10.0.0.1".to_owned()));
     let localhost = load(Settings { ca: String::new(), ..shows("localhost") });
     let (_, by_client) = shake_hands(&localhost, &load(usual()), "localhost").await;
-    assert!(by_client.expect_err("no SAN").contains("make it with a subjectAltName"));
+    assert!(by_client.expect_err("no SAN").contains("with a subjectAltName"));
 }
 
 /// Whoever was told of hosts by DNS alone does not believe their names.
@@ -227,16 +227,16 @@ fn what_cannot_be_used_is_named_with_its_cure() {
     let (cert, key) = (file("cert", cert), file("key", key));
     for (settings, why) in [
         (with(path("none"), key.clone()), format!("{}: No such file or directory", path("none"))),
-        (with(key.clone(), key.clone()), format!("{key}: there is no certificate in it")),
-        (with(cert.clone(), cert.clone()), "but a certificate; are the two files swapped?".to_owned()),
+        (with(key.clone(), key.clone()), format!("{key}: no certificate found")),
+        (with(cert.clone(), cert.clone()), "are the certificate and key files swapped?".to_owned()),
         (with(cert.clone(), certificate("rsa")), "private key does not match the certificate in".to_owned()),
         (with(cert.clone(), file("locked", &locked)), "the private key is encrypted".to_owned()),
         (with(cert.clone(), String::new()), format!("[key: , cert: {cert}]: add --key-file")),
         (
             with(file("cut", &text[..200]), key.clone()),
-            "line 1: the certificate has no end; is the file cut off?".into(),
+            "line 1: the certificate has no end marker; is the file truncated?".into(),
         ),
-        (Settings { crl: cert.clone(), ..usual() }, "there is no certificate revocation list in it".to_owned()),
+        (Settings { crl: cert.clone(), ..usual() }, "no certificate revocation list found".to_owned()),
         (Settings { client_cert: cert.clone(), ..usual() }, "add --client-key-file".to_owned()),
         (
             Settings { allowed_hostnames: vec!["a".into()], allowed_common_names: vec!["b".into()], ..usual() },

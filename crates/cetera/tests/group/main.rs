@@ -150,7 +150,7 @@ fn what_was_begun_with_wrong_flags_says_so() {
     begun.says("its member never took part");
     let (status, log) = places[0].start(&[&all]).ended();
     assert_eq!(status.code(), Some(1), "{log}");
-    assert!(log.contains("correct them and empty its directory"), "{log}");
+    assert!(log.contains("correct them and empty its data directory"), "{log}");
     drop(begun);
     std::fs::remove_dir_all(&places[2].data).expect("removed");
     let members = places.each_ref().map(|place| place.start(&[&all]));
@@ -232,8 +232,8 @@ fn a_cluster_is_replaced_in_place_by_one_with_another_token() {
         place.start(&[&all, "--initial-cluster-token=new"])
     };
     let first = replace(&places[0]);
-    let waits = first.says("which this one is to replace");
-    assert!(waits.contains("this member waits for more of them"), "{waits}");
+    let waits = first.says("which this cluster replaces");
+    assert!(waits.contains("waiting for a quorum"), "{waits}");
     assert!(!first.said("ready to serve client requests"));
     assert_eq!(ctl(&places[2].client, &["get", "key", "--print-value-only"]).expect("two are left").trim(), "old");
     let second = replace(&places[1]);
