@@ -1,6 +1,6 @@
 # Completes cetera commands in bash. Flags come from the binary's help output and its __complete command.
 _cetera() {
-    local typed=${COMP_LINE:0:COMP_POINT} line last
+    local typed=${COMP_LINE:0:COMP_POINT} flags line last
     local -a words
     read -ra words <<< "$typed"
     [[ $typed == *[[:space:]] ]] && words+=("")
@@ -12,7 +12,8 @@ _cetera() {
             [[ $line == :* ]] || COMPREPLY+=("${line%%$'\t'*}")
         done < <("${words[0]}" "${words[1]}" __complete "${words[@]:2}" 2>/dev/null)
     elif [[ $last == -* ]]; then
-        mapfile -t COMPREPLY < <(compgen -W "$("${words[0]}" --help 2>/dev/null | grep -o '^  --[a-z-]*')" -- "$last")
+        flags=$("${words[0]}" --help-all 2>/dev/null | grep -o '^  --[a-z0-9-]*')
+        mapfile -t COMPREPLY < <(compgen -W "$flags" -- "$last")
     elif (( ${#words[@]} == 2 )); then
         mapfile -t COMPREPLY < <(compgen -W "config ctl dev gateway grpc-proxy util" -- "$last")
     fi

@@ -6,7 +6,7 @@ function __cetera_complete
         # Skip the final ":N" line, which is a completion directive.
         $words[1] $words[2] __complete $words[3..-1] "$last" 2>/dev/null | string match -v ':*'
     else if string match -q -- '-*' "$last"
-        $words[1] --help 2>/dev/null | string replace -rf '^  (--[a-z-]+) .*' '$1'
+        $words[1] --help-all 2>/dev/null | string replace -rf '^  (--[a-z0-9-]+) .*' '$1'
     else if test (count $words) -eq 1
         printf '%s\n' config ctl dev gateway grpc-proxy util
     end

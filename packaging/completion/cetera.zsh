@@ -10,7 +10,7 @@ _cetera() {
             found+=("${${line%%$'\t'*}//:/\\:}:${line#*$'\t'}")
         done < <("${words[1]}" "${words[2]}" __complete "${(@)words[3,CURRENT]}" 2>/dev/null)
     elif [[ ${words[CURRENT]} == -* ]]; then
-        found=(${(f)"$("${words[1]}" --help 2>/dev/null | sed -n 's/^  \(--[a-z-]*\) .*/\1/p')"})
+        found=(${(f)"$("${words[1]}" --help-all 2>/dev/null | sed -n 's/^  \(--[a-z0-9-]*\) .*/\1/p')"})
     elif (( CURRENT == 2 )); then
         found=(config ctl dev gateway grpc-proxy util)
     fi

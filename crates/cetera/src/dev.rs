@@ -16,7 +16,7 @@ use std::io::Write as _;
 
 use options::Wanted;
 
-/// Runs the cluster that the arguments (without the word `dev`) ask for. The process's exit code.
+/// Runs `cetera dev` with the arguments that follow `dev`, and returns the exit code.
 pub(crate) fn main(args: Vec<OsString>) -> i32 {
     let options = match options::read(args) {
         Ok(Wanted::Cluster(options)) => options,
@@ -25,7 +25,7 @@ pub(crate) fn main(args: Vec<OsString>) -> i32 {
             return 0;
         }
         Err(error) => {
-            complain(&format!("{error}\n`cetera dev --help` tells more"));
+            complain(&format!("{error}\nRun `cetera dev --help` for usage."));
             return 2;
         }
     };

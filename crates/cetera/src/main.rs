@@ -1,6 +1,6 @@
-//! The one binary. It is the server; `cetera ctl`, or a link named `etcdctl`, is the command line client; `cetera util`, or
-//! a link named `etcdutl`, works on files while no server runs on them; `cetera gateway` and `cetera grpc-proxy` stand
-//! between clients and members; `cetera dev` is a cluster on this machine.
+//! Dispatches to the server or a subcommand, based on the first argument and the program name.
+//!
+//! A link named `etcd`, `etcdctl` or `etcdutl` behaves as that program.
 
 #![deny(unsafe_code)]
 
@@ -9,7 +9,7 @@ mod dev;
 use std::ffi::OsString;
 use std::path::Path;
 
-/// A server's small buffers are made on one thread and dropped on another all the time.
+/// The server constantly frees small buffers on a different thread than the one that allocated them.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -18,7 +18,7 @@ fn main() {
     let called = if args.is_empty() { OsString::new() } else { args.remove(0) };
     let name = Path::new(&called).file_name().unwrap_or_default();
     let first = args.first().and_then(|word| word.to_str());
-    // A link named `etcd` has etcd's commands and no others.
+    // A link named `etcd` offers only etcd's subcommands.
     let word = first.filter(|word| name != "etcd" || cetera_proxy::knows(word));
     let code = match word {
         _ if name == "etcdctl" => cetera_ctl::main(args),

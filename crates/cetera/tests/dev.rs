@@ -21,6 +21,7 @@ struct Dev {
     pids: Vec<u32>,
     dir: PathBuf,
     endpoints: String,
+    console: Option<String>,
 }
 
 fn command(args: &[&str]) -> Command {
@@ -37,13 +38,15 @@ impl Dev {
         let mut child = command(&[&["--members", &members][..], args].concat()).spawn().expect("the binary runs");
         let (input, output) = (child.stdin.take(), child.stdout.take().expect("piped"));
         let (pids, dir, endpoints) = (Vec::new(), PathBuf::new(), String::new());
-        let mut dev = Dev { child: Guarded(child), input, output: BufReader::new(output), pids, dir, endpoints };
+        let mut dev =
+            Dev { child: Guarded(child), input, output: BufReader::new(output), pids, dir, endpoints, console: None };
         let banner = dev.until("Ctrl-C ends the cluster");
         let after = |line: &str, word: &str| line.split(word).nth(1).map(str::to_owned);
         dev.pids = banner.iter().filter_map(|line| after(line, "  pid ")?.parse().ok()).collect();
         dev.dir =
             banner.iter().find_map(|line| after(line, " are in ")?.split(',').next().map(PathBuf::from)).expect("told");
         dev.endpoints = banner.iter().find_map(|line| after(line, "  --endpoints ")).expect("told");
+        dev.console = banner.iter().find_map(|line| after(line, "  web console  "));
         assert_eq!(dev.pids.len(), MEMBERS, "{banner:#?}");
         dev
     }
@@ -217,6 +220,17 @@ fn a_lifetime_without_input() {
     assert_eq!(out.status.code(), Some(0), "{out:?}");
     let dir = text.lines().find_map(|line| line.split(" are in ").nth(1)?.split(',').next()).expect("told");
     assert!(!Path::new(dir).exists(), "{dir} is still there");
+}
+
+#[test]
+fn the_banner_shows_the_web_console_only_if_it_is_on() {
+    for (args, is_on) in [(&[][..], true), (&["--", "--console=off"], false)] {
+        let mut dev = Dev::serving(args);
+        let first = dev.endpoints.split(',').next().expect("an endpoint");
+        assert_eq!(dev.console, is_on.then(|| format!("http://{first}/ui/")));
+        dev.told("quit", "");
+        assert!(dev.ended().success());
+    }
 }
 
 #[test]

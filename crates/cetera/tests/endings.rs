@@ -1,5 +1,7 @@
 //! How the program ends when it cannot start or cannot go on: one line that says why, exit code 1.
 
+#[path = "endings/usage.rs"]
+mod usage;
 #[path = "endings/wal_dir.rs"]
 mod wal_dir;
 

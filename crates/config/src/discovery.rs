@@ -1,29 +1,28 @@
-//! What the flags say about who tells the initial cluster.
+//! Reads the discovery flags, which select the source of the initial cluster (F-25, F-26, F-27).
 
 use cetera_discovery::token::Options;
 
 use crate::flags::Values;
 
-/// Who tells the initial cluster.
+/// The source of the initial cluster.
 #[derive(Clone, Debug, Default)]
 pub enum Discovery {
     /// `--initial-cluster`.
     #[default]
     Flag,
-    /// DNS.
+    /// DNS SRV records.
     Names {
         /// `--discovery-srv`.
         domain: String,
         /// `--discovery-srv-name`.
         suffix: String,
     },
-    /// The etcd at `--discovery-endpoints`.
+    /// A discovery cluster at `--discovery-endpoints`.
     Registry(Box<Options>),
 }
 
 impl Discovery {
-    /// # Errors
-    /// What does not go together, in etcd's words.
+    /// Reads and validates the discovery flags. Errors use etcd's text.
     pub(super) fn read(values: &Values) -> Result<Discovery, String> {
         let text = |name: &str| values.text(name).to_string();
         let (domain, token, endpoints) =
@@ -32,8 +31,8 @@ impl Discovery {
             let error = "v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"";
             return Err(error.to_string());
         }
-        let is_told = values.is_set("initial-cluster") && !values.text("initial-cluster").is_empty();
-        if [is_told, !domain.is_empty(), !endpoints.is_empty()].iter().filter(|is_given| **is_given).count() > 1 {
+        let is_static = values.is_set("initial-cluster") && !values.text("initial-cluster").is_empty();
+        if [is_static, !domain.is_empty(), !endpoints.is_empty()].iter().filter(|is_set| **is_set).count() > 1 {
             return Err("multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
                         \"discovery-endpoints\" or \"discovery-srv\""
                 .to_string());
@@ -56,7 +55,7 @@ impl Discovery {
         }
         let (user, password) = (text("discovery-user"), text("discovery-password"));
         let user = match user.split_once(':') {
-            Some((name, password_too)) if password.is_empty() => (name.to_string(), password_too.to_string()),
+            Some((name, inline)) if password.is_empty() => (name.to_string(), inline.to_string()),
             _ => (user, password),
         };
         Ok(Discovery::Registry(Box::new(Options {
@@ -69,12 +68,11 @@ impl Discovery {
             authorities: text("discovery-cacert"),
             is_plain: values.bool("discovery-insecure-transport"),
             skips_verification: values.bool("discovery-insecure-skip-tls-verify"),
-            // As in etcd a name alone is no login.
+            // As in etcd, a user without a password does not authenticate.
             user: (!user.0.is_empty() && !user.1.is_empty()).then_some(user),
         })))
     }
 
-    /// The token that the first members share.
     pub(super) fn token(&self) -> Option<&str> {
         match self {
             Discovery::Registry(options) => Some(&options.token),

@@ -1,14 +1,14 @@
-//! Command-line flags and environment variables by the rules of Go's `flag` package and of etcd (F-1, F-2).
+//! Parses command-line flags and environment variables as Go's `flag` package and etcd do (F-1, F-2).
 //!
-//! Values come from the command line, from the environment, or from a configuration file that replaces both. Reading them
-//! needs names, kinds and defaults ([`table`]); what the values mean together is `config`'s business.
+//! A configuration file replaces both sources. This module checks each value against its type in [`table`];
+//! [`Config`](crate::Config) validates the values together.
 
 mod command_line;
-mod earlier;
 mod environment;
 mod file;
 pub mod gates;
-mod shape;
+mod removed;
+mod syntax;
 pub mod table;
 
 use std::fmt::Write as _;
@@ -16,65 +16,64 @@ use std::fmt::Write as _;
 use cetera_etcd::raw::redact_keys;
 pub use cetera_go::{format_duration as go_duration, parse_unsigned_duration as parse_duration};
 
-/// What a value must look like.
+/// The type of a flag's value.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
-    /// Anything.
+    /// Any string.
     Text,
-    /// `true` or `false` in Go's spellings; needs `=` on the command line.
+    /// A boolean in any of Go's spellings. On the command line, a value requires `=`.
     Bool,
-    /// Signed 64 bit.
+    /// A signed 64-bit integer.
     Int,
-    /// Unsigned 64 bit.
+    /// An unsigned 64-bit integer.
     Uint,
-    /// Go's notation.
+    /// A duration in Go's syntax.
     Duration,
     /// Comma-separated URLs.
     Urls,
-    /// Comma-separated words.
+    /// Comma-separated strings.
     List,
-    /// One of these.
+    /// One of the given strings.
     Choice(&'static [&'static str]),
-    /// A level of the log by zap's names, in small letters or capitals.
+    /// A zap log level, case-insensitive.
     Level,
 }
 
-/// What a flag does in this version.
+/// How Cetera treats a flag.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Effect {
-    /// What it says.
-    Works,
-    /// Accepted; a value other than the default is noted in the log as having no effect.
-    Idle,
-    /// Accepted in silence: it tunes a mechanism that does not exist here or belongs to a flag that is off.
-    Inherent,
-    /// A name of long ago, ignored with a warning.
+    /// Implemented.
+    Active,
+    /// Has no effect. A non-default value logs a warning.
+    NoEffect,
+    /// Accepted silently, because it tunes a mechanism that Cetera does not have.
+    Unused,
+    /// An obsolete flag, ignored with a warning.
     Ignored,
 }
 
-/// One flag.
+/// The definition of a flag.
 #[derive(Debug)]
 pub struct Flag {
-    /// Name without dashes.
+    /// The name, without leading dashes.
     pub name: &'static str,
-    /// Shape of its value.
+    /// The value's type.
     pub kind: Kind,
-    /// Default in canonical form.
+    /// The default, in canonical form.
     pub default: &'static str,
-    /// What it does here.
+    /// How Cetera treats the flag.
     pub effect: Effect,
-    /// One line for `--help`.
+    /// A one-line description for `--help-all`.
     pub help: &'static str,
 }
 
-/// What stands for a password.
-const HIDDEN: &str = "********";
+const REDACTED: &str = "********";
 
-/// A value as it may be seen by others: in a log, or on a screen. `name` is the flag's.
+/// Returns the value of the flag `name` for display, with passwords and private keys redacted.
 pub fn shown(name: &str, text: &str) -> String {
     match (name, text.split_once(':')) {
-        ("discovery-password", _) if !text.is_empty() => HIDDEN.to_owned(),
-        ("discovery-user", Some((user, _))) => format!("{user}:{HIDDEN}"),
+        ("discovery-password", _) if !text.is_empty() => REDACTED.to_owned(),
+        ("discovery-user", Some((user, _))) => format!("{user}:{REDACTED}"),
         _ => redact_keys(text).into_owned(),
     }
 }
@@ -109,10 +108,10 @@ struct Value {
     origin: Origin,
 }
 
-/// Where a value comes from.
+/// The source of a value.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Origin {
-    /// Nobody gave one.
+    /// The flag was not set.
     Default,
     /// The command line.
     CommandLine,
@@ -122,46 +121,48 @@ pub enum Origin {
     File,
 }
 
-/// What stops the program before it starts.
+/// A reason to exit instead of starting the server.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Stop {
     /// `--help`.
     Help,
+    /// `--help-all`.
+    HelpAll,
     /// `--version`.
     Version,
-    /// A flag is unknown or its value malformed: this line, then the usage, on stderr, exit 2.
+    /// An unknown flag or malformed value. The program prints this line and the usage, and exits with 2.
     Usage(String),
-    /// Anything else: exit 1.
+    /// Any other error. The program exits with 1.
     Failure(String),
 }
 
-/// Something to be logged once the log is set up.
+/// A message to log once the logger is configured.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Note {
-    /// This environment variable gave this flag its value.
+    /// An environment variable and the value that was read from it.
     Used(String, String),
-    /// This environment variable means nothing.
+    /// An environment variable that was not applied, as `NAME=value`.
     Unrecognized(String),
-    /// This environment variable does not count, because its flag was given.
+    /// An environment variable that its flag overrides.
     Shadowed(String),
-    /// `ETCD_VERSION` is set, which cannot set a flag.
+    /// The value of `ETCD_VERSION`, which does not set a flag.
     Version(String),
-    /// This old flag was given.
+    /// An obsolete flag.
     Ignored(&'static str),
-    /// This flag differs from its default and has no effect.
+    /// A flag that has no effect, and its non-default value.
     NoEffect(&'static str, String),
-    /// This name of an earlier release was taken for this one.
+    /// A removed flag and the replacement that was applied.
     Renamed(&'static str, String),
-    /// The configuration file counts, and nothing else.
+    /// The path of the configuration file.
     FromFile(String),
-    /// This flag or variable does not count beside a configuration file.
-    BesideFile(&'static str),
-    /// This key of the configuration file means nothing.
+    /// A flag that the configuration file overrides.
+    OverriddenByFile(&'static str),
+    /// An unknown key in the configuration file.
     UnknownKey(String),
 }
 
 impl Values {
-    /// All defaults.
+    /// Returns the default of every flag.
     pub fn defaults() -> Values {
         let all = table::SECTIONS.iter().flat_map(|section| section.flags).chain(table::LEGACY);
         Values {
@@ -173,99 +174,94 @@ impl Values {
         self.values.iter_mut().find(|value| value.flag.name == name)
     }
 
-    /// What can be given by `name`: a flag, or what took the place of one of an earlier release.
     fn target(&self, name: &str) -> Option<Target> {
         match self.values.iter().find(|value| value.flag.name == name) {
             Some(value) => Some(Target::Flag(value.flag)),
-            None => earlier::find(name).map(Target::Earlier),
+            None => removed::find(name).map(Target::Removed),
         }
     }
 
-    /// Takes a value for what [`Values::target`] found.
-    fn take(&mut self, target: Target, text: &str, origin: Origin, notes: &mut Vec<Note>) -> Result<(), String> {
+    /// Parses `text` and stores it in `target`.
+    fn apply(&mut self, target: Target, text: &str, origin: Origin, notes: &mut Vec<Note>) -> Result<(), String> {
         match target {
             Target::Flag(flag) if flag.effect == Effect::Ignored => notes.push(Note::Ignored(flag.name)),
-            Target::Flag(flag) => self.set(flag.name, shape::canonical(flag.kind, text)?, origin),
-            Target::Earlier(earlier) => {
-                let now = earlier.take(self, text, origin)?;
-                notes.push(now.map_or(Note::Ignored(earlier.name), |now| Note::Renamed(earlier.name, now)));
+            Target::Flag(flag) => self.set(flag.name, syntax::canonical(flag.kind, text)?, origin),
+            Target::Removed(removed) => {
+                let new = removed.apply(self, text, origin)?;
+                notes.push(new.map_or(Note::Ignored(removed.name), |new| Note::Renamed(removed.name, new)));
             }
         }
         Ok(())
     }
 
     fn set(&mut self, name: &str, text: String, origin: Origin) {
-        let slot = self.slot(name).expect("only names of the table get here");
+        let slot = self.slot(name).expect("the flag is defined in the table");
         (slot.text, slot.origin) = (text, origin);
     }
 
     fn value(&self, name: &str) -> &Value {
-        self.values.iter().find(|value| value.flag.name == name).expect("the program asks only for flags of its table")
+        self.values.iter().find(|value| value.flag.name == name).expect("the flag is defined in the table")
     }
 
-    /// The value of a flag in canonical form.
+    /// Returns a flag's value in canonical form.
     pub fn text(&self, name: &str) -> &str {
         &self.value(name).text
     }
 
-    /// Whether the flag was given, in whatever way.
+    /// Returns whether any source set the flag.
     pub fn is_set(&self, name: &str) -> bool {
         self.origin(name) != Origin::Default
     }
 
-    /// Where the value of a flag comes from.
+    /// Returns the source of a flag's value.
     pub fn origin(&self, name: &str) -> Origin {
         self.value(name).origin
     }
 
-    /// A boolean flag.
+    /// Returns the value of a boolean flag.
     pub fn bool(&self, name: &str) -> bool {
         self.text(name) == "true"
     }
 
-    /// A numeric flag; its shape was checked when it was set.
+    /// Returns the value of a numeric flag, or `None` if it does not fit in `N`.
     pub fn number<N: std::str::FromStr>(&self, name: &str) -> Option<N> {
         self.text(name).parse().ok()
     }
 
-    /// A duration flag.
+    /// Returns the value of a duration flag.
     pub fn duration(&self, name: &str) -> std::time::Duration {
         parse_duration(self.text(name)).unwrap_or_default()
     }
 
-    /// A list flag; empty for an empty value.
+    /// Returns the items of a list flag.
     pub fn list(&self, name: &str) -> Vec<String> {
         let text = self.text(name);
         if text.is_empty() { Vec::new() } else { text.split(',').map(str::to_string).collect() }
     }
 
-    /// All flags with their values, in table order, for the start-up line.
+    /// Returns all flags and their values, in table order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static Flag, &str)> {
         self.values.iter().map(|value| (value.flag, value.text.as_str()))
     }
 
-    /// Notes what has no effect.
-    ///
-    /// # Errors
-    /// A feature gate is not one.
+    /// Validates `--feature-gates`, and adds a note for each changed flag that has no effect.
     pub fn check_effects(&self, notes: &mut Vec<Note>) -> Result<(), Stop> {
         gates::check(self.text("feature-gates")).map_err(Stop::Failure)?;
         let changed = self.values.iter().filter(|value| value.text != value.flag.default);
-        let idle = changed.filter(|value| value.flag.effect == Effect::Idle);
-        notes.extend(idle.map(|value| Note::NoEffect(value.flag.name, value.text.clone())));
+        let ineffective = changed.filter(|value| value.flag.effect == Effect::NoEffect);
+        notes.extend(ineffective.map(|value| Note::NoEffect(value.flag.name, value.text.clone())));
         Ok(())
     }
 }
 
-/// What a name on the command line or elsewhere stands for.
+/// What a flag name resolves to.
 #[derive(Copy, Clone)]
 enum Target {
     Flag(&'static Flag),
-    Earlier(&'static earlier::Earlier),
+    Removed(&'static removed::RemovedFlag),
 }
 
 impl Target {
-    /// Whether it is taken without a look at its value.
     fn is_ignored(self) -> bool {
         matches!(self, Target::Flag(flag) if flag.effect == Effect::Ignored)
     }
@@ -273,12 +269,12 @@ impl Target {
     fn kind(self) -> Kind {
         match self {
             Target::Flag(flag) => flag.kind,
-            Target::Earlier(earlier) => earlier.kind(),
+            Target::Removed(removed) => removed.kind(),
         }
     }
 }
 
-/// What a usage error prints.
+/// The text that follows a usage error.
 pub const USAGE: &str = "Usage:
 
   etcd [flags]
@@ -286,20 +282,17 @@ pub const USAGE: &str = "Usage:
 
   etcd --version
     Show the version.
-
-  etcd -h | --help
-    Show all flags.
 ";
 
-/// What `--help` prints.
+/// Returns the list of all flags, with their defaults and descriptions.
 pub fn help() -> String {
     let mut out = String::new();
     for section in table::SECTIONS {
         let _ = write!(out, "\n{}:\n", section.title);
         for flag in section.flags {
             let state = match flag.effect {
-                Effect::Idle => " (no effect)",
-                Effect::Works | Effect::Inherent | Effect::Ignored => "",
+                Effect::NoEffect => " (no effect)",
+                Effect::Active | Effect::Unused | Effect::Ignored => "",
             };
             let _ = write!(out, "  --{} '{}'\n    {}{state}\n", flag.name, flag.default, flag.help);
         }
@@ -322,11 +315,11 @@ mod tests {
     #[test]
     fn there_are_etcds_113_flags_and_ours_with_canonical_defaults() {
         let flags: Vec<&Flag> = table::SECTIONS.iter().flat_map(|section| section.flags).collect();
-        let ours = table::SECTIONS.iter().find(|section| section.title == table::OURS).expect("there").flags;
-        assert_eq!((flags.len() - ours.len(), ours.len()), (113, 6));
+        let own = table::SECTIONS.iter().find(|section| section.title == table::CETERA_ONLY).expect("there").flags;
+        assert_eq!((flags.len() - own.len(), own.len()), (113, 6));
         for flag in &flags {
-            let shaped = shape::canonical(flag.kind, flag.default);
-            assert_eq!(shaped.as_deref(), Ok(flag.default), "{}", flag.name);
+            let canonical = syntax::canonical(flag.kind, flag.default);
+            assert_eq!(canonical.as_deref(), Ok(flag.default), "{}", flag.name);
             assert_eq!(flags.iter().filter(|other| other.name == flag.name).count(), 1, "{}", flag.name);
         }
         assert_eq!(table::LEGACY.len(), 15);
@@ -352,6 +345,7 @@ mod tests {
             (&["foo"], Stop::Failure("\"foo\" is not a valid flag".into())),
             (&["--pre-vote", "false"], Stop::Failure("\"false\" is not a valid flag".into())),
             (&["--help"], Stop::Help),
+            (&["--help-all"], Stop::HelpAll),
         ] {
             assert_eq!(parse(arguments).expect_err("must stop"), stop, "{arguments:?}");
         }

@@ -1,5 +1,7 @@
-//! A new cluster from `--initial-cluster` (B-1): who its members are, what their ids are, and that this member is one of
-//! them under the URLs it tells the others. All members compute the same from the same flags.
+//! Computes the initial members and IDs of a new cluster from `--initial-cluster` (B-1).
+//!
+//! Every member derives the same result from the same flags. The local member must be listed under the peer URLs that
+//! it advertises. Errors use etcd's text.
 
 use cetera_log as log;
 use cetera_state::id;
@@ -8,39 +10,33 @@ use cetera_state::member::Member;
 use super::urls::{self, Resolve, UrlsMap};
 use crate::{Config, Url};
 
-/// The members of a cluster at its start.
+/// The membership of a new cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Founding {
-    /// All founders, by id.
+    /// The initial members, sorted by ID.
     pub members: Vec<Member>,
-    /// This member.
+    /// The local member's ID.
     pub member_id: u64,
-    /// The cluster.
+    /// The cluster ID.
     pub cluster_id: u64,
 }
 
 impl Founding {
-    /// What these flags describe: `--name`, `--initial-cluster`, `--initial-cluster-token` and
+    /// Computes the membership from `--name`, `--initial-cluster`, `--initial-cluster-token` and
     /// `--initial-advertise-peer-urls`.
-    ///
-    /// # Errors
-    /// etcd's words.
     pub fn read(name: &str, initial_cluster: &str, token: &str, advertise: &[String]) -> Result<Founding, String> {
         let advertise: Result<Vec<String>, String> =
             advertise.iter().map(|url| Ok(Url::parse(url.trim())?.to_string())).collect();
-        found(name, token, &advertise?, &urls::read_map(initial_cluster)?, &mut urls::resolver())
+        compute(name, token, &advertise?, &urls::read_map(initial_cluster)?, &mut urls::resolver())
     }
 }
 
-/// Checks what this member is told and computes the founders.
-///
-/// # Errors
-/// etcd's words.
+/// Validates `map` against the local member's configuration and computes the membership.
 pub fn founding(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Result<Founding, String> {
-    found(&config.name, &config.initial_cluster_token, &config.advertise_peer, map, resolve)
+    compute(&config.name, &config.initial_cluster_token, &config.advertise_peer, map, resolve)
 }
 
-fn found(
+fn compute(
     name: &str,
     token: &str,
     advertise: &[String],
@@ -48,7 +44,7 @@ fn found(
     resolve: Resolve<'_>,
 ) -> Result<Founding, String> {
     let own = own_urls(name, map)?;
-    advertised(name, own, advertise, resolve)?;
+    check_advertised(name, own, advertise, resolve)?;
     no_duplicates(map)?;
     let members = members(map, token)?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
@@ -56,13 +52,14 @@ fn found(
     Ok(Founding { member_id, cluster_id: id::cluster_id(&ids), members })
 }
 
-/// The peer URLs that the initial cluster gives this member.
+/// Returns the peer URLs that the initial cluster lists for `name`.
 pub fn own_urls<'a>(name: &str, map: &'a UrlsMap) -> Result<&'a [String], String> {
     let own = map.iter().find(|(member, _)| member == name);
     own.map(|(_, urls)| urls.as_slice())
         .ok_or_else(|| format!("couldn't find local name {name:?} in the initial cluster configuration"))
 }
 
+/// Checks that no peer URL appears twice.
 pub fn no_duplicates(map: &UrlsMap) -> Result<(), String> {
     match urls::has_duplicates(map) {
         true => Err(format!("initial cluster {} has duplicate url", urls::show_map(map))),
@@ -70,7 +67,7 @@ pub fn no_duplicates(map: &UrlsMap) -> Result<(), String> {
     }
 }
 
-/// The members with the ids of ID-1, by id.
+/// Returns the members, sorted by their computed IDs (ID-1).
 pub fn members(map: &UrlsMap, token: &str) -> Result<Vec<Member>, String> {
     let mut members: Vec<Member> = map
         .iter()
@@ -91,29 +88,30 @@ pub fn members(map: &UrlsMap, token: &str) -> Result<Vec<Member>, String> {
     Ok(members)
 }
 
-/// Says so if the flags describe another cluster than `begun` in this directory: if the others found theirs by these
-/// flags, too, this member keeps them from it.
-pub fn compare(config: &Config, begun: u64) {
+/// Logs a warning if the flags describe a cluster other than `stored_id`, for which the data directory was initialized.
+/// The other members cannot bootstrap the described cluster with this one.
+pub fn compare(config: &Config, stored_id: u64) {
     if !config.flags.is_set("initial-cluster") {
         return;
     }
-    // Flags that only a first start reads may be nonsense by now.
+    // Only the first start requires these flags to be valid.
     let map = urls::read_map(&config.initial_cluster);
     let Ok(members) = map.and_then(|map| members(&map, &config.initial_cluster_token)) else { return };
     let described = id::cluster_id(&members.iter().map(|member| member.id).collect::<Vec<_>>());
-    if described != begun {
+    if described != stored_id {
         log::warning!(
-            "this directory was begun for another cluster than --initial-cluster and --initial-cluster-token describe, and \
-             its member never took part; if nobody else belongs to that one, empty the directory and start again",
-            "cluster-id" = log::Hex(begun),
+            "this data directory was initialized for a different cluster than --initial-cluster and \
+             --initial-cluster-token describe, and its member never took part in that cluster; if that cluster has no \
+             other members, empty the directory and restart",
+            "cluster-id" = log::Hex(stored_id),
             "described-cluster-id" = log::Hex(described)
         );
     }
 }
 
-/// What this member tells the others must be what the initial cluster tells of it.
-fn advertised(name: &str, own: &[String], advertise: &[String], resolve: Resolve<'_>) -> Result<(), String> {
-    let Err(why) = urls::same(advertise, own, resolve) else { return Ok(()) };
+/// Checks that the advertised peer URLs match the member's entry in the initial cluster.
+fn check_advertised(name: &str, own: &[String], advertise: &[String], resolve: Resolve<'_>) -> Result<(), String> {
+    let Err(reason) = urls::same(advertise, own, resolve) else { return Ok(()) };
     let advertised = advertise.join(",");
     let named = |urls: &[&String]| {
         let pairs: Vec<String> = urls.iter().map(|url| format!("{name}={url}")).collect();
@@ -123,7 +121,7 @@ fn advertised(name: &str, own: &[String], advertise: &[String], resolve: Resolve
     if !missing.is_empty() {
         let missing = named(&missing);
         return Err(format!(
-            "--initial-cluster has {missing} but missing from --initial-advertise-peer-urls={advertised} ({why})"
+            "--initial-cluster has {missing} but missing from --initial-advertise-peer-urls={advertised} ({reason})"
         ));
     }
     let all = named(&advertise.iter().collect::<Vec<_>>());
@@ -132,7 +130,7 @@ fn advertised(name: &str, own: &[String], advertise: &[String], resolve: Resolve
         let missing = missing.join(",");
         return Err(format!("--initial-advertise-peer-urls has {missing} but missing from --initial-cluster={all}"));
     }
-    Err(format!("failed to resolve {advertised} to match --initial-cluster={all} ({why})"))
+    Err(format!("failed to resolve {advertised} to match --initial-cluster={all} ({reason})"))
 }
 
 #[cfg(test)]
@@ -153,14 +151,14 @@ mod tests {
 
     const THREE: &str = "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3";
 
-    /// Every founder, whoever computes it, gets the same members in the same order.
+    /// Every member computes the same members in the same order.
     #[test]
     fn founders_agree() {
         let of = |name: &str, url: &str| {
             found(&[THREE, &format!("--name={name}"), &format!("--initial-advertise-peer-urls={url}")]).expect(name)
         };
         let a = of("a", "http://127.0.0.1:1");
-        // The name in DNS stands for the address.
+        // A host name matches the address that it resolves to.
         let b = of("b", "http://here:2");
         assert_eq!((&a.members, a.cluster_id), (&b.members, b.cluster_id));
         assert!(a.members.is_sorted_by_key(|member| member.id));

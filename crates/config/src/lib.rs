@@ -1,16 +1,18 @@
-//! What a member is told at start: flags and environment, checked together and given types.
+//! Builds a member's validated, typed configuration from flags, environment variables and the configuration file.
 //!
-//! [`found`] and [`urls`] interpret `--initial-cluster`, and [`wal_dir`] implements `--wal-dir`. The server and the
-//! offline restore share them.
+//! The server and the offline restore share [`found`] and [`urls`], which interpret `--initial-cluster`, and
+//! [`wal_dir`], which implements `--wal-dir`.
+//!
+//! Invariant: no password appears in a log. Pass flag values through [`flags::shown`] before displaying them.
 
 #![forbid(unsafe_code)]
 
 mod discovery;
 pub mod flags;
 pub mod found;
+mod metrics;
 mod retention;
 mod tls;
-mod told;
 pub mod urls;
 pub mod wal_dir;
 
@@ -31,35 +33,34 @@ use crate::flags::{Note, Origin, Stop, Values};
 
 pub use self::discovery::Discovery;
 pub use self::found::Founding;
+pub use self::metrics::Told;
 pub use self::retention::Retention;
-pub use self::told::Told;
 
-/// The release of etcd whose contract we keep; clients and tools read it as the version.
+/// The etcd release that Cetera is compatible with, and reports as its version.
 pub const VERSION: &str = "3.7.4";
-/// The storage version told by Status and `/version`.
+/// The storage version reported by Status and `/version`.
 pub const STORAGE_VERSION: &str = "3.7.0";
-/// What stands for the commit: our own name and version.
+/// Cetera's name and version, reported in place of a commit hash.
 pub const GIT_SHA: &str = concat!("cetera-", env!("CARGO_PKG_VERSION"));
-/// Quota in bytes when the flag is 0 (`DefaultQuotaBytes`).
+/// The quota when `--quota-backend-bytes` is 0 (`DefaultQuotaBytes`).
 pub const QUOTA_DEFAULT_BYTES: u64 = 2 << 30;
 /// `DefaultInitialAdvertisePeerURLs`.
 const PEER_URL_DEFAULT: &str = "http://localhost:2380";
 /// `DefaultAdvertiseClientURLs`.
 const CLIENT_URL_DEFAULT: &str = "http://localhost:2379";
-/// Shortest timeout of reads and writes between members (`rafthttp.ConnReadTimeout`, `ConnWriteTimeout`): less is taken
-/// for this much.
+/// Shorter peer timeouts are raised to this (`rafthttp.ConnReadTimeout`, `ConnWriteTimeout`).
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// Time between pings to a client connection, and for their answers, where etcd leaves them to gRPC.
+/// gRPC's default keepalive interval and timeout.
 const GRPC_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(2 * 60 * 60), Duration::from_secs(20));
-/// Longest election timeout accepted, in milliseconds (`maxElectionMs`).
+/// `maxElectionMs`.
 const ELECTION_MS_MAX: u64 = 50_000;
-/// Costs that bcrypt takes, and the one that stands for any other (`bcrypt.MinCost`, `MaxCost`, `DefaultCost`).
+/// `bcrypt.MinCost` and `MaxCost`. Any other cost is replaced by `DefaultCost`.
 const BCRYPT_COSTS: RangeInclusive<u32> = 4..=31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
-/// Largest request size accepted without a warning, in bytes (`recommendedMaxRequestBytes`).
+/// A larger `--max-request-bytes` logs a warning (`recommendedMaxRequestBytes`).
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 << 20;
 
-/// Settings of one member.
+/// The configuration of one member.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// `--name`.
@@ -72,7 +73,7 @@ pub struct Config {
     pub listen_peer: Vec<Url>,
     /// `--listen-client-urls`.
     pub listen_client: Vec<Url>,
-    /// `--listen-client-http-urls`; when not empty, `listen_client` serves gRPC alone (H-15).
+    /// `--listen-client-http-urls`. If set, `listen_client` serves only gRPC (H-15).
     pub listen_client_http: Vec<Url>,
     /// `--listen-metrics-urls`.
     pub listen_metrics: Vec<Url>,
@@ -80,21 +81,21 @@ pub struct Config {
     pub advertise_peer: Vec<String>,
     /// `--advertise-client-urls`, sorted.
     pub advertise_client: Vec<String>,
-    /// `--initial-cluster` as it was given: it is read by a first start only (F-9). Empty where `discovery` tells it.
+    /// `--initial-cluster`, unparsed because only the first start uses it (F-9). Empty with discovery.
     pub initial_cluster: String,
-    /// Who tells the initial cluster, if no flag does.
+    /// The source of the initial cluster.
     pub discovery: Discovery,
     /// Whether `--initial-cluster-state` is `existing`.
     pub join_existing: bool,
     /// `--initial-cluster-token`, or `--discovery-token`.
     pub initial_cluster_token: String,
-    /// `--quota-backend-bytes` resolved: `None` is no limit.
+    /// `--quota-backend-bytes`. `None` means unlimited.
     pub quota_bytes: Option<u64>,
     /// `--nospace-alarm-clears`.
     pub nospace_alarm_clears: bool,
     /// `--metrics` and `--feature-gates`.
     pub told: Told,
-    /// `--audit-log`, and whether it tells of reads.
+    /// `--audit-log` and `--audit-log-reads`.
     pub audit_log: Option<(PathBuf, bool)>,
     /// `--warning-apply-duration` and `--warning-unary-request-duration`.
     pub slow: (Duration, Duration),
@@ -116,9 +117,9 @@ pub struct Config {
     pub election_ms: u64,
     /// `--initial-election-tick-advance`.
     pub election_tick_advance: bool,
-    /// TLS of the client port.
+    /// TLS settings for the client port.
     pub client_tls: Settings,
-    /// TLS of the peer port.
+    /// TLS settings for the peer port.
     pub peer_tls: Settings,
     /// `--auth-token`.
     pub tokens: TokenOptions,
@@ -148,7 +149,7 @@ pub struct Config {
     pub gateway: bool,
     /// `--cors` and `--host-whitelist`.
     pub access: Access,
-    /// `--console` resolved.
+    /// `--console`, with `auto` resolved.
     pub console: Mode,
     /// `--watch-progress-notify-interval`.
     pub progress_notify_interval: Duration,
@@ -162,15 +163,15 @@ pub struct Config {
     pub log_outputs: Vec<String>,
     /// `--enable-log-rotation` and `--log-rotation-config-json`.
     pub log_rotation: Option<Rotation>,
-    /// All flags, for the start-up line.
+    /// The values of all flags.
     pub flags: Values,
 }
 
 impl Config {
-    /// Reads command line (without the program's name) and environment.
+    /// Reads the arguments that follow the program name, the environment and the configuration file.
     ///
     /// # Errors
-    /// As [`Stop`] says; the text is etcd's where etcd has one.
+    /// Returns the reason to exit. Messages match etcd's where etcd has the same check.
     pub fn read(
         arguments: &[OsString],
         environment: impl Iterator<Item = (String, String)>,
@@ -204,11 +205,11 @@ impl Config {
         };
         let discovery = Discovery::read(&values)?;
         let listen_client_http = urls("listen-client-http-urls")?;
-        let is_near = listen_client.iter().chain(&listen_client_http).all(Url::is_loopback);
-        let console = Mode::parse(values.text("console")).unwrap_or(if is_near { Mode::ReadOnly } else { Mode::Off });
+        let is_local = listen_client.iter().chain(&listen_client_http).all(Url::is_loopback);
+        let console = Mode::parse(values.text("console")).unwrap_or(if is_local { Mode::ReadOnly } else { Mode::Off });
         let config = Config {
-            client_tls: tls::of_clients(&values, &data_dir, listen_client.iter().chain(&advertise_client))?,
-            peer_tls: tls::of_peers(&values, &data_dir, listen_peer.iter().chain(&advertise_peer))?,
+            client_tls: tls::client_settings(&values, &data_dir, listen_client.iter().chain(&advertise_client))?,
+            peer_tls: tls::peer_settings(&values, &data_dir, listen_peer.iter().chain(&advertise_peer))?,
             data_dir,
             wal_dir: match values.text("wal-dir") {
                 "" => None,
@@ -269,7 +270,7 @@ impl Config {
             console,
             progress_notify_interval: values.duration("watch-progress-notify-interval"),
             unsafe_no_fsync: values.bool("unsafe-no-fsync"),
-            log_level: Level::parse(values.text("log-level")).expect("the flag's choices are the levels"),
+            log_level: Level::parse(values.text("log-level")).expect("the level was validated"),
             log_format: match values.text("log-format") {
                 "console" => Format::Console,
                 _ => Format::Json,
@@ -289,7 +290,9 @@ impl Config {
         tls::check(self)?;
         for url in &self.listen_client_http {
             if self.listen_client.contains(url) {
-                return Err(format!("{url} is given both as --listen-client-urls and as --listen-client-http-urls"));
+                return Err(format!(
+                    "{url} is in both --listen-client-urls and --listen-client-http-urls; give each its own address"
+                ));
             }
         }
         if self.heartbeat_ms == 0 {
@@ -310,30 +313,42 @@ impl Config {
                 self.election_ms
             ));
         }
-        // A file leaves the default.
-        let is_given = |name| !matches!(self.flags.origin(name), Origin::Default | Origin::File);
-        if is_given("listen-client-urls") && !is_given("advertise-client-urls") {
+        // As in etcd, this check does not apply to a configuration file.
+        let is_explicit = |name| !matches!(self.flags.origin(name), Origin::Default | Origin::File);
+        if is_explicit("listen-client-urls") && !is_explicit("advertise-client-urls") {
             return Err("--advertise-client-urls is required when --listen-client-urls is set explicitly".to_string());
         }
         Ok(())
     }
 
-    /// Whether somebody chose the cluster's token.
+    /// Returns whether the cluster token was set explicitly.
     pub fn has_token(&self) -> bool {
         self.flags.is_set("initial-cluster-token") || self.discovery.token().is_some()
     }
 
-    /// How long a request may be under way (G-13), in milliseconds.
+    /// Returns the request timeout in milliseconds (G-13).
     pub fn request_timeout_ms(&self) -> u64 {
         cetera_node::limits::request_timeout_ms(self.election_ms)
     }
 
-    /// Every URL this member binds.
+    /// Returns the web console's URL, or `None` if the console is unusable or no listener has a fixed TCP port.
+    pub fn console_url(&self) -> Option<String> {
+        if self.console == Mode::Off || !self.gateway {
+            return None;
+        }
+        let listeners = if self.listen_client_http.is_empty() { &self.listen_client } else { &self.listen_client_http };
+        let mut url = listeners.iter().find(|url| !url.is_unix() && url.port != 0)?.clone();
+        if url.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            url.host = "localhost".to_owned();
+        }
+        Some(format!("{url}/ui/"))
+    }
+
     fn listeners(&self) -> impl Iterator<Item = &Url> {
         [&self.listen_peer, &self.listen_client, &self.listen_client_http, &self.listen_metrics].into_iter().flatten()
     }
 
-    /// Says in the log what was noted while reading, and what an operator should know.
+    /// Logs the notes from parsing, and warnings about questionable settings.
     pub fn log_notes(&self, notes: &[Note]) {
         notes.iter().for_each(log_note);
         if self.max_request_bytes as u64 > REQUEST_BYTES_RECOMMENDED {
@@ -366,7 +381,7 @@ impl Config {
                 "given-cost" = self.flags.text("bcrypt-cost")
             );
         }
-        // Who tries it out at a terminal has one member, and no name for it.
+        // A trial on a terminal has a single member, whose name does not matter.
         if self.name == "default" && self.log_format != Format::Terminal {
             log::warning!(
                 "it isn't recommended to use default name, please set a value for --name. Note that etcd might run into issue when multiple members have the same default name",
@@ -376,7 +391,7 @@ impl Config {
     }
 }
 
-/// Says one note in the log.
+/// Logs one note.
 pub fn log_note(note: &Note) {
     match note {
         Note::Used(name, value) => {
@@ -384,28 +399,34 @@ pub fn log_note(note: &Note) {
         }
         Note::Unrecognized(pair) => log::warning!("unrecognized environment variable", "environment-variable" = pair),
         Note::Shadowed(variable) => {
-            log::warning!("environment variable does not count: its flag was given", "environment-variable" = variable)
+            log::warning!("ignoring an environment variable because its flag is set", "environment-variable" = variable)
         }
         Note::FromFile(path) => log::info!(
             "loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
             "path" = path
         ),
-        Note::BesideFile(name) => log::warning!("flag does not count beside a configuration file", "flag-name" = name),
-        Note::UnknownKey(key) => log::warning!("unknown key in the configuration file", "key" = key),
-        Note::Renamed(name, now) => {
-            log::warning!("flag of an earlier release, taken for its successor", "flag-name" = name, "use" = now);
+        Note::OverriddenByFile(name) => {
+            log::warning!("ignoring a flag because --config-file is set; move it to the file", "flag-name" = name)
+        }
+        Note::UnknownKey(key) => log::warning!("ignoring an unknown key in the configuration file", "key" = key),
+        Note::Renamed(name, replacement) => {
+            log::warning!(
+                "flag was removed in etcd 3.7; applying its replacement",
+                "flag-name" = name,
+                "use" = replacement
+            );
         }
         Note::Version(value) => {
             log::warning!("cannot set special environment variable", "key" = "ETCD_VERSION", "value" = value);
         }
         Note::Ignored(name) => log::warning!("flag is no longer supported - ignoring", "flag-name" = name),
         Note::NoEffect(name, value) => {
-            log::warning!("flag has no effect in this version of cetera yet", "flag-name" = name, "flag-value" = value);
+            log::warning!("flag has no effect in Cetera", "flag-name" = name, "flag-value" = value);
         }
     }
 }
 
-/// What `--version` prints.
+/// Returns etcd's `--version` output.
 pub fn version_text() -> String {
     let arch = match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -418,7 +439,6 @@ pub fn version_text() -> String {
     )
 }
 
-/// Only one file can be rotated.
 fn log_rotation(values: &Values) -> Result<Option<Rotation>, String> {
     if !values.bool("enable-log-rotation") {
         return Ok(None);
@@ -431,13 +451,12 @@ fn log_rotation(values: &Values) -> Result<Option<Rotation>, String> {
     Rotation::parse(values.text("log-rotation-config-json")).map(Some)
 }
 
-/// Time between pings, and for their answers: gRPC's defaults, unless both are given (`serveClients`).
+/// Returns the keepalive interval and timeout, or gRPC's defaults if either is zero (`serveClients`).
 fn keepalive(values: &Values) -> (Duration, Duration) {
-    let given = (values.duration("grpc-keepalive-interval"), values.duration("grpc-keepalive-timeout"));
-    if given.0.is_zero() || given.1.is_zero() { GRPC_KEEPALIVE } else { given }
+    let set = (values.duration("grpc-keepalive-interval"), values.duration("grpc-keepalive-timeout"));
+    if set.0.is_zero() || set.1.is_zero() { GRPC_KEEPALIVE } else { set }
 }
 
-/// Who may read answers in a browser: URLs, or everybody.
 fn origins(values: &Values) -> Result<Vec<String>, String> {
     let origin = |text: String| if text == "*" { Ok(text) } else { Url::parse(&text).map(|url| url.to_string()) };
     values.list("cors").into_iter().map(origin).collect()
@@ -449,8 +468,8 @@ fn number<N: std::str::FromStr>(values: &Values, name: &str) -> Result<N, String
         .ok_or_else(|| format!("invalid value {:?} for flag -{name}: value out of range", values.text(name)))
 }
 
-/// A member that listens everywhere and advertises the default, where nobody else would find it, advertises the address
-/// that this machine has towards others, if there is one (`UpdateDefaultClusterFromName`).
+/// Replaces the default advertised URL with this host's address if the member listens on 0.0.0.0, because other hosts
+/// could not reach `localhost` (`UpdateDefaultClusterFromName`).
 fn advertise_own_address(advertised: &mut [Url], listening: &[Url], default: &str) {
     if let ([advertised], [first, ..]) = (advertised, listening)
         && advertised.to_string() == default
@@ -462,17 +481,17 @@ fn advertise_own_address(advertised: &mut [Url], listening: &[Url], default: &st
     }
 }
 
-/// What the default route leads out from. Connecting a datagram socket sends nothing.
+/// Returns the source address of the default route. Connecting a UDP socket sends no packets.
 fn own_address() -> Option<IpAddr> {
-    let somewhere: [(&str, (&str, u16)); 2] = [("0.0.0.0:0", ("192.0.2.1", 9)), ("[::]:0", ("2001:db8::1", 9))];
-    somewhere.into_iter().find_map(|(any, elsewhere)| {
+    let probes: [(&str, (&str, u16)); 2] = [("0.0.0.0:0", ("192.0.2.1", 9)), ("[::]:0", ("2001:db8::1", 9))];
+    probes.into_iter().find_map(|(any, remote)| {
         let socket = UdpSocket::bind(any).ok()?;
-        socket.connect(elsewhere).ok()?;
+        socket.connect(remote).ok()?;
         Some(socket.local_addr().ok()?.ip())
     })
 }
 
-/// An untouched default follows the member's own name (F-8), unless discovery tells the cluster.
+/// Returns `--initial-cluster`. It defaults to this member alone (F-8), or to empty with discovery.
 fn initial_cluster(values: &Values, name: &str, advertise_peer: &[Url]) -> String {
     if values.is_set("initial-cluster") {
         return values.text("initial-cluster").to_owned();
@@ -484,7 +503,7 @@ fn initial_cluster(values: &Values, name: &str, advertise_peer: &[Url]) -> Strin
     pairs.join(",")
 }
 
-/// All flags and values, for the line that tells how the server was started.
+/// Returns all flags and their redacted values, for the startup log line.
 pub fn shown(flags: &Values) -> Vec<(&'static str, String)> {
     flags
         .iter()
@@ -540,8 +559,8 @@ mod tests {
         assert_eq!(config.advertise_peer, [format!("http://{own}:{port}")]);
         assert_eq!(config.initial_cluster, format!("a=http://{own}:{port}"));
         assert_eq!(config.advertise_client, [CLIENT_URL_DEFAULT]);
-        let told = read(&[everywhere, "--initial-advertise-peer-urls=http://10.0.0.1:2380"]).expect("valid");
-        assert_eq!(told.advertise_peer, ["http://10.0.0.1:2380"]);
+        let explicit = read(&[everywhere, "--initial-advertise-peer-urls=http://10.0.0.1:2380"]).expect("valid");
+        assert_eq!(explicit.advertise_peer, ["http://10.0.0.1:2380"]);
     }
 
     #[test]
@@ -581,11 +600,35 @@ mod tests {
         assert_eq!((config.tokens, config.token_ttl.as_secs(), config.bcrypt_cost), (TokenOptions::Simple, 7, 4));
         assert_eq!(read(&["--auth-token="]).expect("valid").tokens, TokenOptions::Off);
         assert_eq!(read(&["--bcrypt-cost=3"]).expect("as in etcd").bcrypt_cost, 10);
-        for (token, why) in [("jwt,sign-method=HS256", "needs priv-key"), ("opaque", "no kind of token")] {
+        for (token, why) in [("jwt,sign-method=HS256", "needs priv-key"), ("opaque", "unknown token type")] {
             match read(&[&format!("--auth-token={token}")]) {
                 Err(Stop::Failure(text)) => assert!(text.contains(why), "{text}"),
                 other => panic!("{token}: {other:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn console_url_follows_the_http_listener() {
+        let on = "--console=read-write";
+        for (listen, flags, expected) in [
+            ("http://127.0.0.1:1", &[][..], Some("http://127.0.0.1:1/ui/")),
+            ("https://localhost:1", &["--auto-tls"], Some("https://localhost:1/ui/")),
+            ("http://[::1]:1", &[], Some("http://[::1]:1/ui/")),
+            ("http://0.0.0.0:1", &[on], Some("http://localhost:1/ui/")),
+            ("http://[::]:1", &[on], Some("http://localhost:1/ui/")),
+            ("unix:///run/a,http://127.0.0.1:1", &[], Some("http://127.0.0.1:1/ui/")),
+            ("http://127.0.0.1:1", &["--listen-client-http-urls=http://127.0.0.1:2"], Some("http://127.0.0.1:2/ui/")),
+            ("http://127.0.0.1:1", &["--listen-client-http-urls=unix:///run/a"], None),
+            ("unix:///run/a", &[on], None),
+            ("http://127.0.0.1:0", &[], None),
+            ("http://0.0.0.0:1", &[], None),
+            ("http://127.0.0.1:1", &["--console=off"], None),
+            ("http://127.0.0.1:1", &["--enable-grpc-gateway=false"], None),
+        ] {
+            let urls = ["--listen-client-urls", listen, "--advertise-client-urls=http://127.0.0.1:1"];
+            let config = read(&[&urls[..], flags].concat()).expect("valid");
+            assert_eq!(config.console_url().as_deref(), expected, "{listen} {flags:?}");
         }
     }
 

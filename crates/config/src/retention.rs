@@ -1,23 +1,20 @@
-//! How much history automatic compaction leaves: `--auto-compaction-mode` and `--auto-compaction-retention`.
+//! Parses `--auto-compaction-mode` and `--auto-compaction-retention` (F-20).
 
 use std::time::Duration;
 
 use crate::flags;
 
-/// How much history is kept.
+/// How much history automatic compaction keeps.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Retention {
-    /// What was current within this time.
+    /// The revisions that were current during this period.
     Time(Duration),
     /// This many revisions.
     Revisions(i64),
 }
 
 impl Retention {
-    /// Reads the two flags. A number is hours, or revisions. `None`: all history is kept.
-    ///
-    /// # Errors
-    /// What does not make sense, in etcd's words.
+    /// Parses the two flags. In periodic mode, a bare number means hours. Returns `None` if compaction is disabled.
     pub fn parse(mode: &str, text: &str) -> Result<Option<Retention>, String> {
         let number = text.parse::<i64>().ok().filter(|number| *number >= 0);
         let retention = match (mode, number) {
@@ -25,12 +22,17 @@ impl Retention {
             ("revision", Some(number)) => Retention::Revisions(number),
             ("revision", None) => {
                 return Err(format!(
-                    "error parsing CompactionRetention: {text:?} is no number of revisions, as --auto-compaction-mode=revision wants"
+                    "error parsing CompactionRetention: --auto-compaction-retention must be a number of revisions \
+                     with --auto-compaction-mode=revision, not {text:?}"
                 ));
             }
             (_, Some(hours)) => match u32::try_from(hours) {
                 Ok(hours) => Retention::Time(Duration::from_hours(hours.into())),
-                Err(_) => return Err(format!("error parsing CompactionRetention: {text:?} hours are too many")),
+                Err(_) => {
+                    return Err(format!(
+                        "error parsing CompactionRetention: --auto-compaction-retention={text} hours is out of range"
+                    ));
+                }
             },
             (_, None) => match flags::parse_duration(text) {
                 Some(Duration::ZERO) => return Ok(None),

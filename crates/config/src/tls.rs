@@ -1,4 +1,4 @@
-//! What the flags say about TLS.
+//! Builds and validates the TLS settings of the client and peer ports.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use cetera_tls::{Generated, Port, Settings};
 use super::{Config, Url, number};
 use crate::flags::Values;
 
-/// TLS for clients. A certificate that is made is for all `hosts`.
-pub(super) fn of_clients<'a>(
+/// Returns the client port's settings. A generated certificate covers all `hosts`.
+pub(super) fn client_settings<'a>(
     values: &Values,
     data_dir: &Path,
     hosts: impl Iterator<Item = &'a Url>,
@@ -27,14 +27,14 @@ pub(super) fn of_clients<'a>(
         crl: text("client-crl-file"),
         allowed_hostnames: values.list("client-cert-allowed-hostname"),
         generated: generated(values, "auto-tls", data_dir.join("fixtures/client"), hosts)?,
-        // Who speaks gRPC offers `h2` alone; who offers both wants pages.
+        // gRPC clients offer only `h2`. A client that offers both protocols wants the HTTP endpoints.
         protocols: &["http/1.1", "h2"],
         ..common_tls(values)
     })
 }
 
-/// TLS between members. A certificate that is made is for all `hosts`.
-pub(super) fn of_peers<'a>(
+/// Returns the peer port's settings. A generated certificate covers all `hosts`.
+pub(super) fn peer_settings<'a>(
     values: &Values,
     data_dir: &Path,
     hosts: impl Iterator<Item = &'a Url>,
@@ -57,7 +57,6 @@ pub(super) fn of_peers<'a>(
     })
 }
 
-/// What both ports have in common.
 fn common_tls(values: &Values) -> Settings {
     Settings {
         cipher_suites: values.list("cipher-suites"),
@@ -81,10 +80,7 @@ fn generated<'a>(
     Ok(Some(Generated { dir, hosts: hosts.into_iter().collect(), years }))
 }
 
-/// Whether there is a certificate wherever TLS is to be spoken.
-///
-/// # Errors
-/// The URL that has none, and the flags that name one.
+/// Checks that every TLS listener has a certificate.
 pub(super) fn check(config: &Config) -> Result<(), String> {
     let secure = |urls: &[Url]| urls.iter().find(|url| url.is_secure()).cloned();
     if config.client_tls.is_empty() {
@@ -109,7 +105,7 @@ pub(super) fn check(config: &Config) -> Result<(), String> {
     }
 }
 
-/// Says in the log which files and flags do nothing, as the URL has no TLS.
+/// Warns about TLS flags that do not apply to a plaintext listener.
 pub(super) fn log_notes(config: &Config) {
     for url in config.listen_peer.iter().filter(|url| !url.is_secure()) {
         if !config.peer_tls.cert.is_empty() || !config.peer_tls.key.is_empty() {

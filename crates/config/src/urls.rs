@@ -1,4 +1,4 @@
-//! Peer URLs compared as etcd compares them: as written, else by the addresses that their names stand for.
+//! Parses and compares peer URLs as etcd does: first as written, then by resolved address. Errors use etcd's text.
 
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs as _;
@@ -8,18 +8,14 @@ use cetera_log as log;
 
 use crate::Url;
 
-/// Names of members and their peer URLs, names in order, URLs sorted.
+/// Member names and their peer URLs, both sorted.
 pub type UrlsMap = Vec<(String, Vec<String>)>;
 
-/// How long names are tried to be resolved, over all URLs of one question.
-const RESOLVE_FOR: Duration = Duration::from_secs(30);
-/// Time between tries.
-const RESOLVE_AGAIN: Duration = Duration::from_secs(1);
+/// The total time that one [`resolver`] keeps retrying, across all hosts.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Reads `name=url,name=url`: a name may come several times.
-///
-/// # Errors
-/// etcd's words for a malformed URL.
+/// Parses `name=url,name=url`. A name may appear more than once.
 pub fn read_map(text: &str) -> Result<UrlsMap, String> {
     let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for pair in text.split(',').filter(|pair| !pair.is_empty()) {
@@ -32,7 +28,7 @@ pub fn read_map(text: &str) -> Result<UrlsMap, String> {
     Ok(members.into_iter().collect())
 }
 
-/// As [`read_map`] reads it: all pairs, sorted.
+/// Formats the map as sorted `name=url` pairs.
 pub fn show_map(map: &UrlsMap) -> String {
     let mut pairs: Vec<String> =
         map.iter().flat_map(|(name, urls)| urls.iter().map(move |url| format!("{name}={url}"))).collect();
@@ -40,20 +36,17 @@ pub fn show_map(map: &UrlsMap) -> String {
     pairs.join(",")
 }
 
-/// Whether an URL is given twice.
+/// Returns whether any URL appears twice.
 pub fn has_duplicates(map: &UrlsMap) -> bool {
     let mut all: Vec<&String> = map.iter().flat_map(|(_, urls)| urls).collect();
     all.sort();
     all.windows(2).any(|pair| pair[0] == pair[1])
 }
 
-/// Gives a host and port its address, `ip:port`.
+/// Resolves a host and port to `ip:port`.
 pub type Resolve<'a> = &'a mut dyn FnMut(&str, u16) -> Result<String, String>;
 
-/// Whether both lists stand for the same addresses.
-///
-/// # Errors
-/// Why not, in etcd's words.
+/// Checks that both lists refer to the same addresses.
 pub fn same(a: &[String], b: &[String], resolve: Resolve<'_>) -> Result<(), String> {
     if a.len() != b.len() {
         return Err(format!("len({}) != len({})", quoted(a), quoted(b)));
@@ -87,16 +80,16 @@ pub fn same(a: &[String], b: &[String], resolve: Resolve<'_>) -> Result<(), Stri
     }
 }
 
-/// As Go prints a list of strings with `%q`.
+/// Formats a list as Go's `%q` does.
 fn quoted(list: &[String]) -> String {
     let quoted: Vec<String> = list.iter().map(|item| format!("{item:?}")).collect();
     format!("[{}]", quoted.join(" "))
 }
 
-/// Asks the system, as Go does for an IPv4 address if there is one, again and again until [`RESOLVE_FOR`] is over: at a
-/// start of many machines names come late.
+/// Returns a system resolver that prefers IPv4, as Go's does. It retries for 30 seconds, because DNS records may appear
+/// late when many hosts start together.
 pub fn resolver() -> impl FnMut(&str, u16) -> Result<String, String> {
-    let until = Instant::now() + RESOLVE_FOR;
+    let deadline = Instant::now() + RESOLVE_TIMEOUT;
     move |host, port| {
         loop {
             let error = match (host, port).to_socket_addrs() {
@@ -107,10 +100,10 @@ pub fn resolver() -> impl FnMut(&str, u16) -> Result<String, String> {
                 Err(error) => error.to_string(),
             };
             log::warning!("failed to resolve URL Host", "host" = host, "error" = error);
-            if Instant::now() + RESOLVE_AGAIN >= until {
+            if Instant::now() + RETRY_INTERVAL >= deadline {
                 return Err(error);
             }
-            std::thread::sleep(RESOLVE_AGAIN);
+            std::thread::sleep(RETRY_INTERVAL);
         }
     }
 }
@@ -136,9 +129,9 @@ mod tests {
 
     #[test]
     fn urls_are_the_same_as_written_or_as_resolved() {
-        let mut asked = 0;
+        let mut lookups = 0;
         let mut resolve = |host: &str, port: u16| {
-            asked += 1;
+            lookups += 1;
             match host {
                 "one" | "1.1.1.1" => Ok(format!("1.1.1.1:{port}")),
                 "two" => Ok(format!("2.2.2.2:{port}")),
@@ -160,6 +153,6 @@ mod tests {
         ] {
             assert_eq!(same(&one, &list(other), &mut resolve), Err(why.to_owned()));
         }
-        assert!(asked > 0);
+        assert!(lookups > 0);
     }
 }

@@ -1,7 +1,9 @@
 //! Implements `--wal-dir`: the write-ahead log lives in that directory, and `member/wal` is a symbolic link to it.
 //!
-//! A start without the flag follows the link, and so do the offline tools. [`ownership`] decides whether a log matches a data
-//! directory. This module adds the checks that depend on real paths, such as telling a copied data directory from a moved one.
+//! A start without the flag follows the link, and so do the offline tools.
+//!
+//! Invariant: a write-ahead log belongs to exactly one data directory. [`ownership`] decides whether they match. This
+//! module adds the checks that need real paths, such as distinguishing a copied data directory from a moved one.
 
 use std::fs;
 use std::io;
@@ -14,44 +16,44 @@ use cetera_storage::datadir::{DataDir, DataDirError, LOCK_FILE, sync_ancestors};
 use cetera_storage::vfs::{RealVfs, Vfs, list_if_present, remove_if_present};
 use cetera_storage::wal::Wal;
 
-/// The write-ahead log in a data directory.
+/// The log's path within a data directory.
 pub const WAL: &str = "member/wal";
-/// A link that is about to take that name.
+/// A temporary link that is renamed to [`WAL`].
 const WAL_NEW: &str = "member/wal.new";
 
-/// Verifies that the member in `data_dir` may use the log in `wal_dir`, or without the flag the one that `member/wal` leads
-/// to. Then points the link at `wal_dir`, and creates both directories for a new member.
+/// Verifies that the member in `data_dir` may use the log in `wal_dir`, or the linked log if the flag is not set. Then
+/// points the link at `wal_dir`, and creates both directories for a new member.
 ///
 /// # Errors
-/// The log is missing, belongs to another data directory, or is in another place. Nothing was changed in those cases.
+/// Fails without changing anything if the log is missing, is elsewhere, or belongs to another data directory.
 pub fn settle(vfs: &Arc<dyn Vfs>, data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), String> {
     let link = data_dir.join(WAL);
     let target = fs::read_link(&link).ok().map(|target| data_dir.join("member").join(target));
-    let lost = target.as_ref().filter(|_| !link.exists());
+    let dangling = target.as_ref().filter(|_| !link.exists());
     let Some(wal_dir) = wal_dir else {
-        return match (lost, &target) {
-            (Some(lost), _) => Err(missing(&link, lost)),
+        return match (dangling, &target) {
+            (Some(dangling), _) => Err(missing(&link, dangling)),
             (None, Some(target)) => verify(vfs.as_ref(), data_dir, target),
             (None, None) => Ok(()),
         };
     };
     let failed = |error: io::Error| format!("--wal-dir={}: {error}", wal_dir.display());
-    // The link must hold wherever the server is started the next time.
+    // The next start may have another working directory.
     let wal_dir = std::path::absolute(wal_dir).map_err(failed)?;
-    if let Some(lost) = lost
+    if let Some(dangling) = dangling
         && !has_log(vfs.as_ref(), &wal_dir)?
     {
-        return Err(missing(&link, lost));
+        return Err(missing(&link, dangling));
     }
     if !is_same(&link, &wal_dir) {
         verify_move(vfs.as_ref(), data_dir, &wal_dir)?;
     }
     verify(vfs.as_ref(), data_dir, &wal_dir)?;
 
-    if lost.is_some() {
+    if dangling.is_some() {
         point(data_dir, &wal_dir).map_err(failed)?;
     }
-    let held = DataDir::open(Arc::clone(vfs), data_dir).map_err(|error| error.to_string())?;
+    let opened = DataDir::open(Arc::clone(vfs), data_dir).map_err(|error| error.to_string())?;
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&wal_dir).map_err(failed)?;
     if !is_same(&link, &wal_dir) {
         if !link.is_symlink() {
@@ -59,13 +61,13 @@ pub fn settle(vfs: &Arc<dyn Vfs>, data_dir: &Path, wal_dir: Option<&Path>) -> Re
                 .iter()
                 .try_for_each(|name| remove_if_present(&RealVfs, &link.join(name)))
                 .and_then(|()| fs::remove_dir(&link))
-                .map_err(|error| format!("cannot replace {} by a link to --wal-dir: {error}", link.display()))?;
+                .map_err(|error| format!("cannot replace {} with a link to --wal-dir: {error}", link.display()))?;
         }
         point(data_dir, &wal_dir).map_err(failed)?;
     }
-    // Both names must last before the log acknowledges anything.
+    // Both directory entries must be durable before any write is acknowledged.
     sync_ancestors(vfs.as_ref(), &wal_dir).map_err(|error| error.to_string())?;
-    vfs.sync_dir(held.member_dir()).map_err(failed)
+    vfs.sync_dir(opened.member_dir()).map_err(failed)
 }
 
 /// Checks that the log in `wal_dir` belongs to `data_dir`, and that neither is in use.
@@ -80,8 +82,8 @@ fn verify(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> 
     ownership::check(vfs, data_dir, wal_dir)?;
     if let Some(original) = other_owner(vfs, data_dir, wal_dir)? {
         return Err(format!(
-            "data directory {}: it is a copy of {1}, which owns the write-ahead log in {2}; nothing was changed. Copy {2} as \
-             well and point --wal-dir at the copy. If the data directory has moved for good, rename or remove {1}",
+            "data directory {}: it is a copy of {1}, which owns the write-ahead log in {2}; nothing was changed. Copy \
+             {2} as well and point --wal-dir at the copy. If the data directory has moved, rename or remove {1}",
             data_dir.display(),
             original.display(),
             wal_dir.display()
@@ -94,7 +96,7 @@ fn verify(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> 
     Ok(())
 }
 
-/// Whether another process has a segment in `wal_dir` open, as far as `/proc` shows.
+/// Returns whether `/proc` shows another process with an open segment in `wal_dir`.
 fn has_open_segment(wal_dir: &Path) -> bool {
     let Ok(wal_dir) = fs::canonicalize(wal_dir) else { return false };
     let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -108,13 +110,13 @@ fn has_open_segment(wal_dir: &Path) -> bool {
         .any(|file| file.parent() == Some(&wal_dir) && file.extension().is_some_and(|extension| extension == "wal"))
 }
 
-/// Checks that `member/wal` may be pointed at `wal_dir`, to which it does not lead now.
+/// Checks that `member/wal` may be redirected to `wal_dir`.
 fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), String> {
     let link = data_dir.join(WAL);
     let identity = |dir: &Path| Wal::identity(vfs, dir).map_err(|error| error.to_string());
-    let refuse = |problem: &str| Err(format!("--wal-dir={}: {problem}", wal_dir.display()));
-    let named = identity(wal_dir)?;
-    // The link of a copied data directory still leads to the log of the original, which is of no concern here.
+    let reject = |problem: &str| Err(format!("--wal-dir={}: {problem}", wal_dir.display()));
+    let new_identity = identity(wal_dir)?;
+    // A copied data directory still links to the original's log, which must not block the move.
     let links_to_own = has_log(vfs, &link)?
         && ownership::check(vfs, data_dir, &link).is_ok()
         && other_owner(vfs, data_dir, &link)?.is_none();
@@ -122,7 +124,7 @@ fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), Str
         let end = |dir: &Path| Wal::inspect(vfs, dir).ok().map(|contents| contents.end);
         let is_complete_copy = || matches!((end(wal_dir), end(&link)), (Some(copy), Some(own)) if copy >= own);
         let is_current = || ownership::check(vfs, data_dir, wal_dir).is_ok();
-        if link.is_symlink() && named == identity(&link)? && is_current() && is_complete_copy() {
+        if link.is_symlink() && new_identity == identity(&link)? && is_current() && is_complete_copy() {
             return Ok(());
         }
         let own = fs::canonicalize(&link).unwrap_or_else(|_| link.clone());
@@ -135,35 +137,35 @@ fn verify_move(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<(), Str
             ),
             false => String::new(),
         };
-        return refuse(&format!(
-            "the write-ahead log of this member lies in {}; move its files while no server runs on them, or leave the flag \
-             out{if_copied}",
+        return reject(&format!(
+            "this member's write-ahead log is in {}; stop the server and move its files, or omit --wal-dir{if_copied}",
             own.display()
         ));
     }
-    if named.is_none() {
+    if new_identity.is_none() {
         let names = list_if_present(vfs, wal_dir).map_err(|error| format!("{}: {error}", wal_dir.display()))?;
         return match names.iter().find(|name| name.ends_with(".wal")) {
-            Some(name) => refuse(&format!(
-                "{name} is not part of a Cetera write-ahead log (is it etcd's?); nothing was changed. Use an empty directory"
+            Some(name) => reject(&format!(
+                "{name} is not part of a Cetera write-ahead log (is it etcd's?); nothing was changed. Use an empty \
+                 directory"
             )),
             None => Ok(()),
         };
     }
-    // A log written by an earlier version names no owner, so the data directory must show that it had a log.
+    // Logs from older releases record no owner, so the data directory must show that it had a log.
     let lost_its_log = data_dir.join("member/format").exists() && !link.exists();
     let has_no_owner = ownership::last_owner(vfs, wal_dir)?.is_none();
-    if has_no_owner && !lost_its_log && !ownership::had_log(vfs, data_dir)? && named != identity(&link)? {
-        return refuse(&format!(
-            "the write-ahead log there belongs to another data directory, because {} is new; nothing was changed. Start with \
-             the data directory of that log, or give a new member an empty --wal-dir",
+    if has_no_owner && !lost_its_log && !ownership::had_log(vfs, data_dir)? && new_identity != identity(&link)? {
+        return reject(&format!(
+            "this write-ahead log belongs to another data directory, because {} is new; nothing was changed. Use the \
+             log's own data directory, or give the new member an empty --wal-dir",
             data_dir.display()
         ));
     }
     Ok(())
 }
 
-/// The data directory that last used the log in `wal_dir`, if it still exists, still uses that log, and is not `data_dir`.
+/// Returns the log's last owner, if that is another data directory that still uses it.
 fn other_owner(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
     Ok(ownership::last_owner(vfs, wal_dir)?.filter(|owner| {
         !is_same(&owner.join("member"), &data_dir.join("member"))
@@ -173,7 +175,7 @@ fn other_owner(vfs: &dyn Vfs, data_dir: &Path, wal_dir: &Path) -> Result<Option<
     }))
 }
 
-/// Whether both paths lead to the same directory, through links or bind mounts.
+/// Returns whether both paths refer to the same directory, even through links or bind mounts.
 fn is_same(one: &Path, other: &Path) -> bool {
     let id = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
     id(one).is_some_and(|one| Some(one) == id(other))
@@ -183,10 +185,7 @@ fn has_log(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
     Wal::exists(vfs, dir).map_err(|error| error.to_string())
 }
 
-/// Makes the link, or has it lead elsewhere: at no moment is there none, if there was one.
-///
-/// # Errors
-/// The file system failed, or a directory has that name.
+/// Creates or atomically replaces the `member/wal` link. Fails if a directory has that name.
 pub fn point(data_dir: &Path, wal_dir: &Path) -> io::Result<()> {
     let new = data_dir.join(WAL_NEW);
     match fs::remove_file(&new) {
@@ -198,8 +197,7 @@ pub fn point(data_dir: &Path, wal_dir: &Path) -> io::Result<()> {
 
 fn missing(link: &Path, place: &Path) -> String {
     format!(
-        "{}: the write-ahead log of this member lies in {}, which is not there; mount its disk, or say with --wal-dir where the \
-         files are now",
+        "{}: this member's write-ahead log is missing from {}; mount its disk, or set --wal-dir to its new location",
         link.display(),
         place.display()
     )
@@ -227,12 +225,12 @@ mod tests {
         settle(Some(&first)).expect("the same place");
         settle(None).expect("the link is followed");
         let error = settle(Some(&second)).expect_err("the log lies elsewhere");
-        assert!(error.contains(&format!("lies in {}; move its files", first.display())), "{error}");
+        assert!(error.contains(&format!("is in {}; stop the server", first.display())), "{error}");
 
         assert!(!second.exists(), "a refused start creates nothing");
         fs::rename(&first, &second).expect("moved");
         let error = settle(None).expect_err("the disk is not mounted");
-        assert!(error.contains("which is not there"), "{error}");
+        assert!(error.contains("is missing from"), "{error}");
         settle(Some(&first)).expect_err("there is no log");
         settle(Some(&second)).expect("found where it is now");
         assert_eq!(fs::canonicalize(data.join(WAL)).expect("a link"), fs::canonicalize(&second).expect("there"));

@@ -1,8 +1,10 @@
-//! The program's log: one JSON object a line in the shape of etcd's (zap's) logger, so that what reads etcd's log reads
-//! ours.
+//! Writes the server log in the format of etcd's logger (zap), so that existing log processors keep working.
 //!
-//! A line is written by one call, whole, to every output. The logger never fails its caller: a line that an output
-//! refuses is lost. Nothing here is meant for the hot path.
+//! Each line goes to each output in a single write. Logging never fails: a line that an output rejects is lost. It
+//! takes a global lock, so keep it off hot paths.
+//!
+//! Invariant: no stored value or password appears in a log. Callers must not pass them; [`write()`] redacts only
+//! private keys.
 
 #![forbid(unsafe_code)]
 
@@ -23,23 +25,23 @@ use jiff::{Timestamp, ZonedDateTime};
 
 pub use self::rotation::{RotatingFile, Rotation};
 
-/// How grave a line is.
+/// The severity of a log line.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Level {
-    /// For developers.
+    /// Details for developers.
     Debug,
-    /// Normal life.
+    /// Normal operation.
     Info,
-    /// Worth a look.
+    /// A condition that may need attention.
     Warn,
-    /// Something failed.
+    /// A failed operation.
     Error,
-    /// The process is about to end because of it.
+    /// An error that terminates the process.
     Fatal,
 }
 
 impl Level {
-    /// Reads a `--log-level` value. `panic` and `fatal` silence all but the gravest.
+    /// Parses a `--log-level` value. `dpanic` and `panic` are treated as `fatal`.
     pub fn parse(text: &str) -> Option<Level> {
         Some(match text {
             "debug" => Level::Debug,
@@ -62,14 +64,14 @@ impl Level {
     }
 }
 
-/// How a line is laid out.
+/// The layout of a log line.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Format {
     /// One JSON object.
     Json,
     /// Tab-separated: time, level, caller, message, fields as JSON.
     Console,
-    /// For a person at a terminal: time of day, message, fields.
+    /// Human-readable: time of day, level, message and fields.
     Terminal,
 }
 
@@ -80,7 +82,7 @@ enum Output {
     Other(Box<dyn FnMut(&str) + Send>),
 }
 
-/// A file that is appended to, or begun anew when it is full.
+/// A log file, with or without rotation.
 pub enum LogFile {
     /// A file without a size limit.
     Growing(File),
@@ -119,12 +121,13 @@ fn logger() -> &'static Mutex<Logger> {
         .get_or_init(|| Mutex::new(Logger { level: Level::Info, format: Format::Json, outputs: vec![Output::Stderr] }))
 }
 
-/// Sets level, format and outputs: `default`, `stderr`, `stdout`, `systemd/journal` (written to stderr, which the
-/// journal collects) or file paths, which are appended to, or with `rotation` begun anew when they are full. Until then
-/// lines go to stderr at level info.
+/// Configures the global logger. Until then, it writes JSON to stderr at the info level.
+///
+/// An output is `default`, `stderr`, `stdout`, `systemd/journal` (stderr, which the journal collects) or a file to
+/// append to.
 ///
 /// # Errors
-/// A file cannot be opened.
+/// Fails if a file cannot be opened.
 pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Option<&Rotation>) -> io::Result<()> {
     let mut opened = Vec::new();
     for output in outputs {
@@ -141,13 +144,13 @@ pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Opt
     Ok(())
 }
 
-/// Gives each line to `write`, and to nobody else.
+/// Replaces all outputs with the callback `write`.
 pub fn hand_to(level: Level, format: Format, write: impl FnMut(&str) + Send + 'static) {
     let outputs = vec![Output::Other(Box::new(write))];
     *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs };
 }
 
-/// Writes one line, with private keys redacted. Use the macros `debug!`, `info!`, `warning!`, `error!`, `fatal!` of this module.
+/// Writes one line, with private keys redacted. Most callers use a macro such as [`info!`].
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
     let mut logger = logger().lock().unwrap_or_else(|e| e.into_inner());
     if level < logger.level {
@@ -220,25 +223,25 @@ fn render(
     out
 }
 
-/// The last two components of a path, as zap's short caller: `crates/server/src/front.rs` is `server/front.rs`.
+/// Returns the last two path components other than `src`, like zap's short caller: `server/front.rs`.
 fn short(file: &str) -> String {
     let parts: Vec<&str> = file.split('/').filter(|part| *part != "src").collect();
     parts[parts.len().saturating_sub(2)..].join("/")
 }
 
-/// A moment as Go's JSON writes it, in UTC.
+/// Formats a time in UTC as Go's JSON encoder does.
 pub fn rfc3339(since_epoch: Duration) -> String {
     let since_epoch = since_epoch.try_into().unwrap_or_default();
     Timestamp::from_duration(since_epoch).unwrap_or_default().to_string()
 }
 
-/// `2006-01-02T15:04:05.000000Z0700` (`logutil.DefaultZapLoggerConfig`): local time with six digits, and `Z` for UTC.
+/// Appends the time as `2006-01-02T15:04:05.000000Z0700` (`logutil.DefaultZapLoggerConfig`).
 fn timestamp(now: &ZonedDateTime, out: &mut String) {
     let offset = if now.offset() == Offset::UTC { "Z" } else { "%z" };
     let _ = write!(out, "{}", now.strftime(&format!("%Y-%m-%dT%H:%M:%S%.6f{offset}")));
 }
 
-/// A value of a log line.
+/// A value in a log field.
 pub trait Field {
     /// Appends the value as JSON.
     fn render(&self, out: &mut String);
@@ -286,14 +289,13 @@ impl<T: Field> Field for Vec<T> {
     }
 }
 
-/// As Go prints a duration.
 impl Field for Duration {
     fn render(&self, out: &mut String) {
         quote(&format_duration(*self), out);
     }
 }
 
-/// Anything printable, as a string: errors, addresses.
+/// Logs any `Display` value as a string.
 pub struct Shown<T>(pub T);
 
 impl<T: std::fmt::Display> Field for Shown<T> {
@@ -302,7 +304,7 @@ impl<T: std::fmt::Display> Field for Shown<T> {
     }
 }
 
-/// An id, as etcd prints members and clusters: lower-case hex without padding (ID-4).
+/// Logs a member or cluster ID as etcd does: lowercase hex without padding (ID-4).
 pub struct Hex(pub u64);
 
 impl Field for Hex {

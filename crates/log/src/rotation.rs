@@ -1,8 +1,7 @@
-//! A log file that begins anew when it is full (`--enable-log-rotation`).
+//! Rotates a log file when it reaches its size limit (`--enable-log-rotation`, F-22).
 //!
-//! Full files are named as etcd's (lumberjack's) are: `etcd.log` becomes `etcd-2026-11-23T05-06-01.993.log`, and with
-//! `compress` `etcd-2026-11-23T05-06-01.993.log.gz`. Names, limits and defaults are the same, so that what collects or
-//! removes such files goes on doing so.
+//! Names, limits and defaults match etcd's (lumberjack's), so that existing collection and cleanup jobs keep working:
+//! `etcd.log` becomes `etcd-2026-11-23T05-06-01.993.log`, with `.gz` appended if it is compressed.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -14,46 +13,43 @@ use flate2::write::GzEncoder;
 use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 
-/// Size at which a file is full if none is given.
-const MIB_DEFAULT: u64 = 100;
-/// When a file was full, in its name.
-const MOMENT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
-/// What `2026-11-23T05-06-01.993` is long.
-const MOMENT_BYTES: usize = 23;
+const DEFAULT_MAX_MIB: u64 = 100;
+/// The timestamp in a backup's name, and its length.
+const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
+const TIME_BYTES: usize = 23;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// `--log-rotation-config-json`.
+/// The settings in `--log-rotation-config-json`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Rotation {
     max_bytes: u64,
-    /// Older files go; zero keeps them.
+    /// Zero means no age limit.
     max_age: Duration,
-    /// More files go, the oldest first; 0 keeps them.
+    /// Zero means no limit on the number of backups.
     backups: usize,
-    /// Names have the local time, not UTC.
+    /// Backup names use local time instead of UTC.
     local_time: bool,
     compress: bool,
 }
 
 impl Rotation {
-    /// Reads the flag.
-    ///
-    /// # Errors
-    /// It is no JSON, or a value has another type, in etcd's words.
+    /// Parses the flag's value. Errors start with etcd's text.
     pub fn parse(json: &str) -> Result<Rotation, String> {
         let read: serde_json::Value =
             serde_json::from_str(json).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
-        let invalid = |key: &str, wanted: &str| format!("invalid log rotation config: {key} is not {wanted}");
+        let invalid = |key: &str, expected: &str| {
+            format!("invalid log rotation config: {key} in --log-rotation-config-json must be {expected}")
+        };
         let number = |key: &str| match read.get(key) {
             None => Ok(0),
-            Some(value) => value.as_u64().ok_or_else(|| invalid(key, "a number")),
+            Some(value) => value.as_u64().ok_or_else(|| invalid(key, "a non-negative integer")),
         };
         let flag = |key: &str| match read.get(key) {
             None => Ok(false),
             Some(value) => value.as_bool().ok_or_else(|| invalid(key, "true or false")),
         };
         let mib = match number("maxsize")? {
-            0 => MIB_DEFAULT,
+            0 => DEFAULT_MAX_MIB,
             mib => mib,
         };
         Ok(Rotation {
@@ -66,7 +62,7 @@ impl Rotation {
     }
 }
 
-/// The file that is written now.
+/// A log file that rotates itself.
 pub struct RotatingFile {
     path: PathBuf,
     file: File,
@@ -75,7 +71,6 @@ pub struct RotatingFile {
 }
 
 impl RotatingFile {
-    /// Goes on with the file, or makes it.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<RotatingFile> {
         let file = OpenOptions::new().create(true).append(true).open(path)?;
         let bytes = file.metadata()?.len();
@@ -93,67 +88,67 @@ impl RotatingFile {
 
     fn rotate(&mut self) -> io::Result<()> {
         let zone = if self.rotation.local_time { TimeZone::system() } else { TimeZone::UTC };
-        let moment = ZonedDateTime::now().with_time_zone(zone).strftime(MOMENT).to_string();
+        let time = ZonedDateTime::now().with_time_zone(zone).strftime(TIME_FORMAT).to_string();
         let (stem, extension) = parts(&self.path);
-        fs::rename(&self.path, self.path.with_file_name(format!("{stem}-{moment}{extension}")))?;
+        fs::rename(&self.path, self.path.with_file_name(format!("{stem}-{time}{extension}")))?;
         self.file = OpenOptions::new().create(true).append(true).open(&self.path)?;
         self.bytes = 0;
         let (path, rotation) = (self.path.clone(), self.rotation.clone());
-        // Who logs does not wait for it. What fails is tried again with the next full file.
-        let tidy = move || drop(tidy(&path, &rotation));
-        std::thread::Builder::new().name("log-rotation".into()).spawn(tidy).map(drop)
+        // Clean up in the background so that logging does not block. The next rotation retries any failure.
+        let clean_up = move || drop(clean_up(&path, &rotation));
+        std::thread::Builder::new().name("log-rotation".into()).spawn(clean_up).map(drop)
     }
 }
 
-/// `etcd` and `.log` of `etcd.log`.
+/// Splits `etcd.log` into `etcd` and `.log`.
 fn parts(path: &Path) -> (String, String) {
     let text = |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
     let extension = path.extension().map(|extension| format!(".{}", extension.to_string_lossy()));
     (text(path.file_stem()), extension.unwrap_or_default())
 }
 
-/// Removes full files that are too old or too many, and compresses the others.
-fn tidy(path: &Path, rotation: &Rotation) -> io::Result<()> {
-    for (place, full) in full_files(path)?.iter().rev().enumerate() {
-        let modified = fs::metadata(full)?.modified()?;
+/// Deletes the backups that exceed the age or count limit, and compresses the rest if configured.
+fn clean_up(path: &Path, rotation: &Rotation) -> io::Result<()> {
+    for (index, backup) in list_backups(path)?.iter().rev().enumerate() {
+        let modified = fs::metadata(backup)?.modified()?;
         let is_old = !rotation.max_age.is_zero()
             && SystemTime::now().duration_since(modified).is_ok_and(|age| age > rotation.max_age);
-        if is_old || (rotation.backups > 0 && place >= rotation.backups) {
-            fs::remove_file(full)?;
-        } else if rotation.compress && full.extension().is_none_or(|extension| extension != "gz") {
-            compress(full)?;
+        if is_old || (rotation.backups > 0 && index >= rotation.backups) {
+            fs::remove_file(backup)?;
+        } else if rotation.compress && backup.extension().is_none_or(|extension| extension != "gz") {
+            compress(backup)?;
         }
     }
     Ok(())
 }
 
-/// The oldest first.
-fn full_files(path: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns the backups, oldest first.
+fn list_backups(path: &Path) -> io::Result<Vec<PathBuf>> {
     let (stem, extension) = parts(path);
-    let is_full = |name: &str| {
-        let moment = name.strip_prefix(&stem).and_then(|rest| rest.strip_prefix('-'));
-        moment.and_then(|rest| rest.split_at_checked(MOMENT_BYTES)).is_some_and(|(moment, rest)| {
-            let is_moment = jiff::civil::DateTime::strptime(MOMENT, moment).is_ok();
-            is_moment && (rest == extension || rest == format!("{extension}.gz"))
+    let is_backup = |name: &str| {
+        let time = name.strip_prefix(&stem).and_then(|rest| rest.strip_prefix('-'));
+        time.and_then(|rest| rest.split_at_checked(TIME_BYTES)).is_some_and(|(time, rest)| {
+            let is_time = jiff::civil::DateTime::strptime(TIME_FORMAT, time).is_ok();
+            is_time && (rest == extension || rest == format!("{extension}.gz"))
         })
     };
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let names = fs::read_dir(dir)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let mut full: Vec<PathBuf> = names.filter(|name| is_full(name)).map(|name| dir.join(name)).collect();
-    full.sort();
-    Ok(full)
+    let mut backups: Vec<PathBuf> = names.filter(|name| is_backup(name)).map(|name| dir.join(name)).collect();
+    backups.sort();
+    Ok(backups)
 }
 
-/// A crash leaves the file as it was: the compressed one gets its name when it is whole.
-fn compress(full: &Path) -> io::Result<()> {
+/// Compresses through a temporary file, so that a process crash cannot leave a truncated backup.
+fn compress(backup: &Path) -> io::Result<()> {
     let name =
-        |ending: &str| full.with_file_name(format!("{}{ending}", full.file_name().unwrap_or_default().display()));
-    let unfinished = name(".gz.tmp");
-    let mut encoder = GzEncoder::new(File::create(&unfinished)?, Compression::default());
-    io::copy(&mut File::open(full)?, &mut encoder)?;
+        |suffix: &str| backup.with_file_name(format!("{}{suffix}", backup.file_name().unwrap_or_default().display()));
+    let temporary = name(".gz.tmp");
+    let mut encoder = GzEncoder::new(File::create(&temporary)?, Compression::default());
+    io::copy(&mut File::open(backup)?, &mut encoder)?;
     encoder.finish()?;
-    fs::rename(&unfinished, name(".gz"))?;
-    fs::remove_file(full)
+    fs::rename(&temporary, name(".gz"))?;
+    fs::remove_file(backup)
 }
 
 #[cfg(test)]
@@ -170,8 +165,8 @@ mod tests {
     fn the_flag_is_read_as_by_etcd() {
         let read = Rotation::parse("{\"maxsize\": 5, \"maxage\": 2, \"maxbackups\": 3, \"compress\": true}");
         let days = Duration::from_secs(2 * 24 * 60 * 60);
-        let wanted = Rotation { max_bytes: 5 << 20, max_age: days, backups: 3, local_time: false, compress: true };
-        assert_eq!(read, Ok(wanted));
+        let expected = Rotation { max_bytes: 5 << 20, max_age: days, backups: 3, local_time: false, compress: true };
+        assert_eq!(read, Ok(expected));
         assert_eq!(Rotation::parse("{}").expect("defaults").max_bytes, 100 << 20);
         assert!(Rotation::parse("{").expect_err("no JSON").starts_with("improperly formatted log rotation config"));
         assert!(
@@ -188,9 +183,9 @@ mod tests {
             log.write(&format!("{}\n", line.repeat(59))).expect("written");
         }
         assert_eq!(fs::read_to_string(&path).expect("there"), format!("{}\n", "c".repeat(59)));
-        let full = full_files(&path).expect("listed");
-        assert!(!full.is_empty() && full.len() <= 2, "two in one millisecond have one name: {full:?}");
-        // One that is there is gone on with.
+        let backups = list_backups(&path).expect("listed");
+        assert!(!backups.is_empty() && backups.len() <= 2, "two in one millisecond have one name: {backups:?}");
+        // Reopening appends to the existing file.
         drop(log);
         let mut log = RotatingFile::open(&path, rotation("{}")).expect("opened");
         log.write("d\n").expect("written");
@@ -207,7 +202,7 @@ mod tests {
             fs::write(dir.path().join(name), name).expect("written");
         }
         fs::write(dir.path().join("etcd-notes.log"), "mine").expect("written");
-        tidy(&path, &rotation("{\"maxbackups\": 2, \"compress\": true}")).expect("done");
+        clean_up(&path, &rotation("{\"maxbackups\": 2, \"compress\": true}")).expect("done");
         let mut names: Vec<_> = fs::read_dir(dir.path()).expect("there").map(|e| e.expect("one").file_name()).collect();
         names.sort();
         let kept = ["etcd-2026-11-21T05-06-01.993.log.gz", "etcd-2026-11-22T05-06-01.993.log.gz", "etcd-notes.log"];

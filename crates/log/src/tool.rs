@@ -6,7 +6,7 @@ use cetera_etcd::raw::redact_keys;
 use cetera_go::json_string;
 use jiff::Timestamp;
 
-/// One line. `fields` follow the message in the given order; their values are JSON already.
+/// Writes one line. The values in `fields` must already be JSON.
 pub fn line(level: &str, logger: Option<&str>, message: &str, fields: &[(&str, String)]) {
     let mut line = format!("{{\"level\":\"{level}\",\"ts\":\"{}\"", timestamp(Timestamp::now()));
     if let Some(logger) = logger {
@@ -16,11 +16,9 @@ pub fn line(level: &str, logger: Option<&str>, message: &str, fields: &[(&str, S
     for (name, value) in fields {
         line += &format!(",\"{name}\":{value}");
     }
-    // Nothing is left to do about a closed stderr.
     let _ = writeln!(std::io::stderr(), "{}}}", redact_keys(&line));
 }
 
-/// RFC 3339 with microseconds, in UTC.
 fn timestamp(now: Timestamp) -> String {
     format!("{now:.6}")
 }

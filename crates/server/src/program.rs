@@ -1,4 +1,4 @@
-//! The server program: configuration, log, signals, and one member until its end.
+//! Runs the server process: reads the configuration, sets up logging and signals, and runs one member until it stops.
 
 pub mod show;
 mod terminal;
@@ -21,31 +21,45 @@ use crate::log;
 use crate::member::{Happening, Member};
 use crate::open_files;
 
-/// Runs the server with the arguments behind the program's name until it is told to stop. The process's exit code: 0,
-/// 1 for an error, 2 for a malformed command line. After a signal it does not return but dies of that signal (F-16),
-/// unless it is process 1.
+const HELP_HINT: &str = "Run `cetera --help` for an overview, or `cetera --help-all` to list all flags.\n";
+
+/// Runs the server with the arguments that follow the program name.
+///
+/// Returns the exit code: 0 on success, 1 after an error and 2 for a usage error. After SIGINT or SIGTERM, the process
+/// terminates with that signal instead, unless it is PID 1 (F-16).
 pub fn main(arguments: Vec<OsString>) -> i32 {
     let mut notes = Vec::new();
     match Config::read(&arguments, environment(), &mut notes) {
         Ok(config) => run(config, &notes),
-        Err(stop) => told_to_stop(&stop, &notes),
+        Err(stop) => report_stop(&stop, &notes),
     }
+}
+
+/// Returns the web console's URL for a server that runs with `arguments` in this process's environment.
+pub fn console_url(arguments: &[OsString]) -> Option<String> {
+    Config::read(arguments, environment(), &mut Vec::new()).ok()?.console_url()
 }
 
 fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
-fn told_to_stop(stop: &Stop, notes: &[Note]) -> i32 {
+fn report_stop(stop: &Stop, notes: &[Note]) -> i32 {
     match stop {
+        // Scripts search the output of `etcd --help` for flags.
+        Stop::Help | Stop::HelpAll if is_called_etcd() => {
+            print(&flags::help());
+            0
+        }
         Stop::Help => {
-            // A link named `etcd` says what etcd says.
-            let about = if is_called_etcd() { "" } else { terminal::ABOUT };
-            print(&format!("{about}{}", flags::help()));
+            print(terminal::HELP);
+            0
+        }
+        Stop::HelpAll => {
+            print(&format!("{}\nAll flags, with their defaults:\n{}", terminal::HELP, flags::help()));
             0
         }
         Stop::Version => {
-            // A link named `etcd` says what etcd says.
             let own = if is_called_etcd() {
                 String::new()
             } else {
@@ -55,11 +69,12 @@ fn told_to_stop(stop: &Stop, notes: &[Note]) -> i32 {
             0
         }
         Stop::Usage(line) => {
-            eprint(&format!("{line}\n{}", flags::USAGE));
+            let hint = if is_called_etcd() { "  etcd -h | --help\n    Show all flags.\n" } else { HELP_HINT };
+            eprint(&format!("{line}\n{}\n{hint}", flags::USAGE));
             2
         }
         Stop::Failure(error) if std::io::stderr().is_terminal() => {
-            eprint(&format!("cetera: {error}\n`cetera --help` shows commands and flags\n"));
+            eprint(&format!("cetera: {error}\n{HELP_HINT}"));
             1
         }
         Stop::Failure(error) => {
@@ -71,10 +86,10 @@ fn told_to_stop(stop: &Stop, notes: &[Note]) -> i32 {
 }
 
 fn is_called_etcd() -> bool {
-    std::env::args_os().next().is_some_and(|called| std::path::Path::new(&called).file_name() == Some("etcd".as_ref()))
+    std::env::args_os().next().is_some_and(|path| std::path::Path::new(&path).file_name() == Some("etcd".as_ref()))
 }
 
-/// To standard output; a reader that went away is no error worth a word.
+/// Writes to stdout, ignoring a closed pipe.
 fn print(text: &str) {
     use std::io::Write as _;
     let _ = std::io::stdout().write_all(redact_keys(text).as_bytes());
@@ -86,7 +101,7 @@ fn eprint(text: &str) {
 }
 
 fn run(mut config: Config, notes: &[Note]) -> i32 {
-    terminal::suit(&mut config);
+    terminal::adapt_logging(&mut config);
     if let Err(error) =
         log::configure(config.log_level, config.log_format, &config.log_outputs, config.log_rotation.as_ref())
     {
@@ -104,44 +119,49 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
 }
 
 fn serve(config: Config) -> Result<(), String> {
-    let (happens, happenings) = mpsc::channel();
-    let serves = Arc::<AtomicBool>::default();
-    watch_signals(happens.clone(), Arc::clone(&serves))?;
+    let (sender, events) = mpsc::channel();
+    let started = Arc::<AtomicBool>::default();
+    watch_signals(sender.clone(), Arc::clone(&started))?;
     log_start(&config);
     open_files::raise()?;
-    let patience = Duration::from_millis(config.request_timeout_ms());
-    // Never dropped: what works in the background ends with the process, which need not wait for a checkpoint.
-    let welcome = (config.log_format == log::Format::Terminal).then(|| terminal::welcome(&config));
+    let timeout = Duration::from_millis(config.request_timeout_ms());
+    let banner = (config.log_format == log::Format::Terminal).then(|| terminal::banner(&config));
+    let console = config.console_url();
     let ready = || {
-        tell_systemd();
-        welcome.iter().for_each(|text| eprint(text));
+        notify_systemd();
+        match (&banner, &console) {
+            (Some(banner), _) => eprint(banner),
+            (None, Some(url)) => log::info!("web console is available", "url" = url),
+            (None, None) => {}
+        }
     };
-    let mut member = ManuallyDrop::new(Member::start(config, &Machine::own(), happens)?);
-    serves.store(true, Ordering::Release);
-    let signal = member.serve(&happenings, ready)?;
+    // Never dropped, so that the process can exit without waiting for background work such as a checkpoint.
+    let mut member = ManuallyDrop::new(Member::start(config, &Machine::own(), sender)?);
+    started.store(true, Ordering::Release);
+    let signal = member.serve(&events, ready)?;
     if signal.is_some() {
         member.hand_over();
     }
-    let result = member.stop(patience);
+    let result = member.stop(timeout);
     if let Some(signal) = signal {
-        die_of(signal).map_err(|error| error.to_string())?;
+        exit_with_signal(signal).map_err(|error| error.to_string())?;
     }
     result
 }
 
-/// Does nothing unless `NOTIFY_SOCKET` is set, as by systemd for units of the type `notify`.
-fn tell_systemd() {
+/// Reports readiness to systemd. Does nothing unless `NOTIFY_SOCKET` is set.
+fn notify_systemd() {
     if let Err(error) = sd_notify::notify(&[NotifyState::Ready]) {
         log::error!("failed to notify systemd for readiness", "error" = log::Shown(error));
     }
 }
 
-/// Returns only in a container's first process, which has no default action for signals.
-fn die_of(signal: i32) -> std::io::Result<()> {
+/// Terminates the process with `signal`. Returns only in PID 1, which has no default signal actions.
+fn exit_with_signal(signal: i32) -> std::io::Result<()> {
     if std::process::id() == 1 { Ok(()) } else { signal_hook::low_level::emulate_default_handler(signal) }
 }
 
-/// The line that tells how the server was started: every flag with its value.
+/// Logs the version and the value of every flag.
 fn log_start(config: &Config) {
     let shown = config::shown(&config.flags);
     let mut fields: Vec<(&str, &dyn log::Field)> = vec![("etcd-version", &VERSION), ("git-sha", &GIT_SHA)];
@@ -157,18 +177,18 @@ fn log_start(config: &Config) {
     log::write(log::Level::Info, file!(), line!(), "starting an etcd server", &fields);
 }
 
-/// Before the member serves anybody nobody listens: it may be long in a name server or in its own log, and there is
-/// nothing to hand over.
-fn watch_signals(happens: mpsc::Sender<Happening>, serves: Arc<AtomicBool>) -> Result<(), String> {
+/// Forwards SIGINT and SIGTERM to the member. Until `started` is set, a signal terminates the process immediately:
+/// startup may spend a long time in DNS or log replay, and there is no leadership to transfer yet.
+fn watch_signals(sender: mpsc::Sender<Happening>, started: Arc<AtomicBool>) -> Result<(), String> {
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT]).map_err(|error| error.to_string())?;
     let watch = move || {
         for signal in signals.forever() {
             let name = if signal == SIGTERM { "terminated" } else { "interrupt" };
             log::info!("received signal; shutting down", "signal" = name);
-            if !serves.load(Ordering::Acquire) {
-                std::process::exit(i32::from(die_of(signal).is_err()));
+            if !started.load(Ordering::Acquire) {
+                std::process::exit(i32::from(exit_with_signal(signal).is_err()));
             }
-            if happens.send(Happening::Stop(signal)).is_err() {
+            if sender.send(Happening::Stop(signal)).is_err() {
                 return;
             }
         }

@@ -65,7 +65,9 @@ impl Drop for Life {
 fn config(flags: &[OsString], directory: &Path) -> Result<Config, String> {
     let config = Config::read(flags, std::iter::empty(), &mut Vec::new()).map_err(|stop| match stop {
         Stop::Usage(why) | Stop::Failure(why) => why,
-        Stop::Help | Stop::Version => "--help and --version cannot be used with a test server".to_owned(),
+        Stop::Help | Stop::HelpAll | Stop::Version => {
+            "--help and --version cannot be used with a test server".to_owned()
+        }
     })?;
     Ok(Config {
         data_dir: directory.to_owned(),

@@ -1,4 +1,4 @@
-//! The server with faults that tests can set from outside (`cetera_server::faults`). Not shipped.
+//! Runs the server with fault injection for tests (`cetera_server::faults`). This binary is not shipped.
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

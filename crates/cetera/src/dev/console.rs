@@ -47,7 +47,7 @@ pub(super) fn run(options: &Options) -> Result<i32, String> {
     let mut cluster = Cluster::start(options)?;
     let mut flow = console.wait_until_ready(&mut cluster, true)?;
     if flow == Flow::Continue {
-        say(&banner(&cluster));
+        say(&banner(&cluster, options));
         console.deadline = options.lifetime.map(|lifetime| Instant::now() + lifetime);
         while flow != Flow::Quit {
             flow = console.step(&mut cluster);
@@ -57,7 +57,7 @@ pub(super) fn run(options: &Options) -> Result<i32, String> {
     Ok(i32::from(console.failed && !console.interactive))
 }
 
-fn banner(cluster: &Cluster) -> String {
+fn banner(cluster: &Cluster, options: &Options) -> String {
     let (plan, count) = (&cluster.plan, cluster.members.len());
     let (are, fate) =
         (if count == 1 { "member is" } else { "members are" }, if plan.is_temporary() { "removed" } else { "kept" });
@@ -65,6 +65,12 @@ fn banner(cluster: &Cluster) -> String {
     for member in &cluster.members {
         let (place, pid) = (&member.place, member.pid().unwrap_or_default());
         text += &format!("  {}  client {}  peer {}  pid {pid}\n", place.name, place.client, place.peer);
+    }
+    // Another binary, such as etcd, may not have a web console.
+    if options.binary.is_none()
+        && let Some(url) = cetera_server::program::console_url(&cluster.members[0].args)
+    {
+        text += &format!("\n  web console  {url}\n");
     }
     let endpoints = plan.endpoints();
     text + &format!(

@@ -33,7 +33,7 @@ pub(super) struct Member {
     pub(super) log: PathBuf,
     pub(super) process: Process,
     program: PathBuf,
-    args: Vec<OsString>,
+    pub(super) args: Vec<OsString>,
 }
 
 impl Member {

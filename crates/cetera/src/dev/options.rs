@@ -1,4 +1,4 @@
-//! The command line of `cetera dev`.
+//! Parses the command line of `cetera dev`.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -8,47 +8,45 @@ use std::time::Duration;
 use cetera_cli::{Command, Flag, Values, parse_line};
 use cetera_go::parse_unsigned_duration;
 
-/// `cetera dev --help`.
 pub(super) const HELP: &str = "\
-Usage: cetera dev [--members N] [--data-dir DIR] [--port PORT] [--binary PATH] [--for DURATION] [-- FLAG...]
+Usage: cetera dev [OPTIONS] [-- FLAG...]
 
-Runs a cluster of N members on the loopback address and takes commands for it.
+Run a local cluster on the loopback address and control it with commands.
 
-  --members N      how many members, 1 to 9 (default 3)
-  --data-dir DIR   keep the members' data and logs in DIR, and go on with what is there; without it they lie in a
-                   temporary directory that is removed at the end
-  --port PORT      client port of the first member; its peer port is the next one, and each further member is 10 above
-                   (default 2379, or free ports if one of these is taken; 0: free ports)
-  --binary PATH    the server to run: any program with etcd's flags (default: this program)
-  --for DURATION   end after this time, as 90s or 1h30m
-  -- FLAG...       the rest goes to every member
+  --members N      Number of members, from 1 to 9 (default: 3)
+  --data-dir DIR   Keep data and logs in DIR, and resume any cluster found there
+                   (default: a temporary directory that is deleted on exit)
+  --port PORT      Client port of the first member, or 0 to pick free ports.
+                   Its peer port is PORT+1, and each further member adds 10
+                   (default: 2379, or free ports if any port is in use)
+  --binary PATH    Server to run; it must accept etcd's flags (default: Cetera)
+  --for DURATION   Stop after this long, such as 90s or 1h30m
+  -- FLAG...       Pass the remaining flags to every member
 
-Commands are read from standard input, one a line; `help` lists them. The end of the input ends the cluster if it came
-from a terminal; otherwise the cluster runs until a signal, `quit` or --for ends it. The exit code is 0 after an orderly
-end, and 1 if the cluster did not start or, without a terminal, if a command failed or a member ended by itself.
+Enter one command per line on standard input; `help` lists them. The cluster
+runs until `quit`, a signal, the --for limit, or end of input on a terminal.
+
+The exit code is 0 after a clean shutdown, and 1 if the cluster fails to start.
+Without a terminal, it is also 1 if a command failed or a member exited
+unexpectedly.
 ";
 
-/// Members at most.
 const MAX_MEMBERS: usize = 9;
 
-/// A cluster as it was asked for.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Options {
-    /// How many members; None: as many as the directory has, or three.
+    /// Defaults to the size of the existing cluster, or 3.
     pub(super) members: Option<usize>,
-    /// Where to keep them.
     pub(super) data_dir: Option<PathBuf>,
-    /// The first client port. 0: free ports. None: the usual ones if they are free.
+    /// The first client port. 0 selects free ports, and `None` prefers the default ones.
     pub(super) port: Option<u16>,
-    /// The server to run in place of this program.
     pub(super) binary: Option<PathBuf>,
-    /// When to end.
     pub(super) lifetime: Option<Duration>,
-    /// Flags for every member.
+    /// Extra flags for every member.
     pub(super) flags: Vec<OsString>,
 }
 
-/// What was asked for.
+/// The action that the command line requests.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Wanted {
     Help,
@@ -71,7 +69,7 @@ static COMMAND: Command = Command {
 pub(super) fn read(args: Vec<OsString>) -> Result<Wanted, String> {
     let args: Vec<Vec<u8>> = args.into_iter().map(OsString::into_vec).collect();
     let parse = |end: usize| parse_line(&COMMAND, args[..end].to_vec());
-    // The word does not count if it is the value of a flag or follows `--`.
+    // `help` is not a request for help if it is a flag's value or follows `--`.
     let help = (0..args.len()).find(|&at| {
         matches!(args[at].split(|byte| *byte == b'=').next(), Some(b"-h" | b"--help" | b"help"))
             && parse(at).is_ok_and(|before| before.dash.is_none())
@@ -85,9 +83,9 @@ pub(super) fn read(args: Vec<OsString>) -> Result<Wanted, String> {
     let options = Options {
         members: value(&line.flags, "members", "a number from 1 to 9", members)?,
         data_dir: path("data-dir"),
-        port: value(&line.flags, "port", "a port", |text| text.parse().ok())?,
+        port: value(&line.flags, "port", "a port number", |text| text.parse().ok())?,
         binary: path("binary"),
-        lifetime: value(&line.flags, "for", "a duration, as 90s", parse_unsigned_duration)?,
+        lifetime: value(&line.flags, "for", "a duration such as 90s", parse_unsigned_duration)?,
         flags: line.args.into_iter().map(OsString::from_vec).collect(),
     };
     Ok(if help.is_some() || line.flags.changed("help") { Wanted::Help } else { Wanted::Cluster(options) })
@@ -108,21 +106,21 @@ fn value<T>(
 mod tests {
     use super::*;
 
-    fn given(args: &[&str]) -> Result<Wanted, String> {
+    fn parse_args(args: &[&str]) -> Result<Wanted, String> {
         read(args.iter().map(OsString::from).collect())
     }
 
     #[test]
     fn arguments() {
         let Wanted::Cluster(options) =
-            given(&["--members", "5", "--for=1m30s", "--port=0", "--", "--log-level", "warn"]).unwrap()
+            parse_args(&["--members", "5", "--for=1m30s", "--port=0", "--", "--log-level", "warn"]).unwrap()
         else {
             panic!("no help was asked for");
         };
         assert_eq!((options.members, options.port), (Some(5), Some(0)));
         assert_eq!(options.lifetime, Some(Duration::from_secs(90)));
         assert_eq!(options.flags, ["--log-level", "warn"]);
-        assert_eq!(given(&["--members", "3", "--help"]), Ok(Wanted::Help));
+        assert_eq!(parse_args(&["--members", "3", "--help"]), Ok(Wanted::Help));
         for (args, part) in [
             (&["--members", "0"][..], "1 to 9"),
             (&["--members", "10"], "1 to 9"),
@@ -131,19 +129,19 @@ mod tests {
             (&["--for", "soon"], "a duration"),
             (&["3"], "unknown"),
         ] {
-            assert!(given(args).unwrap_err().contains(part), "{args:?}");
+            assert!(parse_args(args).unwrap_err().contains(part), "{args:?}");
         }
     }
 
     #[test]
     fn help_ends_the_command_line_unless_it_is_a_value() {
         for args in [&["help"][..], &["-h", "--unknown"], &["--port=0", "--help=x", "3"]] {
-            assert_eq!(given(args), Ok(Wanted::Help), "{args:?}");
+            assert_eq!(parse_args(args), Ok(Wanted::Help), "{args:?}");
         }
         for args in [&["--data-dir", "help"], &["--", "--help"]] {
-            assert!(matches!(given(args), Ok(Wanted::Cluster(_))), "{args:?}");
+            assert!(matches!(parse_args(args), Ok(Wanted::Cluster(_))), "{args:?}");
         }
-        assert!(given(&["--members", "0", "--help"]).is_err());
+        assert!(parse_args(&["--members", "0", "--help"]).is_err());
     }
 
     #[test]

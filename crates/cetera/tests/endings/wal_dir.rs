@@ -167,7 +167,7 @@ fn a_missing_or_foreign_log_stops_the_start() {
         site.assert_refused("new", Some("wal"), "belongs to another data directory");
         site.sh("mv wal away");
         for wal in [None, Some("wal")] {
-            site.assert_refused("data", wal, "which is not there");
+            site.assert_refused("data", wal, "is missing from");
         }
         site.assert_refused("data", Some("other-wal"), "belongs to another data directory");
         site.sh("mkdir wal");

@@ -355,7 +355,8 @@ fn every_page_and_listener_has_a_policy() {
     assert_eq!(routed, PAGES.iter().map(|(path, ..)| *path).collect(), "declare each path in PAGES");
     let mut flags = BTreeSet::new();
     for command in [&[][..], &["gateway", "start"], &["grpc-proxy", "start"]] {
-        let help = Command::new(CETERA).args(command).arg("--help").output().expect("the program runs").stdout;
+        let flag = if command.is_empty() { "--help-all" } else { "--help" };
+        let help = Command::new(CETERA).args(command).arg(flag).output().expect("the program runs").stdout;
         let help = String::from_utf8_lossy(&help);
         let listens = |flag: &&str| flag.starts_with("--listen-") && flag.ends_with("-urls") || flag.ends_with("-addr");
         let named = help.lines().filter_map(|line| line.split_whitespace().next()).filter(listens);

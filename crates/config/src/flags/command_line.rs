@@ -1,14 +1,11 @@
-//! The command line, by the rules of Go's `flag` package (F-1).
+//! Parses the command line as Go's `flag` package does (F-1).
 
 use std::ffi::OsString;
 
 use super::{Kind, Note, Origin, Stop, Values};
 
 impl Values {
-    /// Reads the command line (without the program's name).
-    ///
-    /// # Errors
-    /// As [`Stop`] says.
+    /// Parses the arguments that follow the program name.
     pub fn parse(&mut self, arguments: &[OsString], notes: &mut Vec<Note>) -> Result<(), Stop> {
         let mut rest = arguments.iter().map(|argument| argument.to_string_lossy().into_owned());
         while let Some(argument) = rest.next() {
@@ -17,7 +14,7 @@ impl Values {
             };
             let named = named.strip_prefix('-').unwrap_or(named);
             if named.is_empty() {
-                // A bare `--` ends the flags; what follows is positional.
+                // A bare `--` ends the flags, and positional arguments are not allowed.
                 return match rest.next() {
                     Some(positional) => Err(Stop::Failure(format!("{positional:?} is not a valid flag"))),
                     None => Ok(()),
@@ -33,6 +30,7 @@ impl Values {
             let Some(target) = self.target(name) else {
                 return Err(match name {
                     "h" | "help" => Stop::Help,
+                    "help-all" => Stop::HelpAll,
                     _ => Stop::Usage(format!("flag provided but not defined: -{name}")),
                 });
             };
@@ -43,10 +41,10 @@ impl Values {
                 None if target.kind() == Kind::Bool => "true".to_string(),
                 None => rest.next().ok_or_else(|| Stop::Usage(format!("flag needs an argument: -{name}")))?,
             };
-            self.take(target, &text, Origin::CommandLine, notes).map_err(|why| {
+            self.apply(target, &text, Origin::CommandLine, notes).map_err(|reason| {
                 Stop::Usage(match target.kind() {
-                    Kind::Bool => format!("invalid boolean value {text:?} for -{name}: {why}"),
-                    _ => format!("invalid value {text:?} for flag -{name}: {why}"),
+                    Kind::Bool => format!("invalid boolean value {text:?} for -{name}: {reason}"),
+                    _ => format!("invalid value {text:?} for flag -{name}: {reason}"),
                 })
             })?;
         }

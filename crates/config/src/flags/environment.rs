@@ -1,12 +1,12 @@
-//! `ETCD_*` variables (F-2).
+//! Reads flag values from `ETCD_*` environment variables (F-2).
 
 use super::{Note, Origin, Stop, Target, Values, shown};
 
 impl Values {
-    /// Reads `ETCD_*` variables for flags that the command line left alone. A flag beats its variable.
+    /// Applies `ETCD_*` variables to the flags that the command line did not set.
     ///
     /// # Errors
-    /// A malformed value.
+    /// Fails if a value is malformed.
     pub fn parse_environment(
         &mut self,
         variables: impl Iterator<Item = (String, String)>,
@@ -14,7 +14,7 @@ impl Values {
     ) -> Result<(), Stop> {
         let mut variables: Vec<_> = variables.filter(|(name, _)| name.starts_with("ETCD_")).collect();
         variables.sort();
-        let given: Vec<String> = self.given().map(variable_of).collect();
+        let overridden: Vec<String> = self.set_flags().map(variable_of).collect();
         let mut failure = None;
         for (variable, text) in variables {
             if variable == "ETCD_VERSION" {
@@ -27,7 +27,7 @@ impl Values {
                 notes.push(Note::Unrecognized(format!("{variable}={text}")));
                 continue;
             };
-            if given.contains(&variable) {
+            if overridden.contains(&variable) {
                 notes.push(Note::Shadowed(variable));
                 continue;
             }
@@ -35,34 +35,34 @@ impl Values {
                 notes.push(Note::Unrecognized(format!("{variable}=")));
                 continue;
             }
-            match self.take(target, &text, Origin::Environment, notes) {
+            match self.apply(target, &text, Origin::Environment, notes) {
                 Ok(()) if target.is_ignored() => {}
                 Ok(()) => {
                     let text = shown(&name_of(&variable), &text);
                     notes.push(Note::Used(variable, text));
                 }
-                // etcd 3.7 does not know the variable, and files that set one of long ago still start it.
-                Err(_) if matches!(target, Target::Earlier(_)) => {
+                // etcd 3.7 ignores this variable, so it must not prevent startup.
+                Err(_) if matches!(target, Target::Removed(_)) => {
                     notes.push(Note::Unrecognized(format!("{variable}={text}")));
                 }
-                Err(why) => failure = Some(Stop::Failure(format!("invalid value {text:?} for {variable}: {why}"))),
+                Err(reason) => {
+                    failure = Some(Stop::Failure(format!("invalid value {text:?} for {variable}: {reason}")))
+                }
             }
         }
         failure.map_or(Ok(()), Err)
     }
 
-    /// Names of the flags that were given.
-    pub(super) fn given(&self) -> impl Iterator<Item = &'static str> {
+    /// Returns the names of the flags that are set.
+    pub(super) fn set_flags(&self) -> impl Iterator<Item = &'static str> {
         self.values.iter().filter(|value| value.origin != Origin::Default).map(|value| value.flag.name)
     }
 }
 
-/// The environment variable of a flag.
 fn variable_of(name: &str) -> String {
     format!("ETCD_{}", name.to_ascii_uppercase().replace('-', "_"))
 }
 
-/// The flag of an environment variable.
 fn name_of(variable: &str) -> String {
     variable.trim_start_matches("ETCD_").to_ascii_lowercase().replace('_', "-")
 }

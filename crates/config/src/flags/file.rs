@@ -1,7 +1,6 @@
-//! The configuration file: YAML or JSON that replaces all flags and variables (F-3, F-4, F-10).
+//! Reads the YAML or JSON configuration file, which replaces all flags and variables (F-3, F-4, F-10).
 //!
-//! Its keys are the flags' names, but for what etcd keeps in groups ([`GROUPS`]). A key with no value, or an empty one,
-//! leaves the default.
+//! Keys are flag names, except for the nested keys in [`GROUPS`]. A key with a null or empty value keeps its default.
 
 use std::path::Path;
 
@@ -9,10 +8,9 @@ use serde_json::Value as Json;
 
 use super::{Kind, Note, Origin, Stop, Target, Values, go_duration};
 
-/// A longer file is not a configuration.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Keys of the file with keys of their own, and the flags that these stand for.
+/// Maps the keys of each nested section to flag names.
 const GROUPS: &[(&str, &[(&str, &str)])] = &[
     (
         "client-transport-security",
@@ -68,36 +66,36 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
 ];
 
 impl Values {
-    /// Replaces all values by those of `--config-file`, if there is one.
+    /// Replaces all values with those in `--config-file`, if that flag is set.
     ///
     /// # Errors
-    /// The file cannot be read, is no YAML, or has a value that does not fit its key.
+    /// Fails if the file is unreadable, is not YAML or JSON, or has an invalid value.
     pub fn replace_by_file(&mut self, notes: &mut Vec<Note>) -> Result<(), Stop> {
         let path = self.text("config-file").to_string();
         if path.is_empty() {
             return Ok(());
         }
         let origin = self.origin("config-file");
-        let beside: Vec<_> = self.given().filter(|name| *name != "config-file").collect();
+        let overridden: Vec<_> = self.set_flags().filter(|name| *name != "config-file").collect();
         *self = Values::defaults();
         self.set("config-file", path.clone(), origin);
         notes.push(Note::FromFile(path.clone()));
-        notes.extend(beside.into_iter().map(Note::BesideFile));
-        let failed = |why: String| Stop::Failure(format!("configuration file {path}: {why}"));
+        notes.extend(overridden.into_iter().map(Note::OverriddenByFile));
+        let failed = |reason: String| Stop::Failure(format!("configuration file {path}: {reason}"));
         let file = read(Path::new(&path)).map_err(failed)?;
-        self.take_group("", &file, notes).map_err(failed)
+        self.apply_group("", &file, notes).map_err(failed)
     }
 
-    /// Takes the keys of one group; the group without a name is the file itself.
-    fn take_group(&mut self, group: &str, keys: &Json, notes: &mut Vec<Note>) -> Result<(), String> {
-        let Json::Object(keys) = keys else { return Err(mismatch(group, "keys with values", keys)) };
+    /// Applies the keys of one section. The top level has an empty name.
+    fn apply_group(&mut self, group: &str, keys: &Json, notes: &mut Vec<Note>) -> Result<(), String> {
+        let Json::Object(keys) = keys else { return Err(mismatch(group, "a mapping", keys)) };
         for (key, value) in keys {
-            let whole = if group.is_empty() { key.clone() } else { format!("{group}.{key}") };
+            let full_key = if group.is_empty() { key.clone() } else { format!("{group}.{key}") };
             if value.is_null() || value.as_str().is_some_and(str::is_empty) {
                 continue;
             }
-            if GROUPS.iter().any(|(name, _)| *name == whole) {
-                self.take_group(&whole, value, notes)?;
+            if GROUPS.iter().any(|(name, _)| *name == full_key) {
+                self.apply_group(&full_key, value, notes)?;
                 continue;
             }
             let flag = match GROUPS.iter().find(|(name, _)| *name == group) {
@@ -106,15 +104,17 @@ impl Values {
             };
             match flag.and_then(|flag| self.target(flag)).filter(|target| !target.is_ignored()) {
                 Some(target) => {
-                    let text = text_of(&whole, target.kind(), value)?;
-                    match (self.take(target, &text, Origin::File, notes), target) {
+                    let text = text_of(&full_key, target.kind(), value)?;
+                    match (self.apply(target, &text, Origin::File, notes), target) {
                         (Ok(()), _) => {}
-                        // What is gone has no key any more, and keys without a meaning stop nobody.
-                        (Err(_), Target::Earlier(_)) => notes.push(Note::UnknownKey(whole)),
-                        (Err(why), Target::Flag(_)) => return Err(format!("{whole}: invalid value {text:?}: {why}")),
+                        // etcd 3.7 ignores this key, so it must not prevent startup.
+                        (Err(_), Target::Removed(_)) => notes.push(Note::UnknownKey(full_key)),
+                        (Err(reason), Target::Flag(_)) => {
+                            return Err(format!("{full_key}: invalid value {text:?}: {reason}"));
+                        }
                     }
                 }
-                None => notes.push(Note::UnknownKey(whole)),
+                None => notes.push(Note::UnknownKey(full_key)),
             }
         }
         Ok(())
@@ -122,17 +122,17 @@ impl Values {
 }
 
 fn read(path: &Path) -> Result<Json, String> {
-    let about = std::fs::metadata(path).map_err(|error| error.to_string())?;
-    if about.len() > FILE_BYTES_MAX {
-        return Err(format!("{} bytes are more than a configuration has ({FILE_BYTES_MAX} at most)", about.len()));
+    let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
+    if metadata.len() > FILE_BYTES_MAX {
+        return Err(format!("the file is {} bytes, more than the limit of {FILE_BYTES_MAX}", metadata.len()));
     }
     let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    let text = String::from_utf8(bytes).map_err(|error| format!("not UTF-8 text: {error}"))?;
+    let text = String::from_utf8(bytes).map_err(|error| format!("{error}; save the file as UTF-8"))?;
     let text = text.trim_start_matches('\u{feff}');
     if text.trim().is_empty() {
         return Ok(Json::Object(serde_json::Map::new()));
     }
-    // Tabs may indent JSON, but not YAML.
+    // JSON allows indentation with tabs, but YAML does not.
     if text.trim_start().starts_with('{')
         && let Ok(json) = serde_json::from_str(text)
     {
@@ -145,13 +145,13 @@ fn read(path: &Path) -> Result<Json, String> {
     }
 }
 
-/// A value as it would stand on the command line.
+/// Converts a value to its command-line form.
 fn text_of(key: &str, kind: Kind, value: &Json) -> Result<String, String> {
     match (kind, value) {
-        // A whole number is nanoseconds, as in Go.
+        // As in Go, an integer is a number of nanoseconds.
         (Kind::Duration, Json::Number(nanos)) => match nanos.as_u64() {
             Some(nanos) => Ok(go_duration(std::time::Duration::from_nanos(nanos))),
-            None => Err(mismatch(key, "a duration, as 5s, or whole nanoseconds", value)),
+            None => Err(mismatch(key, "a duration such as 5s, or an integer number of nanoseconds", value)),
         },
         (Kind::Bool, Json::String(word)) => Ok(match word.to_ascii_lowercase().as_str() {
             "yes" | "on" | "y" => "true".to_string(),
@@ -165,7 +165,7 @@ fn text_of(key: &str, kind: Kind, value: &Json) -> Result<String, String> {
             let texts: Result<Vec<String>, String> = items.iter().map(|item| text_of(key, Kind::Text, item)).collect();
             Ok(texts?.join(","))
         }
-        // Feature gates, also as keys of their own.
+        // Feature gates may also be written as a mapping.
         (Kind::Text, Json::Object(pairs)) if key == "feature-gates" => {
             let pairs = pairs.iter().map(|(gate, on)| Ok(format!("{gate}={}", text_of(key, Kind::Bool, on)?)));
             Ok(pairs.collect::<Result<Vec<String>, String>>()?.join(","))
@@ -173,22 +173,22 @@ fn text_of(key: &str, kind: Kind, value: &Json) -> Result<String, String> {
         (Kind::List | Kind::Urls, _) => Err(mismatch(key, "a list", value)),
         (Kind::Bool, _) => Err(mismatch(key, "true or false", value)),
         (Kind::Int | Kind::Uint, _) => Err(mismatch(key, "a number", value)),
-        _ => Err(mismatch(key, "a text", value)),
+        _ => Err(mismatch(key, "a string", value)),
     }
 }
 
-fn mismatch(key: &str, wanted: &str, found: &Json) -> String {
+fn mismatch(key: &str, expected: &str, found: &Json) -> String {
     let found = match found {
-        Json::Null => "nothing",
-        Json::Bool(_) => "true or false",
+        Json::Null => "null",
+        Json::Bool(_) => "a boolean",
         Json::Number(_) => "a number",
-        Json::String(_) => "a text",
+        Json::String(_) => "a string",
         Json::Array(_) => "a list",
-        Json::Object(_) => "keys with values",
+        Json::Object(_) => "a mapping",
     };
     match key {
-        "" => format!("expected {wanted}, found {found}"),
-        key => format!("{key}: expected {wanted}, found {found}"),
+        "" => format!("expected {expected}, found {found}"),
+        key => format!("{key}: expected {expected}, found {found}"),
     }
 }
 
@@ -249,7 +249,9 @@ feature-gates: CompactHashCheck=true
         assert_eq!(values.list("peer-cert-allowed-hostname"), ["a", "b"]);
         assert_eq!((values.text("auto-compaction-retention"), values.text("log-outputs")), ("1", "stderr"));
         assert_eq!((values.text("wal-dir"), values.is_set("wal-dir")), ("", false));
-        assert!(notes.contains(&Note::BesideFile("name")) && notes.contains(&Note::UnknownKey("no-such-key".into())));
+        assert!(
+            notes.contains(&Note::OverriddenByFile("name")) && notes.contains(&Note::UnknownKey("no-such-key".into()))
+        );
     }
 
     #[test]
@@ -270,13 +272,13 @@ feature-gates: CompactHashCheck=true
 
     #[test]
     fn what_does_not_fit_is_named() {
-        for (text, why) in [
+        for (text, reason) in [
             ("heartbeat-interval: [1]", "heartbeat-interval: expected a number, found a list"),
             ("heartbeat-interval: soon", "heartbeat-interval: invalid value \"soon\": parse error"),
-            ("peer-transport-security: x", "peer-transport-security: expected keys with values, found a text"),
-            ("- a", "expected keys with values, found a list"),
+            ("peer-transport-security: x", "peer-transport-security: expected a mapping, found a string"),
+            ("- a", "expected a mapping, found a list"),
         ] {
-            assert_eq!(read_text(text).expect_err("must stop"), why);
+            assert_eq!(read_text(text).expect_err("must stop"), reason);
         }
         assert!(read_text("name: a\nname: b").is_err(), "a key that is there twice");
         assert!(read_text("name: [").is_err());

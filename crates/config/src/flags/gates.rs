@@ -1,46 +1,45 @@
-//! Feature gates: `--feature-gates=A=true,B=false`.
+//! Parses `--feature-gates=A=true,B=false` (F-21).
 //!
-//! What etcd's gates turn on is either how Cetera always works or does not exist here, so none of them changes anything;
-//! [`GATES`] says which is which. A gate that etcd does not know is refused, as there.
+//! No gate changes Cetera's behavior: each feature is either always on or absent. As in etcd, unknown gates are
+//! rejected.
 
 /// A feature gate of etcd 3.7.
 #[derive(Debug)]
 pub struct Gate {
-    /// Its name.
+    /// The name.
     pub name: &'static str,
     /// `ALPHA` or `BETA`.
     pub stage: &'static str,
-    /// Whether etcd has it on by default.
+    /// Whether etcd enables it by default.
     pub default: bool,
-    /// What there is instead of it.
-    pub here: &'static str,
+    /// Why the gate has no effect in Cetera.
+    pub note: &'static str,
 }
 
-const fn gate(name: &'static str, stage: &'static str, default: bool, here: &'static str) -> Gate {
-    Gate { name, stage, default, here }
+const fn gate(name: &'static str, stage: &'static str, default: bool, note: &'static str) -> Gate {
+    Gate { name, stage, default, note }
 }
 
-/// All of them, by name.
+/// All gates, sorted by name.
 pub const GATES: &[Gate] = &[
-    gate("CompactHashCheck", "ALPHA", false, "members always compare the hashes of their states"),
+    gate("CompactHashCheck", "ALPHA", false, "members always compare state hashes"),
     gate("FastLeaseKeepAlive", "BETA", true, "renewals never wait for the log to be applied"),
-    gate("InitialCorruptCheck", "ALPHA", false, "members always compare the hashes of their states"),
-    gate("LeaseCheckpoint", "ALPHA", false, "what is left of leases that nobody renews is always recorded"),
-    gate("LeaseCheckpointPersist", "ALPHA", false, "what is left of leases that nobody renews is always recorded"),
-    gate("PriorityRequest", "ALPHA", false, "the end of leases never waits behind other writes"),
-    gate("SetMemberLocalAddr", "ALPHA", false, "the system chooses the address that members call from"),
-    gate("StopGRPCServiceOnDefrag", "ALPHA", false, "there is no defragmentation"),
-    gate("TxnModeWriteWithSharedBuffer", "BETA", true, "there is no such buffer"),
+    gate("InitialCorruptCheck", "ALPHA", false, "members always compare state hashes"),
+    gate("LeaseCheckpoint", "ALPHA", false, "the remaining TTL of an idle lease is always recorded"),
+    gate("LeaseCheckpointPersist", "ALPHA", false, "the remaining TTL of an idle lease is always recorded"),
+    gate("PriorityRequest", "ALPHA", false, "lease expiry never waits behind other writes"),
+    gate("SetMemberLocalAddr", "ALPHA", false, "the OS chooses the source address of peer connections"),
+    gate("StopGRPCServiceOnDefrag", "ALPHA", false, "Cetera does not defragment"),
+    gate("TxnModeWriteWithSharedBuffer", "BETA", true, "Cetera has no such buffer"),
 ];
 
-/// Names that stand for all gates of a stage.
+/// Names that set every gate of a stage.
 const STAGES: [(&str, &str); 2] = [("AllAlpha", "ALPHA"), ("AllBeta", "BETA")];
 
-/// Reads pairs of a gate and whether it is on.
 fn pairs(text: &str) -> impl Iterator<Item = Result<(&str, bool), String>> {
     text.split(',').map(str::trim).filter(|pair| !pair.is_empty()).map(|pair| {
         let (name, value) = pair.split_once('=').ok_or_else(|| format!("missing bool value for {pair}"))?;
-        let value = match super::shape::canonical(super::Kind::Bool, value.trim()) {
+        let value = match super::syntax::canonical(super::Kind::Bool, value.trim()) {
             Ok(value) => value == "true",
             Err(_) => return Err(format!("invalid value of {}={}, err: not a boolean", name.trim(), value.trim())),
         };
@@ -48,10 +47,7 @@ fn pairs(text: &str) -> impl Iterator<Item = Result<(&str, bool), String>> {
     })
 }
 
-/// Whether `text` names gates that exist.
-///
-/// # Errors
-/// The pair that is none, in etcd's words.
+/// Validates a `--feature-gates` value. Errors use etcd's text.
 pub fn check(text: &str) -> Result<(), String> {
     for pair in pairs(text) {
         let (name, _) = pair?;
@@ -68,22 +64,22 @@ pub fn check(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a gate is on, given what was said about gates.
+/// Returns whether the `--feature-gates` value `text` leaves a gate enabled.
 pub fn is_on(text: &str, name: &str) -> bool {
     let Some(gate) = GATES.iter().find(|gate| gate.name == name) else { return false };
-    let said = |wanted: &str| pairs(text).filter_map(Result::ok).filter(|(name, _)| *name == wanted).last();
-    let all = STAGES.iter().find(|(_, stage)| *stage == gate.stage).and_then(|(all, _)| said(all));
-    said(name).or(all).map_or(gate.default, |(_, on)| on)
+    let setting = |wanted: &str| pairs(text).filter_map(Result::ok).filter(|(name, _)| *name == wanted).last();
+    let all = STAGES.iter().find(|(_, stage)| *stage == gate.stage).and_then(|(all, _)| setting(all));
+    setting(name).or(all).map_or(gate.default, |(_, on)| on)
 }
 
-/// All gates by name, those among them that stand for others: name, stage and whether it is on.
+/// Returns the name, stage and state of every gate, including `AllAlpha` and `AllBeta`.
 pub fn states(text: &str) -> Vec<(&'static str, &'static str, bool)> {
-    let said = |name: &str| pairs(text).filter_map(Result::ok).filter(|(said, _)| *said == name).last();
-    let all = STAGES.iter().map(|(name, stage)| (*name, *stage, said(name).is_some_and(|(_, on)| on)));
+    let setting = |name: &str| pairs(text).filter_map(Result::ok).filter(|(gate, _)| *gate == name).last();
+    let all = STAGES.iter().map(|(name, stage)| (*name, *stage, setting(name).is_some_and(|(_, on)| on)));
     all.chain(GATES.iter().map(|gate| (gate.name, gate.stage, is_on(text, gate.name)))).collect()
 }
 
-/// `text` with one more pair.
+/// Appends `gate=value` to `text`.
 pub(super) fn with(text: &str, gate: &str, value: &str) -> String {
     let comma = if text.is_empty() { "" } else { "," };
     format!("{text}{comma}{gate}={value}")

@@ -1,21 +1,20 @@
-//! `cetera config show [flags]`: what would be in force with these flags, this environment and this file, and where each
-//! value comes from.
+//! Implements `cetera config show`, which prints the effective configuration and the source of each value.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
-use super::{environment, eprint, print, told_to_stop};
+use super::{environment, eprint, print, report_stop};
 use crate::config::{Config, log_note};
 use crate::flags::{self, Effect, Origin, Values};
 
 const USAGE: &str = "Usage:
 
   cetera config show [flags]
-    Show what a server would run with, given these flags: each value, and where it comes from. The environment and
-    --config-file count as they do for the server.
+    Print the configuration that a server would use with these flags, and the
+    source of each value. Environment variables and --config-file apply as usual.
 ";
 
-/// The process's exit code.
+/// Runs `cetera config` and returns the exit code.
 pub fn main(arguments: &[OsString]) -> i32 {
     match arguments.first().and_then(|word| word.to_str()) {
         Some("show") => {}
@@ -35,11 +34,11 @@ pub fn main(arguments: &[OsString]) -> i32 {
             print(&table(&config.flags));
             0
         }
-        Err(stop) => told_to_stop(&stop, &notes),
+        Err(stop) => report_stop(&stop, &notes),
     }
 }
 
-/// What was given first, then the defaults.
+/// Lists the values by source, with the defaults last.
 fn table(values: &Values) -> String {
     let shown: Vec<_> = values.iter().filter(|(flag, _)| flag.effect != Effect::Ignored).collect();
     let width = shown.iter().map(|(flag, _)| flag.name.len()).max().unwrap_or(0);

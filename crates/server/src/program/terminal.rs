@@ -1,4 +1,4 @@
-//! What a person at a terminal is told. Where standard error is none, the log has etcd's lines, for machines.
+//! Provides the output meant for people: the short help, the startup banner and the log format for terminals.
 
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
@@ -6,32 +6,37 @@ use std::io::IsTerminal as _;
 use crate::config::{Config, Url, VERSION};
 use crate::log::{Format, Level};
 
-/// What `cetera --help` begins with.
-pub(super) const ABOUT: &str = "\
-cetera keeps keys, watches and leases for a cluster. It is a server that every client of etcd takes for etcd.
+/// The output of `cetera --help`. It must fit in 24 lines of 80 columns, including the next shell prompt.
+pub(super) const HELP: &str = "\
+Cetera is a distributed key-value store, compatible with etcd 3.7.
 
-  cetera [flags]        Start a server: clients at http://localhost:2379, data in ./default.etcd
-  cetera ctl            Read and write as with etcdctl: cetera ctl put greeting hello
-  cetera dev            A cluster on this machine, to try things out
-  cetera config show    What a server would run with, and where each value comes from
-  cetera gateway        One port that leads to any member; cetera grpc-proxy joins watches, too
+Usage:
+  cetera [flags]      Start a server (by default at http://localhost:2379)
+  cetera COMMAND      Run a command; add --help for its usage
 
-Flags that most people set:
+Commands:
+  ctl                 Read and write keys and manage a cluster, like etcdctl
+  util                Inspect and restore snapshots offline, like etcdutl
+  dev                 Run a local cluster for experiments
+  config              Show the effective configuration: cetera config show
+  gateway             Run a TCP proxy in front of a cluster
+  grpc-proxy          Run a gRPC proxy that shares watches between clients
 
-  --name m1                                   Name of this member
-  --data-dir /var/lib/etcd                    Where its data lies
-  --listen-client-urls http://0.0.0.0:2379    Where clients connect; give --advertise-client-urls, too
-  --initial-cluster m1=http://10.0.0.1:2380,m2=...
-                                              All first members of a cluster
-  --config-file etcd.yaml                     All of it in a file
-
-All flags, with their defaults:
+Common flags:
+  --name NAME                     Name of this member
+  --data-dir DIR                  Data directory (default: NAME.etcd)
+  --listen-client-urls URLS       URLs to listen on; also set the next flag
+  --advertise-client-urls URLS    URLs at which clients reach this member
+  --initial-cluster NAME=URL,...  Initial members and their peer URLs
+  --config-file FILE              Read all settings from a YAML or JSON file
+  --version                       Print the version
+  --help-all                      List all flags and their defaults
 ";
 
-/// A person reads the log, unless a flag says how it is to look or where it goes.
-pub(super) fn suit(config: &mut Config) {
-    let is_told = ["log-format", "log-outputs"].iter().any(|name| config.flags.is_set(name));
-    if !is_told && std::io::stderr().is_terminal() {
+/// Uses human-readable logs on a terminal, unless `--log-format` or `--log-outputs` is set.
+pub(super) fn adapt_logging(config: &mut Config) {
+    let is_explicit = ["log-format", "log-outputs"].iter().any(|name| config.flags.is_set(name));
+    if !is_explicit && std::io::stderr().is_terminal() {
         config.log_format = Format::Terminal;
         if !config.flags.is_set("log-level") {
             config.log_level = Level::Warn;
@@ -39,18 +44,21 @@ pub(super) fn suit(config: &mut Config) {
     }
 }
 
-/// Where it serves, where its data lies, what to try next.
-pub(super) fn welcome(config: &Config) -> String {
+/// Returns the startup banner.
+pub(super) fn banner(config: &Config) -> String {
     let urls = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>().join(", ");
-    let mut text = format!("cetera {}, in place of etcd {VERSION}\n", env!("CARGO_PKG_VERSION"));
+    let mut text = format!("Cetera {} (compatible with etcd {VERSION})\n", env!("CARGO_PKG_VERSION"));
     let _ = writeln!(text, "  clients  {}", urls(&config.listen_client));
-    let _ = writeln!(text, "  members  {}", urls(&config.listen_peer));
+    let _ = writeln!(text, "  peers    {}", urls(&config.listen_peer));
     let _ = writeln!(text, "  data     {}", config.data_dir.display());
+    if let Some(url) = config.console_url() {
+        let _ = writeln!(text, "  console  {url}");
+    }
     let endpoint = match config.listen_client.first() {
         Some(url) if url.port != 2379 => format!("--endpoints {url} "),
         _ => String::new(),
     };
-    text + &format!("Ready. In another terminal: cetera ctl {endpoint}put greeting hello\n")
+    text + &format!("Ready. In another terminal, try: cetera ctl {endpoint}put greeting hello\n")
 }
 
 #[cfg(test)]
@@ -61,8 +69,16 @@ mod tests {
     fn the_welcome_names_places_and_a_next_step() {
         let flags = ["--listen-client-urls=http://127.0.0.1:12379", "--advertise-client-urls=http://127.0.0.1:12379"];
         let config = Config::read(&flags.map(Into::into), std::iter::empty(), &mut Vec::new()).expect("valid");
-        let text = welcome(&config);
+        let text = banner(&config);
         assert!(text.contains("clients  http://127.0.0.1:12379\n") && text.contains("data     default.etcd\n"));
         assert!(text.ends_with("cetera ctl --endpoints http://127.0.0.1:12379 put greeting hello\n"));
+    }
+
+    #[test]
+    fn the_banner_shows_the_console_only_if_it_is_on() {
+        let text =
+            |flag: &str| banner(&Config::read(&[flag.into()], std::iter::empty(), &mut Vec::new()).expect("valid"));
+        assert!(text("--console=auto").contains("\n  console  http://localhost:2379/ui/\n"));
+        assert!(!text("--console=off").contains("console"));
     }
 }

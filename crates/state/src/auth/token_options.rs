@@ -110,7 +110,7 @@ pub enum TokenOptionsError {
 impl fmt::Display for TokenOptionsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UnknownKind(kind) => write!(f, "{kind:?} is no kind of token: simple or jwt"),
+            Self::UnknownKind(kind) => write!(f, "unknown token type {kind:?}; use simple or jwt"),
             Self::NotAPair(option) => write!(f, "token option {option:?} is not name=value"),
             Self::Twice(name) => write!(f, "token option {name} is given twice"),
             Self::SignMethod(name) => {
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn what_etcd_refuses() {
         for (text, want) in [
-            ("Simple", "no kind of token"),
+            ("Simple", "unknown token type"),
             ("jwt", "needs sign-method"),
             ("jwt,sign-method=rs256,priv-key=k", "needs sign-method"),
             ("jwt,sign-method=none,priv-key=k", "needs sign-method"),

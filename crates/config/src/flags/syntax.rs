@@ -1,14 +1,13 @@
-//! What the value of a flag must look like, and its one spelling.
+//! Validates flag values and converts them to canonical form.
 
 use cetera_go::{parse_flag_int, parse_flag_uint};
 use cetera_services::Url;
 
 use super::{Kind, go_duration, parse_duration};
 
-/// The values of [`Kind::Level`].
 const LEVELS: [&str; 7] = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
 
-/// Checks a value's shape and gives it its one spelling, so that it can be compared with a default.
+/// Validates a value and returns its canonical spelling, which can be compared with the default.
 pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
     const MALFORMED: &str = "parse error";
     match kind {

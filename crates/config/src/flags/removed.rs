@@ -1,41 +1,39 @@
-//! Flags of etcd 3.5 and 3.6 that 3.7 has no more: what a unit file says with them goes on working.
+//! Accepts the flags of etcd 3.5 and 3.6 that 3.7 removed, so that existing unit files keep working (F-13).
 
-use super::{Kind, Origin, Values, gates, shape, table};
+use super::{Kind, Origin, Values, gates, syntax, table};
 
-/// A flag of an earlier release.
 #[derive(Debug)]
-pub(super) struct Earlier {
+pub(super) struct RemovedFlag {
     pub(super) name: &'static str,
-    now: Now,
+    replacement: Replacement,
 }
 
-/// What took its place.
 #[derive(Debug)]
-enum Now {
-    /// This flag, with the same values.
+enum Replacement {
+    /// A flag that takes the same values.
     Flag(&'static str),
-    /// This feature gate.
+    /// A feature gate.
     Gate(&'static str),
-    /// Nothing: the store and the proxy of etcd 2 are gone. These values ask for none.
-    Nothing(Kind, &'static [&'static str]),
+    /// None, because the v2 store and proxy are gone. Only the listed values, which disable them, are accepted.
+    None(Kind, &'static [&'static str]),
 }
 
-const fn flag(name: &'static str, now: &'static str) -> Earlier {
-    Earlier { name, now: Now::Flag(now) }
+const fn flag(name: &'static str, new: &'static str) -> RemovedFlag {
+    RemovedFlag { name, replacement: Replacement::Flag(new) }
 }
 
-const fn gate(name: &'static str, now: &'static str) -> Earlier {
-    Earlier { name, now: Now::Gate(now) }
+const fn gate(name: &'static str, new: &'static str) -> RemovedFlag {
+    RemovedFlag { name, replacement: Replacement::Gate(new) }
 }
 
-const fn gone(name: &'static str, kind: Kind, harmless: &'static [&'static str]) -> Earlier {
-    Earlier { name, now: Now::Nothing(kind, harmless) }
+const fn dropped(name: &'static str, kind: Kind, allowed: &'static [&'static str]) -> RemovedFlag {
+    RemovedFlag { name, replacement: Replacement::None(kind, allowed) }
 }
 
-/// A proxy that is off has no times that could matter.
+/// Accepts any value: the timeouts of a disabled proxy do not matter.
 const ANY: &[&str] = &[];
 
-const EARLIER: &[Earlier] = &[
+const REMOVED: &[RemovedFlag] = &[
     flag("experimental-bootstrap-defrag-threshold-megabytes", "bootstrap-defrag-threshold-megabytes"),
     flag("experimental-compact-hash-check-time", "compact-hash-check-time"),
     flag("experimental-compaction-batch-limit", "compaction-batch-limit"),
@@ -59,48 +57,46 @@ const EARLIER: &[Earlier] = &[
     gate("experimental-initial-corrupt-check", "InitialCorruptCheck"),
     gate("experimental-stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
     gate("experimental-txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
-    gone("discovery", Kind::Text, &[""]),
-    gone("discovery-proxy", Kind::Text, &[""]),
-    gone("enable-v2", Kind::Bool, &["false"]),
-    gone("experimental-enable-v2v3", Kind::Text, &[""]),
-    gone("proxy", Kind::Text, &["off"]),
-    gone("proxy-dial-timeout", Kind::Uint, ANY),
-    gone("proxy-failure-wait", Kind::Uint, ANY),
-    gone("proxy-read-timeout", Kind::Uint, ANY),
-    gone("proxy-refresh-interval", Kind::Uint, ANY),
-    gone("proxy-write-timeout", Kind::Uint, ANY),
+    dropped("discovery", Kind::Text, &[""]),
+    dropped("discovery-proxy", Kind::Text, &[""]),
+    dropped("enable-v2", Kind::Bool, &["false"]),
+    dropped("experimental-enable-v2v3", Kind::Text, &[""]),
+    dropped("proxy", Kind::Text, &["off"]),
+    dropped("proxy-dial-timeout", Kind::Uint, ANY),
+    dropped("proxy-failure-wait", Kind::Uint, ANY),
+    dropped("proxy-read-timeout", Kind::Uint, ANY),
+    dropped("proxy-refresh-interval", Kind::Uint, ANY),
+    dropped("proxy-write-timeout", Kind::Uint, ANY),
 ];
 
-/// The flag of an earlier release with this name.
-pub(super) fn find(name: &str) -> Option<&'static Earlier> {
-    EARLIER.iter().find(|earlier| earlier.name == name)
+pub(super) fn find(name: &str) -> Option<&'static RemovedFlag> {
+    REMOVED.iter().find(|removed| removed.name == name)
 }
 
-impl Earlier {
-    /// Shape of its value.
+impl RemovedFlag {
     pub(super) fn kind(&self) -> Kind {
-        match &self.now {
-            Now::Flag(now) => table::find(now).kind,
-            Now::Gate(_) => Kind::Bool,
-            Now::Nothing(kind, _) => *kind,
+        match &self.replacement {
+            Replacement::Flag(new) => table::find(new).kind,
+            Replacement::Gate(_) => Kind::Bool,
+            Replacement::None(kind, _) => *kind,
         }
     }
 
-    /// Gives `text` to what took its place, and tells what that is. `None`: nothing did, and nothing is lost.
-    pub(super) fn take(&self, values: &mut Values, text: &str, origin: Origin) -> Result<Option<String>, String> {
-        let text = shape::canonical(self.kind(), text)?;
-        match &self.now {
-            Now::Flag(now) => {
-                values.set(now, text, origin);
-                Ok(Some(format!("--{now}")))
+    /// Applies `text` to the replacement and returns its name. Returns `None` if the flag can safely be ignored.
+    pub(super) fn apply(&self, values: &mut Values, text: &str, origin: Origin) -> Result<Option<String>, String> {
+        let text = syntax::canonical(self.kind(), text)?;
+        match &self.replacement {
+            Replacement::Flag(new) => {
+                values.set(new, text, origin);
+                Ok(Some(format!("--{new}")))
             }
-            Now::Gate(gate) => {
+            Replacement::Gate(gate) => {
                 let gates = gates::with(values.text("feature-gates"), gate, &text);
                 values.set("feature-gates", gates, origin);
                 Ok(Some(format!("--feature-gates={gate}={text}")))
             }
-            Now::Nothing(_, harmless) if harmless.is_empty() || harmless.contains(&text.as_str()) => Ok(None),
-            Now::Nothing(..) => Err("etcd 3.6 removed it together with the store and the proxy of etcd 2".to_string()),
+            Replacement::None(_, allowed) if allowed.is_empty() || allowed.contains(&text.as_str()) => Ok(None),
+            Replacement::None(..) => Err("etcd 3.6 removed the v2 store and proxy; remove this flag".to_string()),
         }
     }
 }
@@ -122,19 +118,21 @@ mod tests {
 
     #[test]
     fn successors_are_there_and_names_are_free() {
-        for earlier in EARLIER {
-            assert!(table::SECTIONS.iter().flat_map(|section| section.flags).all(|flag| flag.name != earlier.name));
-            match &earlier.now {
-                Now::Flag(now) => assert_eq!(table::find(now).name, *now),
-                Now::Gate(gate) => assert_eq!(gates::check(&format!("LeaseCheckpoint=true,{gate}=true")), Ok(())),
-                Now::Nothing(..) => {}
+        for removed in REMOVED {
+            assert!(table::SECTIONS.iter().flat_map(|section| section.flags).all(|flag| flag.name != removed.name));
+            match &removed.replacement {
+                Replacement::Flag(new) => assert_eq!(table::find(new).name, *new),
+                Replacement::Gate(gate) => {
+                    assert_eq!(gates::check(&format!("LeaseCheckpoint=true,{gate}=true")), Ok(()))
+                }
+                Replacement::None(..) => {}
             }
         }
     }
 
     #[test]
     fn earlier_names_stand_for_their_successors() {
-        // As kubeadm writes for 3.5.
+        // The flags that kubeadm writes for 3.5.
         let (values, notes) = parse(&[
             "--experimental-initial-corrupt-check=true",
             "--experimental-watch-progress-notify-interval=5s",

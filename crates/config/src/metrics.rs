@@ -1,13 +1,13 @@
-//! What metrics tell of the configuration, or depend on.
+//! Collects the settings that `/metrics` depends on or reports.
 
 use crate::flags::{Values, gates};
 
-/// See the module.
+/// The metrics settings.
 #[derive(Clone, Debug, Default)]
 pub struct Told {
-    /// `--metrics=extensive`: how long calls took, by method.
+    /// `--metrics=extensive`, which adds latency histograms by method.
     pub extensive: bool,
-    /// `--feature-gates`: name, stage and whether it is on.
+    /// The name, stage and state of each feature gate.
     pub features: Vec<(&'static str, &'static str, bool)>,
 }
 

@@ -1,0 +1,75 @@
+//! Tests the help output, usage errors, and the log line with the web console's URL.
+
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use cetera_server::flags::table::SECTIONS;
+use cetera_testbed::process::Launch;
+
+const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Runs the binary under the program name `name`. Returns its exit code, stdout and stderr.
+fn run(name: &str, flag: &str) -> (Option<i32>, String, String) {
+    let output = Command::new(CETERA).arg0(name).arg(flag).output().expect("the binary runs");
+    let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
+    (output.status.code(), text(output.stdout), text(output.stderr))
+}
+
+#[test]
+fn help_fits_one_screen_and_lists_every_command() {
+    for flag in ["--help", "-h"] {
+        let (code, help, _) = run("cetera", flag);
+        assert_eq!(code, Some(0));
+        assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+        for word in ["ctl", "util", "dev", "config", "gateway", "grpc-proxy", "--help-all"] {
+            assert!(help.contains(&format!("\n  {word} ")), "{word}");
+        }
+    }
+}
+
+#[test]
+fn help_all_and_etcd_help_list_every_flag() {
+    for (name, argument) in [("cetera", "--help-all"), ("/usr/bin/etcd", "--help"), ("etcd", "-h")] {
+        let (code, help, _) = run(name, argument);
+        assert_eq!(code, Some(0));
+        for flag in SECTIONS.iter().flat_map(|section| section.flags) {
+            assert!(help.contains(&format!("\n  --{} '{}'\n", flag.name, flag.default)), "{name}: {}", flag.name);
+        }
+        assert_eq!(help.contains("Commands:"), name == "cetera");
+    }
+}
+
+#[test]
+fn a_usage_error_says_how_to_list_the_flags() {
+    for (name, hint) in [("cetera", "`cetera --help-all`"), ("etcd", "  etcd -h | --help\n")] {
+        let (code, _, error) = run(name, "--nope");
+        assert_eq!(code, Some(2));
+        assert!(error.starts_with("flag provided but not defined: -nope\nUsage:\n\n  etcd [flags]\n"), "{error}");
+        assert!(error.contains(hint), "{error}");
+    }
+}
+
+#[test]
+fn the_console_url_is_logged_once_without_a_terminal() {
+    for (flag, expected) in [("--console=auto", 1), ("--console=off", 0)] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut launch = Launch::new(CETERA.as_ref(), dir.path()).expect("free ports");
+        launch.log_level = "info";
+        launch.flags.push(flag.into());
+        let _server = launch.start().expect("the binary runs");
+        let deadline = Instant::now() + TIMEOUT;
+        let log = loop {
+            let log = std::fs::read_to_string(&launch.log).unwrap_or_default();
+            // This line follows the console's.
+            if log.contains("serving client traffic") {
+                break log;
+            }
+            assert!(Instant::now() < deadline, "{log}");
+            std::thread::yield_now();
+        };
+        let line = format!(r#""msg":"web console is available","url":"http://{}/ui/"}}"#, launch.address());
+        assert_eq!((log.matches(&line).count(), log.matches("/ui/").count()), (expected, expected), "{log}");
+    }
+}
