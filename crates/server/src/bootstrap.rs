@@ -1,7 +1,7 @@
-//! From a configuration to a running node: storage opened, threads started, this member's name published.
+//! Opens storage and starts the node from a configuration.
 //!
-//! A directory that holds a member decides who it is; the flags about the initial cluster are then not even read (B-5,
-//! F-9). Only a first start asks: the flags who founds the cluster, and the other members whether they agree.
+//! If the data directory holds a member, it determines the member's identity and the initial-cluster flags are ignored
+//! (B-5, F-9). Only a first start reads them, and checks them against the other members.
 
 mod discover;
 mod fast_forward;
@@ -43,24 +43,23 @@ pub use cetera_config::{Founding, wal_dir};
 pub use fast_forward::FastForward;
 pub use publish::publish;
 
-/// What a member runs on.
+/// The file system and resources that a member runs on.
 #[derive(Clone)]
 pub struct Machine {
-    /// Where its data directory lies.
+    /// File system of the data directory.
     pub vfs: Arc<dyn Vfs>,
-    /// Processors that its threads are for.
+    /// CPU count used to size the thread pools.
     pub cores: usize,
-    /// Length of a segment of the write-ahead log.
+    /// Segment size of the write-ahead log.
     pub wal_segment_bytes: u64,
-    /// Length of a segment of the revision log.
+    /// Segment size of the revision log.
     pub log_segment_bytes: u64,
-    /// Log bytes between checkpoints, if not to follow the size of the index.
+    /// Log bytes between checkpoints. `None` derives the interval from the index size.
     pub checkpoint_log_bytes: Option<u64>,
 }
 
 impl Machine {
-    /// The one this process runs on. Sizes are the usual ones, unless variables that only tests set say otherwise, so
-    /// that files roll often in a short run.
+    /// Returns the real machine. Tests override the sizes through environment variables, so that files roll over often.
     pub fn own() -> Machine {
         #[cfg(not(feature = "fault-hooks"))]
         let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);
@@ -80,28 +79,28 @@ impl Machine {
 
 /// A running node.
 pub struct Running {
-    /// How to reach it.
+    /// The handle to the node.
     pub handle: NodeHandle,
-    /// Its threads.
+    /// The node's threads.
     pub threads: NodeThreads,
-    /// This member.
+    /// The member ID.
     pub member_id: u64,
-    /// Its cluster.
+    /// The cluster ID.
     pub cluster_id: u64,
-    /// Request ids of this life: no earlier life of this member used one of them (ID-5).
+    /// Generates request IDs that no earlier run of this member has used (ID-5).
     pub ids: Arc<RequestIds>,
-    /// Of a member that joins: the others, as they were told to it. Its log does not know them yet.
+    /// The other members, if this one is joining. They are not in its log yet.
     pub remotes: Vec<Member>,
-    /// What a founder must hear before it takes part for the first time.
+    /// The check that an initial member must pass before it first participates.
     pub inquiry: Option<Inquiry>,
-    /// Takes snapshots from other members.
+    /// Receives snapshots from other members.
     pub snapshots: Arc<Mutex<SnapshotReceiver>>,
     /// Keeps the data directory locked.
     _data_dir: DataDir,
 }
 
 impl Running {
-    /// Proposes for this member.
+    /// Returns a proposer for this member.
     pub fn proposer(&self, config: &Config) -> Proposer {
         Proposer {
             node: self.handle.clone(),
@@ -111,11 +110,10 @@ impl Running {
     }
 }
 
-/// Opens the data directory and starts the node. Returns when the node runs; it may not have a leader yet. What it says
-/// to other members goes to `peers`.
+/// Opens the data directory and starts the node, which may not have a leader yet. Outgoing messages go to `peers`.
 ///
 /// # Errors
-/// One line that says what stands in the way.
+/// Returns a one-line description of why the member cannot start.
 pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<Running, String> {
     let vfs = &machine.vfs;
     let dir: PathBuf = std::path::absolute(&config.data_dir).map_err(|error| error.to_string())?;
@@ -200,7 +198,6 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     })
 }
 
-/// What nobody can guess, from the system.
 fn secret() -> Result<[u8; 32], String> {
     const RANDOM: &str = "/dev/urandom";
     let mut secret = [0; 32];
@@ -208,7 +205,7 @@ fn secret() -> Result<[u8; 32], String> {
     read.map(|()| secret).map_err(|error| format!("{RANDOM}: {error}"))
 }
 
-/// What a directory without a member becomes.
+/// The identity of a member with an empty data directory.
 struct First {
     founders: Vec<Member>,
     member_id: u64,
@@ -216,7 +213,7 @@ struct First {
     remotes: Vec<Member>,
 }
 
-/// Founder or joiner, as the flags say and the other members confirm.
+/// Bootstraps or joins a cluster according to the flags, after checking with the other members.
 fn first_start(config: &Config) -> Result<First, String> {
     let mut resolve = urls::resolver();
     let map = match &config.discovery {
@@ -233,8 +230,8 @@ fn first_start(config: &Config) -> Result<First, String> {
     let founding = found::founding(config, &map, &mut resolve)?;
     let Founding { mut members, member_id, cluster_id } = founding;
     if matches!(config.discovery, Discovery::Names { .. }) {
-        // DNS knows no names of members, and what founders begin with must be the same everywhere. Each publishes its
-        // own.
+        // DNS has no member names, and the initial state must be identical on all members. Each publishes its name
+        // later.
         members.iter_mut().for_each(|member| member.name.clear());
     }
     let has_token = config.has_token();
@@ -242,12 +239,11 @@ fn first_start(config: &Config) -> Result<First, String> {
     Ok(First { founders: members, member_id, cluster_id, remotes: Vec::new() })
 }
 
-/// From a variable that only tests set.
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-/// The feature level that is asked for: none today, but a test can ask for one.
+/// Returns the feature level to request at startup. Only tests override the default.
 pub fn feature_level_wanted() -> u64 {
     number("CETERA_TEST_FEATURE_LEVEL").unwrap_or(versions::FEATURE_LEVEL_WANTED)
 }
@@ -298,7 +294,6 @@ fn tell(report: &Report, dir: &std::path::Path) {
 mod tests {
     use super::*;
 
-    /// A configuration of these flags.
     pub(super) fn config(flags: &[&str]) -> Config {
         let arguments: Vec<std::ffi::OsString> = flags.iter().map(std::ffi::OsString::from).collect();
         Config::read(&arguments, std::iter::empty(), &mut Vec::new()).expect("valid flags")

@@ -1,7 +1,7 @@
-//! Automatic compaction (`--auto-compaction-mode`, `--auto-compaction-retention`): the leader lets go of history that is
-//! older than it is to be, by time or by number of revisions.
+//! Compacts history automatically, by age or by revision count (`--auto-compaction-mode`,
+//! `--auto-compaction-retention`).
 //!
-//! Every member notes the revisions of the time that is kept, so that whoever leads next goes on without a gap.
+//! Only the leader compacts, but every member samples revisions so that a new leader can continue without a gap.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,19 +14,19 @@ use crate::config::Retention;
 use crate::log;
 use crate::proposer::{Failed, Proposer};
 
-/// Longest time between compactions by time, and time between those by revisions (`revInterval`).
+/// The longest period between time-based compactions.
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const BY_REVISIONS_EVERY: Duration = Duration::from_secs(5 * 60);
-/// Looks between two compactions by time (`retryDivisor`).
+/// etcd's `retryDivisor`.
 const LOOKS: u32 = 10;
 
-/// Decides when what is compacted. Time is what passed since it was made.
+/// Decides when to compact and to which revision. Times are relative to its creation.
 struct Plan {
     retention: Retention,
-    /// Revisions at the last looks, the oldest first.
+    /// The revision at each recent check, oldest first.
     noted: VecDeque<i64>,
     done: i64,
-    /// By time: nothing is compacted before.
+    /// The earliest time of the next time-based compaction.
     next: Duration,
 }
 
@@ -39,7 +39,6 @@ impl Plan {
         Plan { retention, noted: VecDeque::new(), done: 0, next }
     }
 
-    /// Time between looks.
     fn every(&self) -> Duration {
         match self.retention {
             Retention::Time(time) => time.min(HOUR) / LOOKS,
@@ -47,11 +46,11 @@ impl Plan {
         }
     }
 
-    /// Notes the revision at the beginning of a time between looks.
+    /// Records the revision at the start of an interval.
     fn note(&mut self, revision: i64) {
         if let Retention::Time(time) = self.retention {
             self.noted.push_back(revision);
-            // The first is as old as what is kept.
+            // Keep the oldest sample as old as the retention period.
             let kept = time.as_nanos() / self.every().as_nanos().max(1) + 1;
             while self.noted.len() as u128 > kept {
                 self.noted.pop_front();
@@ -59,7 +58,7 @@ impl Plan {
         }
     }
 
-    /// The revision to compact at the end of such a time, if one is due.
+    /// Returns the revision to compact at the end of an interval, if one is due.
     fn due(&self, now: Duration, revision: i64) -> Option<i64> {
         let target = match self.retention {
             Retention::Time(_) if now < self.next => return None,
@@ -77,10 +76,7 @@ impl Plan {
     }
 }
 
-/// Starts the thread. It ends with the node.
-///
-/// # Errors
-/// The thread could not be started.
+/// Starts the compaction thread, which exits with the node.
 pub(crate) fn start(proposer: Proposer, retention: Retention) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("cetera-compact".into()).spawn(move || run(&proposer, retention))
 }
@@ -99,7 +95,7 @@ fn run(proposer: &Proposer, retention: Retention) {
             continue;
         }
         let Some(revision) = plan.due(start.elapsed(), published.view.revision()) else { continue };
-        // A client was quicker.
+        // A client may have compacted further already.
         if revision <= published.view.compacted() || compact(proposer, by, revision) {
             plan.compacted(start.elapsed(), revision);
         }
@@ -128,7 +124,7 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Lives `minutes` with one revision a minute: when what was compacted.
+    /// Simulates one revision per minute. Returns the minute and revision of each compaction.
     fn live(retention: Retention, minutes: u32) -> Vec<(u32, i64)> {
         let mut plan = Plan::new(retention);
         let (mut compactions, mut now) = (Vec::new(), Duration::ZERO);
@@ -146,7 +142,7 @@ mod tests {
 
     #[test]
     fn by_time_what_is_older_goes_once_an_hour() {
-        // With a look each six minutes: what is kept is up to one more of them.
+        // Checks run every six minutes, so up to six extra minutes are retained.
         let hour = live(Retention::Time(HOUR), 190);
         assert_eq!(hour, [(60, 1), (120, 55), (180, 115)]);
         let three = live(Retention::Time(HOUR * 3), 310);

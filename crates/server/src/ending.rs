@@ -1,4 +1,4 @@
-//! How a member leaves: it hands leadership over before it stops, and it stops for good when it was removed.
+//! Transfers leadership before a member stops, and decides when a removed member exits.
 
 use std::time::{Duration, Instant};
 
@@ -8,18 +8,17 @@ use cetera_node::published::Published;
 use crate::log;
 use crate::node_thread::NodeHandle;
 
-/// How long a transfer of leadership may take before the member stops all the same: those left elect one then.
+/// After this the member stops anyway, and the others hold an election.
 const HAND_OVER: Duration = Duration::from_millis(1_000);
-/// How long a member that was removed goes on, so that who asked for it gets the answer (etcd `stopWithDelay`).
+/// Lets the client that requested the removal get its response (etcd's `stopWithDelay`).
 const REMOVED_STAYS: Duration = Duration::from_secs(1);
-/// How long it goes on, at least, until a majority of the others says that they know: as long as they do not, they may
-/// need its vote, or what only it knows to be committed. Started once more, it is there for as long again.
+/// How long a removed member waits for a majority of the others to confirm the removal. Until then they may need its
+/// vote or its commit index. A restart repeats the wait.
 const REMOVED_HELPS: Duration = Duration::from_secs(10);
-/// The same in election timeouts, if that is longer: one of the others may have to stand, and not at the first try.
+/// The same wait in election timeouts, if that is longer. The others may need several elections.
 const REMOVED_HELPS_TIMEOUTS: u32 = 4;
 
-/// Gives leadership to the voter that has been connected for longest, if this member leads. `connected_since_ms` tells
-/// since when there are connections to and from a member.
+/// If this member leads, transfers leadership to the voter that has been connected longest.
 pub(crate) fn hand_over(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> Option<u64>) {
     let published = node.published();
     let local = log::Hex(published.member_id);
@@ -44,7 +43,7 @@ pub(crate) fn hand_over(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> O
             );
             let ask = |to| node.ask(|ticket| Event::Transfer { ticket: Some(ticket), to }, HAND_OVER);
             let answer = match ask(to) {
-                // Its state is known to be wrong: any that can.
+                // The target is fenced, so let the node choose another.
                 Some(Reply::Refused(Refusal::BadLeaderTransferee)) => ask(0),
                 answer => answer,
             };
@@ -87,7 +86,8 @@ fn successor(published: &Published, connected_since_ms: impl Fn(u64) -> Option<u
     longest.map_or(Successor::Nobody, |(_, id)| Successor::Member(id))
 }
 
-/// Whether a member may end that has known for this long that it was removed. `let_go`: the others know it, too.
+/// Returns whether a member may exit `known_for` after learning of its removal. `acknowledged` means that the others
+/// know too.
 pub(crate) fn may_leave(known_for: Duration, let_go: bool, election_timeout: Duration) -> bool {
     known_for >= if let_go { REMOVED_STAYS } else { REMOVED_HELPS.max(election_timeout * REMOVED_HELPS_TIMEOUTS) }
 }

@@ -30,20 +30,19 @@ fn before_write() -> io::Result<()> {
     fail(&faults.write_error)
 }
 
-/// Before what takes room that was not set aside.
+/// Called before operations that need unreserved disk space.
 fn before_growth() -> io::Result<()> {
     fail(&faults().space_error)?;
     before_write()
 }
 
-/// The sync is done all the same: a sync that failed may have reached the disk.
+/// Injects the fault after the real fsync, because a failed fsync may still have reached the disk.
 fn after_sync(done: io::Result<()>) -> io::Result<()> {
     let faults = faults();
     wait(&faults.sync_delay_us);
     done.and_then(|()| fail(&faults.sync_error))
 }
 
-/// A file system with the faults that are asked for.
 #[derive(Debug)]
 pub(crate) struct FaultyVfs<V>(pub(crate) V);
 

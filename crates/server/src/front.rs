@@ -1,16 +1,19 @@
-//! What turns sockets into the batches of the [seam](crate::seam) and back.
+//! Implements the frontend, which converts between client sockets and the batches defined in [`crate::seam`].
 //!
-//! Each front thread runs one current-thread runtime. The tasks of its connections append to one queue; one pump task
-//! drains it into the services once per turn of the runtime and hands their output to the calls, so that load makes
-//! batches and nothing is locked or sent across threads per request. Mail from the node's thread comes the same way.
+//! Each frontend thread runs a current-thread runtime. Its connection tasks append to one queue. Once per turn of the
+//! runtime, a pump task passes that queue and the node's mail to the services and routes their output to the calls.
+//! Batches therefore grow with load, and every hop between threads carries a batch.
 //!
-//! A unary call whose request is in one read, and whose answer is short, costs no task: it lives in the table of
-//! [`call::Calls`] until it is answered. Every other call has a companion task that reads its request, feeds its output
-//! to the client's window and notices when the client leaves.
+//! A unary call whose request arrives in one read and whose response is small needs only an entry in [`call::Calls`].
+//! Every other call has a companion task that reads requests, sends output as flow control allows and detects
+//! cancellation.
 //!
-//! Large answers do not hold up small ones. Of a call's output the connection is given a bounded share at a time, and
-//! the frames of its calls leave in turn ([`call`]); a connection sends a bounded number of bytes in its turn of the
-//! thread ([`buffered`]); and little lies unsent in the system's buffer, where nothing can pass it ([`listen`]).
+//! # Invariants
+//!
+//! - A client that does not read one call's responses delays no other call on its connection.
+//! - Large responses do not block small ones. A call hands its connection at most 256 KiB at a time ([`call`]), a
+//!   connection sends about 1 MiB per turn ([`buffered`]), and the kernel holds at most 256 KiB unsent ([`listen`]).
+//! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
 
 mod authority;
 mod buffered;
@@ -42,49 +45,43 @@ use crate::metrics::FrontCounters;
 use crate::requests::Watched;
 use crate::seam::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
 
-/// Slices shorter than this are copied into one buffer with their neighbours; longer ones are passed on as they are.
+/// Shorter slices are copied into a shared buffer; longer ones are sent without copying.
 const COPY_BYTES_MAX: usize = 4 << 10;
-/// Output is gathered in chunks of this size.
 const ARENA_BYTES: usize = 64 << 10;
-/// Between two checks of whether clients of waiting unary calls are gone, in milliseconds.
+/// Interval between checks for pending unary calls whose client has disconnected.
 const SWEEP_MS: u64 = 1_000;
 
-/// One front thread's calls and queues. Shared by its tasks, all on that thread.
+/// The calls and queues of one frontend thread, shared by its tasks.
 pub(crate) struct Front {
     inner: RefCell<Inner>,
-    /// Largest request message.
     pub(crate) max_message_bytes: usize,
-    /// Bytes of streams that wait for clients to read them.
+    /// Queued response bytes of streaming calls.
     pub(crate) queued: Rc<Cell<usize>>,
-    /// The same of unary calls. No bound: they were in memory before, and are the last of their calls.
+    /// Queued response bytes of unary calls. Unbounded, because they are already in memory and end their calls.
     pub(crate) answers: Rc<Cell<usize>>,
-    /// Bytes of requests that wait until their clients read answers.
+    /// Request bytes left unread until their clients read pending responses.
     pub(crate) unread: Cell<usize>,
-    /// For connections that send much.
     spare: buffered::Spare,
-    /// This thread's numbers.
     pub(crate) counters: Arc<FrontCounters>,
-    /// What is told of single calls.
     watched: Watched,
 }
 
 struct Inner {
     queue: Vec<Inbound>,
     calls: Calls,
-    /// The pump, while it waits.
+    /// Set while the pump is waiting.
     pump: Option<Waker>,
-    /// No call's deadline is earlier.
+    /// A lower bound on all call deadlines.
     earliest_deadline_ms: u64,
     arena: BytesMut,
     next_sweep_ms: u64,
-    /// Tasks of open connections, to be woken when the thread stops.
+    /// Connection tasks to wake on shutdown.
     connections: BTreeMap<u64, Waker>,
     next_connection: u64,
     stopping: bool,
-    /// Times that the services took all that waited.
+    /// The number of batches that the services have taken.
     batches: u64,
-    /// The time, for the calls that are entered before the services next take all that waits: one look at the clock is
-    /// enough for them.
+    /// The start time of all calls in the current batch, cached to save clock reads.
     now: Option<Instant>,
 }
 
@@ -124,7 +121,7 @@ impl Front {
         })
     }
 
-    /// Enters a call. `message` is its whole request if that is known already.
+    /// Registers a call. `message` is its complete request, if already received.
     pub(crate) fn open(&self, mut call: Call, metadata: CallMetadata, message: Option<Bytes>) -> CallId {
         let inner = &mut *self.inner.borrow_mut();
         let method = call.method;
@@ -145,7 +142,6 @@ impl Front {
         call
     }
 
-    /// A request message of an open call.
     pub(crate) fn message(&self, call: CallId, body: Bytes) {
         let inner = &mut *self.inner.borrow_mut();
         if let Some(open) = inner.calls.get(call) {
@@ -157,27 +153,24 @@ impl Front {
         inner.push(Inbound::Message { call, body });
     }
 
-    /// The client of an open call sends no more.
     pub(crate) fn half_close(&self, call: CallId) {
         self.inner.borrow_mut().push(Inbound::HalfClose { call });
     }
 
-    /// Runs `f` on a call if it is still open.
     pub(crate) fn with<R>(&self, call: CallId, f: impl FnOnce(&mut Call) -> R) -> Option<R> {
         self.inner.borrow_mut().calls.get(call).map(f)
     }
 
-    /// The client is gone.
     pub(crate) fn cancel(&self, call: CallId) {
         self.end(call, code::CANCELED, |_| {});
     }
 
-    /// A call's queue is below its budget again.
+    /// Tells the services that a call's queue is below its budget again.
     pub(crate) fn drained(&self, call: CallId) {
         self.inner.borrow_mut().push(Inbound::Drained { call });
     }
 
-    /// The front itself ends an open call.
+    /// Ends a call with an error and cancels it in the services.
     pub(crate) fn refuse(&self, call: CallId, status: Status) {
         self.end(call, status.code, |open| open.abort(status));
     }
@@ -185,7 +178,7 @@ impl Front {
     fn end(&self, call: CallId, code: u32, last: impl FnOnce(&mut Call)) {
         let inner = &mut *self.inner.borrow_mut();
         let Some(mut open) = inner.calls.remove(call) else { return };
-        // Services that have ended it need not hear that nobody read the end.
+        // If the services have finished the call, they need no cancellation.
         if !open.is_finished() {
             last(&mut open);
             self.handled(&mut open, &Status { code, message: String::new() }, Instant::now());
@@ -193,7 +186,7 @@ impl Front {
         }
     }
 
-    /// Counts a call that has ended, and tells of it.
+    /// Records a completed call in the metrics and request logs.
     fn handled(&self, call: &mut Call, status: &Status, now: Instant) {
         let took = call.took(now);
         self.counters.handled(call.method, status.code, took);
@@ -202,7 +195,7 @@ impl Front {
         }
     }
 
-    /// Enters a connection's task: it is woken when the thread stops. Leaves when the guard is dropped.
+    /// Wakes `task` on shutdown, unless the guard has been dropped.
     pub(crate) fn enter_connection(self: &Rc<Self>, task: &Waker) -> ConnectionGuard {
         let inner = &mut *self.inner.borrow_mut();
         let number = inner.next_connection;
@@ -211,12 +204,11 @@ impl Front {
         ConnectionGuard { front: Rc::clone(self), number }
     }
 
-    /// Whether connections should finish what they have and end.
     pub(crate) fn is_stopping(&self) -> bool {
         self.inner.borrow().stopping
     }
 
-    /// Tells every connection to end, and ends the calls that may go on for ever.
+    /// Begins a graceful shutdown: ends open-ended calls and tells connections to close.
     pub(crate) fn stop(&self) {
         self.end_calls(false);
         let mut inner = self.inner.borrow_mut();
@@ -224,13 +216,12 @@ impl Front {
         inner.connections.values().for_each(Waker::wake_by_ref);
     }
 
-    /// Whether no call is open and no connection is left.
     pub(crate) fn is_idle(&self) -> bool {
         let inner = self.inner.borrow();
         inner.calls.is_empty() && inner.connections.is_empty()
     }
 
-    /// Ends calls whose deadline passed, and now and then looks for waiting unary calls whose client is gone.
+    /// Ends calls that are past their deadline and, periodically, unary calls whose client has disconnected.
     pub(crate) fn expire(&self, now_ms: u64) {
         let inner = &mut *self.inner.borrow_mut();
         let sweep = now_ms >= inner.next_sweep_ms;
@@ -250,7 +241,7 @@ impl Front {
                 gone.push((id, false));
             } else {
                 inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
-                // Of those whose answers are not read, the companion counts what else their clients ask.
+                // Let the companion of a blocked call recount its unread request bytes.
                 if let Some(companion) = call.companion.as_ref().filter(|_| sweep && call.over_budget) {
                     companion.wake_by_ref();
                 }
@@ -270,7 +261,7 @@ impl Front {
         }
     }
 
-    /// Ends every call that may go on for ever, or with `all` every call, as a server that goes away.
+    /// Ends open-ended calls, or `all` calls, with `Unavailable`.
     pub(crate) fn end_calls(&self, all: bool) {
         let ids: Vec<CallId> = {
             let mut inner = self.inner.borrow_mut();
@@ -282,12 +273,11 @@ impl Front {
         }
     }
 
-    /// How often the services took all that waited.
     pub(crate) fn batches(&self) -> u64 {
         self.inner.borrow().batches
     }
 
-    /// Takes the waiting input, or leaves the pump's waker for when there is some.
+    /// Swaps the queued input into `batch`. If there is none, registers the pump's waker and returns false.
     pub(crate) fn poll_input(&self, batch: &mut Vec<Inbound>, cx: &Context<'_>) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         if inner.queue.is_empty() {
@@ -302,7 +292,7 @@ impl Front {
         true
     }
 
-    /// Hands the services' output to the calls, emptying `out`. Neighbouring messages of one call leave as one.
+    /// Drains the services' output into the calls, coalescing adjacent messages of the same call.
     pub(crate) fn deliver(self: &Rc<Self>, out: &mut Vec<Outbound>, services: &mut dyn Services) {
         let inner = &mut *self.inner.borrow_mut();
         let mut gathering: Option<CallId> = None;
@@ -364,7 +354,7 @@ impl Front {
     }
 }
 
-/// What neighbouring messages of one call came to.
+/// Coalesced messages of one call.
 #[derive(Default)]
 struct Gathered {
     pieces: Vec<Bytes>,
@@ -372,17 +362,16 @@ struct Gathered {
     bytes: usize,
 }
 
-/// Calls of one delivery whose output waits.
+/// Calls that were left with queued output by one delivery.
 #[derive(Default)]
 struct Backlog {
-    /// Services are to make no more for these.
+    /// Calls for which the services must pause.
     over: Vec<CallId>,
-    /// These have no companion yet that would send it.
     unattended: Vec<CallId>,
 }
 
 impl Inner {
-    /// Frames one message behind what is gathered already. Returns its length.
+    /// Frames one message and appends it. Returns its length.
     fn gather(&mut self, slices: Vec<Bytes>, pieces: &mut Vec<Bytes>) -> usize {
         let len = slices.iter().map(Bytes::len).sum();
         self.arena.reserve(PREFIX_BYTES);
@@ -408,7 +397,6 @@ impl Inner {
         }
     }
 
-    /// Sends what was gathered for `call`.
     fn flush(&mut self, front: &Front, call: CallId, gathered: &mut Gathered, backlog: &mut Backlog) {
         self.seal(&mut gathered.pieces);
         let (messages, bytes) = (std::mem::take(&mut gathered.messages), std::mem::take(&mut gathered.bytes));
@@ -434,12 +422,11 @@ impl Inner {
     }
 }
 
-/// What a call is answered whose deadline has passed (G-11).
+/// G-11.
 fn deadline_passed() -> Status {
     Status { code: code::DEADLINE_EXCEEDED, message: "context deadline exceeded".to_string() }
 }
 
-/// A connection's place among those to be woken.
 pub(crate) struct ConnectionGuard {
     front: Rc<Front>,
     number: u64,
@@ -449,14 +436,14 @@ impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         let mut inner = self.front.inner.borrow_mut();
         inner.connections.remove(&self.number);
-        // The pump may be waiting for the last one.
+        // The pump may be waiting for the last connection to close.
         if let (true, Some(pump)) = (inner.stopping, &inner.pump) {
             pump.wake_by_ref();
         }
     }
 }
 
-/// The parts of a front by themselves, for fuzz targets.
+/// Exposes private items to fuzz targets.
 #[cfg(feature = "fuzz")]
 pub(crate) mod insides {
     pub(crate) use super::Front;

@@ -1,5 +1,4 @@
-//! What fuzz targets need of this crate's insides: connections without sockets, and the small parsers by themselves.
-//! Behind the feature `fuzz`, which no program enables.
+//! Exposes socketless connections and the small parsers to fuzz targets. Requires the `fuzz` feature.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,12 +21,11 @@ use crate::metrics::FrontCounters;
 use crate::requests::Watched;
 use crate::seam::{Mail, Outbound, PeerIdentity, Services, Status};
 
-/// Turns in which nothing happens before a connection counts as at rest.
+/// Consecutive empty turns after which a connection is idle.
 const QUIET_TURNS: u32 = 4;
-/// Turns after which a connection that finds no rest hangs.
+/// Turns after which a busy connection is considered hung.
 const TURNS_MAX: u32 = 100_000;
 
-/// A client that says what it is told, and all that it was sent.
 #[derive(Default)]
 struct Client {
     to_say: VecDeque<Bytes>,
@@ -76,11 +74,11 @@ thread_local! {
     );
 }
 
-/// Serves one connection, HTTP/1.1 or HTTP/2, whose client says `pieces` one after the other, each when the one before
-/// had its effect, and then leaves. `settle` lets the node work and takes its mail. Returns what the client heard.
+/// Serves one HTTP/1.1 or HTTP/2 connection and returns its output. The client sends each piece once the server is
+/// idle, then disconnects. `settle` runs the node and returns its mail.
 ///
 /// # Panics
-/// If the connection never comes to rest, or does not end when the client has left.
+/// Panics if the connection never becomes idle or outlives its client.
 pub fn connection(
     pieces: impl IntoIterator<Item = Bytes>,
     serving: Serving,
@@ -128,7 +126,7 @@ pub fn connection(
             }
             say(&client, |client| client.gone = true);
             pump.rest().await;
-            // Calls under way may keep it open; they end when the front does.
+            // Calls in flight may keep the connection open.
             pump.front.end_calls(true);
             pump.rest().await;
             assert!(serving.is_finished(), "a connection outlives its client");
@@ -145,7 +143,7 @@ fn say(client: &Mutex<Client>, what: impl FnOnce(&mut Client)) {
     }
 }
 
-/// What a front thread's own pump does, step by step.
+/// A manually driven version of the frontend's pump.
 struct Pump<S, F> {
     front: Rc<Front>,
     services: S,
@@ -193,7 +191,7 @@ impl<S: Services, F: FnMut() -> Vec<Mail>> Pump<S, F> {
     }
 }
 
-/// The messages that a call's data holds, given in `chunks`; the refusal, if it ended in one; whether it may end there.
+/// Parses `chunks` as gRPC data. Returns the messages, any error, and whether the data ends on a message boundary.
 pub fn messages(max: usize, encoding: Option<&str>, chunks: &[Bytes]) -> (Vec<Bytes>, Option<Status>, bool) {
     let mut assembler = Assembler::new(max, encoding.map(Box::from));
     let mut found = Vec::new();
@@ -205,19 +203,19 @@ pub fn messages(max: usize, encoding: Option<&str>, chunks: &[Bytes]) -> (Vec<By
     (found, None, assembler.is_between_messages())
 }
 
-/// Pings of a client whose bytes come in `chunks`.
+/// Counts the pings in a client's bytes.
 pub fn pings(chunks: &[Bytes]) -> u32 {
     let mut scanner = Scanner::of_client();
     chunks.iter().for_each(|chunk| scanner.scan(chunk));
     scanner.take()
 }
 
-/// `grpc-timeout` in milliseconds, as a call has it.
+/// Parses `grpc-timeout` into milliseconds.
 pub fn timeout_ms(value: &[u8]) -> Option<u64> {
     insides::timeout_ms(value)
 }
 
-/// A text as `grpc-message` carries it.
+/// Encodes text for `grpc-message`.
 pub fn percent_encode(text: &str) -> String {
     insides::percent_encode(text)
 }

@@ -1,7 +1,6 @@
-//! What a member answers to HTTP/1.1 requests (`docs/contract/http.md`).
+//! Routes HTTP/1.1 requests on the client and metrics ports (`docs/contract/http.md`).
 //!
-//! Health checks ask the services of the same front thread, by the same calls clients use, so that they fail when
-//! clients would.
+//! Health checks make local calls to the same services that clients use, so they fail whenever clients would.
 
 mod console;
 mod gateway;
@@ -30,20 +29,18 @@ use crate::log::quote;
 use crate::metrics;
 use crate::versions;
 
-/// Gives the state published last.
+/// Returns the latest published state.
 pub(crate) type Source = Arc<dyn Fn() -> Arc<Published> + Send + Sync>;
 
-/// The HTTP endpoints of one front thread.
+/// The HTTP endpoints of one frontend thread.
 pub(crate) struct Endpoints {
-    /// What most pages tell of.
     pub(crate) published: Source,
-    /// For the metric that tells it.
     pub(crate) quota_bytes: Option<u64>,
-    /// What else the metrics tell of the configuration.
+    /// Configuration that the metrics report.
     pub(crate) told: Arc<Told>,
-    /// How long a request may be under way (G-13).
+    /// G-13.
     pub(crate) request_timeout_ms: u64,
-    /// The command line, for `/debug/vars`.
+    /// Shown at `/debug/vars`.
     pub(crate) command_line: Arc<Vec<String>>,
     /// `--cors` and `--host-whitelist`.
     pub(crate) access: Arc<Access>,
@@ -51,17 +48,16 @@ pub(crate) struct Endpoints {
     pub(crate) gateway: bool,
     /// `--console`.
     pub(crate) console: Mode,
-    /// `--client-cert-auth`.
     pub(crate) certificates: bool,
 }
 
-/// An answer before it is given its headers.
+/// A complete response to a simple request.
 pub(super) struct Page {
     pub(super) status: StatusCode,
     content_type: &'static str,
     body: String,
     allow: Option<&'static str>,
-    /// Whether the client is told to take the content type as it is: where Go says so.
+    /// Whether to send `X-Content-Type-Options: nosniff`, as Go would.
     no_sniff: bool,
 }
 
@@ -75,7 +71,6 @@ impl Page {
         Page::new(status, "text/plain; charset=utf-8", body.into())
     }
 
-    /// A line of a probe's.
     fn probe(status: StatusCode, body: impl Into<String>) -> Page {
         Page { no_sniff: true, ..Page::text(status, body) }
     }
@@ -106,8 +101,7 @@ impl HttpService for Endpoints {
         }
         let host = request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes);
         let host = String::from_utf8_lossy(host);
-        // The list keeps out scripts of other sites, whose names were made to lead here. No certificate is for such a
-        // name.
+        // The host list prevents DNS rebinding. TLS does not need it, because the certificate would not match.
         let sender = request.extensions().get::<Sender>();
         if !sender.is_some_and(|sender| sender.is_secure) && !self.access.allows_host(&host) {
             let page = Page::text(StatusCode::MISDIRECTED_REQUEST, misdirected(&host));
@@ -132,7 +126,7 @@ impl HttpService for Endpoints {
             let page = Page::text(StatusCode::FORBIDDEN, "pages of this origin may not call: name it in --cors\n");
             Box::pin(std::future::ready(page.respond()))
         } else if self.gateway && websocket::is_asked(&request) {
-            // No answer's headers keep a page from reading these, so that the list does.
+            // Browsers do not apply CORS to WebSockets, so the server enforces the origin list.
             Box::pin(std::future::ready(websocket::respond(front, request, origin.is_some())))
         } else if let Some(route) = route {
             Box::pin(gateway::respond(front, route, request))
@@ -203,7 +197,6 @@ enum Scope {
     ClientsAndMetrics,
 }
 
-/// Resolves a path and a query.
 type Resolve = fn(&str, &str) -> Option<Route>;
 
 /// Every page besides the console and the JSON gateway. None requires authentication, so none may reveal keys.
@@ -248,7 +241,7 @@ fn version(published: &Published) -> Page {
     Page::new(StatusCode::OK, "application/json", versions::json(published))
 }
 
-/// H-6, as far as it says something about this program.
+/// H-6, without the Go runtime's variables.
 fn vars(published: &Published, command_line: &[String]) -> Page {
     let mut body = String::from("{\n\"cmdline\": [");
     for (at, argument) in command_line.iter().enumerate() {

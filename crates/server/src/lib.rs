@@ -1,7 +1,7 @@
-//! A member in the world: fronts, services, HTTP, configuration, log, metrics, and the program that starts them.
+//! Runs a Cetera member: frontend threads, node threads, HTTP endpoints, metrics and the program that starts them.
 //!
-//! Everything that touches a socket, a thread, a clock or the environment is here; what a member does with an event is
-//! `cetera-node`'s. Configuration, logging, the peer transport and sockets are separate crates, re-exported here.
+//! This crate connects the I/O-free `cetera-node` and `cetera-services` to sockets, threads and clocks. Configuration,
+//! logging, the peer transport and sockets are separate crates, re-exported here.
 
 #![deny(unsafe_code)]
 

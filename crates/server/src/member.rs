@@ -1,8 +1,8 @@
-//! One member in this process, from its start to its end.
+//! Starts, runs and stops one member.
 //!
-//! The program runs one until a signal comes; a test may run many, each on a [`Machine`] of its own. Of the process a
-//! member takes threads and sockets. Signals, limits, the exit code and the word to systemd are the program's business;
-//! the log and the metrics are the process's, and all members in it share them.
+//! The program runs one member; a test may run many, each on its own [`Machine`]. A member owns its threads and
+//! sockets. Signals, resource limits, the exit code and systemd notification belong to the program. All members in a
+//! process share the log and the metrics.
 
 mod parts;
 
@@ -21,39 +21,39 @@ use crate::peer::{Peers, PeersHandle};
 use crate::requests::audit::AuditLog;
 use crate::versions;
 
-/// Time between looks at who is there, at a start.
+/// Poll interval while waiting for peers at startup.
 const START_POLL: Duration = Duration::from_millis(50);
-/// Time between looks at whether the node has stopped by itself, or the member was removed.
+/// Interval between checks for a stopped node or a removed member.
 const NODE_POLL: Duration = Duration::from_millis(200);
 
-/// What a member is told while it serves.
+/// An event for [`Member::serve`].
 #[derive(Debug)]
 pub enum Happening {
-    /// It is to end. The number is handed back: the program's signal.
+    /// Stop serving and return this signal number.
     Stop(i32),
-    /// It published itself, or cannot. It tells itself.
+    /// The member has published itself or failed to. Sent internally.
     Published(Result<(), String>),
 }
 
-/// A member that runs. Dropped, it ends, and everything of it is gone: threads, sockets and memory.
+/// A running member. Dropping it stops it and releases its threads, sockets and memory.
 pub struct Member {
     config: Config,
     running: Running,
     peers: Option<Peers>,
     peers_handle: PeersHandle,
     fronts: Option<Fronts>,
-    /// Clients wait in their backlogs until the member is ready.
+    /// Client listeners. Connections wait in their backlogs until the member is ready.
     clients: Vec<Bound>,
-    /// Threads that end with the node.
+    /// Threads that exit with the node.
     followers: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
 }
 
 impl Member {
-    /// Starts a member. What it has to tell itself goes to `happens`, whose other end is for [`Member::serve`].
+    /// Starts a member. Pass the receiver of `events` to [`Member::serve`].
     ///
     /// # Errors
-    /// One line that says what stands in the way. Nothing is left running.
+    /// Returns a one-line description of the failure. Nothing is left running.
     pub fn start(config: Config, machine: &Machine, happens: mpsc::Sender<Happening>) -> Result<Member, String> {
         let client_tls = parts::client_tls(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
@@ -63,11 +63,11 @@ impl Member {
         let handle = PeersHandle::default();
         let running = bootstrap::start(&config, machine, handle.clone())?;
         let settings = parts::settings(&config, &running);
-        // What is asked on the metrics port is asked of a member that waits for its cluster too.
+        // Serve the metrics port even while the member waits for its cluster.
         let (at_once, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
         let (peers, fronts, followers) = (None, None, Vec::new());
         let mut member = Member { config, running, peers, peers_handle: handle, fronts, clients, followers, audit };
-        // Not before: a new data directory must be empty.
+        // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
         }
@@ -82,8 +82,7 @@ impl Member {
         Ok(member)
     }
 
-    /// Looks after the cluster's version and its history, and publishes the member: on threads of their own, as that
-    /// may take days.
+    /// Starts the threads for version monitoring, auto-compaction and publishing, which may wait indefinitely.
     fn follow(&mut self, happens: mpsc::Sender<Happening>) -> Result<(), String> {
         let proposer = self.running.proposer(&self.config);
         let monitor = versions::monitor(proposer.clone(), bootstrap::feature_level_wanted());
@@ -94,7 +93,6 @@ impl Member {
         }
         let config = self.config.clone();
         let publish = move || {
-            // Who started the member may be gone.
             let _ = happens.send(Happening::Published(bootstrap::publish(&proposer, &config)));
         };
         let thread = thread::Builder::new().name("publish".into()).spawn(publish);
@@ -102,11 +100,11 @@ impl Member {
         Ok(())
     }
 
-    /// Serves until the end; opens the clients' listeners when the member is ready, and then calls `ready`. The number
-    /// that came with the word to stop, if that was the end.
+    /// Serves until the member stops. Calls `ready` after opening the client listeners. Returns the number in
+    /// [`Happening::Stop`], if that ended it.
     ///
     /// # Errors
-    /// Why this member must not take part in its cluster.
+    /// Returns the reason why this member must not participate in its cluster.
     pub fn serve(
         &mut self,
         happenings: &mpsc::Receiver<Happening>,
@@ -123,10 +121,10 @@ impl Member {
                     ready();
                     self.tell_clients();
                 }
-                // The node has ended; its own end says why.
+                // Publishing fails only if the node has stopped, and `stop` reports why.
                 Ok(Happening::Published(Err(_))) | Err(_) => {}
             }
-            // An isolated member may never become ready, but it must answer health checks and status requests.
+            // An isolated member may never become ready, but it must serve health checks and status requests.
             if self.running.handle.published().history.isolated {
                 self.listen();
             }
@@ -171,9 +169,8 @@ impl Member {
         }
     }
 
-    /// Nothing that a removed member could answer is of use to its clients: they go to another one at once if their
-    /// connections end and nobody listens here. Calls under way are finished, because one of them may have asked for the
-    /// removal.
+    /// Closes the client ports of a removed member so that clients fail over immediately. Unary calls in flight finish
+    /// first, because one of them may be the removal.
     fn send_clients_away(&mut self) {
         self.clients.clear();
         let Some(fronts) = self.fronts.take() else { return };
@@ -184,13 +181,13 @@ impl Member {
         };
         match thread::Builder::new().name("parting".into()).spawn(stop) {
             Ok(thread) => self.followers.push(thread),
-            // The process is at its end anyway.
+            // The process is about to exit anyway.
             Err(error) => log::error!("cannot send clients away", "error" = log::Shown(error)),
         }
     }
 
     fn tell_clients(&self) {
-        // A terminal has been told where, and what listens on this machine alone is no danger.
+        // The terminal banner already shows the URLs, and loopback listeners need no warning.
         let is_told = self.config.log_format == log::Format::Terminal;
         for url in self.config.listen_client.iter().filter(|url| !(is_told && url.is_loopback())) {
             let traffic = if self.config.listen_client_http.is_empty() { "grpc+http" } else { "grpc" };
@@ -207,22 +204,22 @@ impl Member {
         }
     }
 
-    /// Hands leadership to another member, if there is one.
+    /// Transfers leadership if this member leads and another voter is connected.
     pub fn hand_over(&self) {
         if !self.running.handle.has_ended() {
             ending::hand_over(&self.running.handle, |member| self.running.handle.connected_since_ms(member));
         }
     }
 
-    /// Ends what clients and other members see, and the node. Calls under way have `patience`. What works in the
-    /// background goes on until the member is dropped.
+    /// Stops the frontends, the node and the peer transport, giving calls in flight `grace` to finish. Background jobs
+    /// continue until the member is dropped.
     ///
     /// # Errors
-    /// Why the node had to stop before.
+    /// Returns the node's fatal error, if any.
     pub fn stop(&mut self, patience: Duration) -> Result<(), String> {
         let Config { name, data_dir, .. } = &self.config;
         log::info!("closing etcd server", "name" = name, "data-dir" = log::Shown(data_dir.display()));
-        // Of a node that has ended nobody is left to answer what is under way.
+        // A stopped node cannot complete the calls in flight.
         let result = self.end(if self.running.handle.has_ended() { Duration::ZERO } else { patience });
         let Config { name, data_dir, .. } = &self.config;
         log::info!("closed etcd server", "name" = name, "data-dir" = log::Shown(data_dir.display()));
@@ -247,7 +244,7 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        // Whoever wants to know has called `stop`.
+        // Callers that need the error use `stop`.
         let _ = self.end(Duration::ZERO);
         for thread in self.followers.drain(..) {
             let _ = thread.join();

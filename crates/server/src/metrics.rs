@@ -1,5 +1,5 @@
-//! Numbers about this process in Prometheus text (H-5): written without locks where work is done, put together
-//! when somebody asks.
+//! Collects process-wide metrics and renders them in the Prometheus text format (H-5). Hot paths update them without
+//! locks.
 
 mod applies;
 pub(crate) mod clients;
@@ -31,10 +31,10 @@ pub(crate) use front::code_name;
 use crate::clock;
 use crate::config::Told;
 
-/// The numbers of this process.
+/// The metrics of this process.
 pub static METRICS: Metrics = Metrics::new();
 
-/// Everything counted outside the front threads.
+/// All metrics except the per-thread [`FrontendCounters`].
 #[derive(Debug)]
 pub struct Metrics {
     leader: AtomicU64,
@@ -67,11 +67,10 @@ pub struct Metrics {
     backend_commit: Histogram<DISK_BUCKETS>,
 }
 
-/// No state was published yet: what it was compacted at was not compacted now.
+/// Keeps the first published compaction revision from counting as a new compaction.
 const NOT_YET: i64 = i64::MIN;
-/// What all metrics take as text, about.
+/// Approximate size of the rendered text.
 const TEXT_BYTES: usize = 192 << 10;
-/// Buckets for latencies of the disk, and the first.
 const DISK_BUCKETS: usize = 14;
 const DISK_FIRST: Duration = Duration::from_millis(1);
 
@@ -109,7 +108,7 @@ impl Metrics {
         }
     }
 
-    /// A new state was published.
+    /// Records a newly published state.
     pub fn published(&self, published: &Published) {
         let before = self.leader.swap(published.leader, Ordering::Relaxed);
         if published.leader != 0 && published.leader != before {
@@ -122,33 +121,30 @@ impl Metrics {
         }
     }
 
-    /// The write-ahead log was appended to and synced.
+    /// Records the latency of a WAL write and fsync.
     pub fn wal_synced(&self, took: Duration) {
         self.wal_fsync.observe(took);
     }
 
-    /// So much was appended to the write-ahead log.
     pub(crate) fn wal_written(&self, bytes: u64) {
         self.wal_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// The node made a step, in which it took so long to apply what was committed.
+    /// Records a node step that spent `took` applying entries.
     pub(crate) fn stepped(&self, tally: &Tally, took: Duration) {
         self.applies.add(&tally.applied, took);
         self.leases.add(tally);
     }
 
-    /// So many lines of the audit log were lost.
     pub(crate) fn audit_missing(&self, lines: u64) {
         self.audit_missing.fetch_add(lines, Ordering::Relaxed);
     }
 
-    /// A check of `/livez` or `/readyz` was made.
     pub(crate) fn probed(&self, page: &'static str, check: &'static str, is_good: bool) {
         self.probes.add(page, check, is_good);
     }
 
-    /// Changes were applied.
+    /// Records applied changes.
     pub fn applied(&self, batch: &EventBatch) {
         let deletes = batch.events.iter().filter(|event| event.tombstone).count() as u64;
         let puts = batch.events.len() as u64 - deletes;
@@ -161,7 +157,7 @@ impl Metrics {
         self.put_bytes.fetch_add(put_bytes as u64, Ordering::Relaxed);
     }
 
-    /// Services have answered a batch.
+    /// Records a batch handled by the services.
     pub fn served(&self, counts: &Counts) {
         let add = |counter: &AtomicU64, count: u64| {
             if count > 0 {
@@ -182,12 +178,10 @@ impl Metrics {
         }
     }
 
-    /// The calls of clients that speak this version of the API.
     pub(crate) fn client_calls(&self, version: &str) -> Arc<ClientCalls> {
         self.clients.calls(version)
     }
 
-    /// A learner was promoted by this member as leader, or was not.
     pub(crate) fn promoted(&self, result: Result<(), Error>) {
         match result {
             Ok(()) => drop(self.promotions.fetch_add(1, Ordering::Relaxed)),
@@ -198,34 +192,30 @@ impl Metrics {
         }
     }
 
-    /// As leader this member sent heartbeats later than it should.
     pub(crate) fn heartbeats_late(&self, count: u64) {
         self.heartbeats_late.fetch_add(count, Ordering::Relaxed);
     }
 
-    /// Whether the reserve of free disk is being used up.
     pub(crate) fn set_disk_low(&self, low: bool) {
         self.disk_low.store(low, Ordering::Relaxed);
     }
 
-    /// `/health` was answered.
+    /// Records the result of `/health`.
     pub fn health(&self, healthy: bool) {
         let counter = if healthy { &self.health_success } else { &self.health_failures };
         counter.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// Appends one metric.
 fn metric(out: &mut String, kind: &str, name: &str, help: &str, value: impl Display) {
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
 }
 
-/// Appends one metric whose one series has labels.
 fn labelled(out: &mut String, kind: &str, name: &str, help: &str, labels: &str, value: impl Display) {
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name}{{{labels}}} {value}");
 }
 
-/// All metrics in Prometheus text.
+/// Renders all metrics.
 pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> String {
     let mut out = String::with_capacity(TEXT_BYTES);
     let metrics = &METRICS;
@@ -250,7 +240,7 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> S
     ] {
         metric(out, "gauge", name, help, value);
     }
-    // -1 before the first.
+    // -1 before the first compaction.
     let (name, help) = ("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.");
     metric(out, "gauge", name, help, view.compacted());
     for (name, help, histogram) in [
@@ -283,7 +273,6 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> S
     std::mem::take(out)
 }
 
-/// Users, compactions and what the disk was given.
 fn store(out: &mut String, published: &Published, metrics: &Metrics) {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     for (name, help, value) in [

@@ -1,15 +1,20 @@
-//! The threads around the node: who steps it, the thread that syncs its log, the threads that do its jobs.
+//! Runs the node on real threads.
 //!
-//! What they do, and in which order, is decided in [`cetera_node::shell`], which the simulator drives, too. Here are the
-//! threads, the locks between them, and where messages, answers and jobs go.
+//! [`cetera_node::shell`], which the simulator also drives, decides what happens and in which order. This module
+//! supplies the threads and locks; `handle.rs` describes how other threads hand events to the node.
 //!
-//! The node thread sleeps until an event or a tick is due, takes everything that waits as one batch and makes a turn. In a
-//! group, the thread that brings a short event to a node at rest does that itself: the front thread for a put, the peers'
-//! thread for an append, the log thread when it has synced.
+//! - `cetera-node` sleeps until an event arrives or a timer is due, then steps the node with all queued events.
+//! - `cetera-log` appends all queued writes with one fsync, so batches grow with load.
+//! - `cetera-jobs` runs checkpoints, rewrites and segment preallocation, and `cetera-reads` reads log entries for
+//!   lagging members.
 //!
-//! Log writes go to the log thread, which appends all it finds and syncs once, so that load makes the batch; when nothing
-//! else waits and this member is alone, the node thread syncs itself and saves two wake-ups. In a group nobody that steps
-//! the node waits for a disk: heartbeats and the confirmation of reads go on while the log is synced.
+//! In a single-member cluster with nothing else queued, the node thread syncs the log itself, which saves two wake-ups.
+//!
+//! # Invariants
+//!
+//! - In a multi-member cluster, no thread waits for the disk while stepping the node, except the node thread at the end
+//!   of a segment and after a checkpoint. Heartbeats and reads therefore continue during an fsync.
+//! - The only lock held across an fsync is the write-ahead log's, and frontend threads never take it.
 
 mod awake;
 mod handle;
@@ -41,29 +46,26 @@ use crate::log::warning;
 use crate::peer::PeersHandle;
 pub use crate::seam::OWN_FRONT;
 
-/// What the jobs thread does.
 enum ShellJob {
     Node(Job),
     Prepare(PrepareJob),
-    /// Lets go of the write-ahead log up to this index.
+    /// Releases the write-ahead log up to this index.
     Release(u64),
-    /// The thread ends.
     End,
 }
 
-/// Threads of a running node.
+/// The threads of a running node.
 pub struct NodeThreads {
     handle: NodeHandle,
     log: Arc<Log>,
-    /// None once it was waited for.
+    /// `None` once joined.
     node: Option<thread::JoinHandle<Result<(), Fatal>>>,
-    /// Those that work for the node.
     helpers: Vec<thread::JoinHandle<()>>,
 }
 
 impl NodeThreads {
-    /// Waits for the end of the node thread. Err if the node had to stop. Those that worked for it go on with what they are
-    /// at, a checkpoint perhaps: a process that ends need not wait for that.
+    /// Joins the node thread and returns its fatal error, if any. Helper threads keep running, so an exiting process
+    /// need not wait for a checkpoint.
     pub fn join_node(&mut self) -> Result<(), Fatal> {
         match self.node.take().map(thread::JoinHandle::join) {
             None => Ok(()),
@@ -72,17 +74,16 @@ impl NodeThreads {
         }
     }
 
-    /// Ends the threads that worked for the node, which has ended, and waits for them.
+    /// Stops and joins the helper threads. The node thread must have exited.
     pub fn join_helpers(&mut self) {
         self.handle.forget_node();
         self.log.end();
         for thread in self.helpers.drain(..) {
-            // One that panicked has ended, too.
             let _ = thread.join();
         }
     }
 
-    /// Waits for the end of the node thread, then for that of all others. Err if the node had to stop.
+    /// Joins all threads and returns the node's fatal error, if any.
     pub fn join(mut self) -> Result<(), Fatal> {
         let result = self.join_node();
         self.join_helpers();
@@ -90,37 +91,36 @@ impl NodeThreads {
     }
 }
 
-/// What the node thread needs besides the node.
+/// The resources and settings for [`spawn`].
 pub struct NodeShell {
-    /// The write-ahead log, recovered.
+    /// The recovered write-ahead log.
     pub wal: Wal,
-    /// File system of the jobs.
+    /// File system for background jobs.
     pub vfs: Arc<dyn Vfs>,
-    /// Directory of the checkpoints.
+    /// Checkpoint directory.
     pub checkpoints: PathBuf,
     /// Milliseconds between ticks.
     pub tick_ms: u64,
-    /// Whether this member may sync its log itself, while there is nobody but it.
+    /// Whether the node thread may sync the log itself in a single-member cluster.
     pub sync_inline: bool,
-    /// Where messages for other members go.
+    /// Sends messages to other members.
     pub peers: PeersHandle,
-    /// Whether the log is synced at all (`--unsafe-no-fsync`).
+    /// False with `--unsafe-no-fsync`.
     pub sync: bool,
-    /// Whether a processor may be kept awake for somebody who waits for each write (`--stay-awake`).
+    /// `--stay-awake`.
     pub stay_awake: bool,
-    /// Free bytes of the disk below which writes that grow the store are refused, so that the next files of both logs
-    /// can still be made.
+    /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create files.
     pub reserve_bytes: u64,
-    /// Threads for answers that read much.
+    /// Number of threads that build large responses.
     pub answerers: usize,
-    /// What this member keeps of those who log in.
+    /// Authentication tokens and cached passwords.
     pub logins: Arc<Logins>,
 }
 
 /// Starts the threads of a node.
 ///
 /// # Errors
-/// A thread could not be started.
+/// Fails if a thread cannot be spawned.
 pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeThreads)> {
     let (work, workers) = work::queues(shell.answerers);
     let handle = NodeHandle::new(node.published(), work, shell.peers.clone(), shell.logins);
@@ -188,7 +188,6 @@ impl NodeThreads {
     }
 }
 
-/// The jobs thread.
 fn do_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Path, handle: &NodeHandle, log: &Log) {
     for job in jobs {
         match job {

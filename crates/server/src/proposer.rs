@@ -1,4 +1,4 @@
-//! What a member itself has to say through the log: its name, the cluster's version. Blocking; for threads that may wait.
+//! Makes blocking proposals on the member's own behalf, such as its attributes and the cluster version.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,31 +12,31 @@ use prost::Message as _;
 
 use crate::node_thread::NodeHandle;
 
-/// Proposes for this member.
+/// Proposes entries for this member.
 #[derive(Clone)]
 pub struct Proposer {
-    /// How the node is reached.
+    /// The handle to the node.
     pub node: NodeHandle,
-    /// Where request ids come from.
+    /// The source of request IDs.
     pub ids: Arc<RequestIds>,
-    /// How long one proposal is waited for.
+    /// Timeout for one proposal.
     pub timeout: Duration,
 }
 
-/// Why a proposal came to nothing, as far as is known.
+/// The reason why a proposal failed.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Failed {
-    /// The node has ended.
+    /// The node has stopped.
     Stopped,
-    /// Refused, or not answered in time: it may be applied all the same.
+    /// The proposal was rejected or timed out. It may still be applied.
     Now(String),
 }
 
 impl Proposer {
-    /// Proposes once and waits until it is applied here. Users and roles do not stand in its way.
+    /// Proposes once, bypassing auth, and waits until the entry is applied locally.
     ///
     /// # Errors
-    /// As [`Failed`] says.
+    /// See [`ProposeError`].
     pub fn propose(&self, mut request: pb::InternalRaftRequest) -> Result<(), Failed> {
         let id = self.ids.next_id();
         request.header = Some(system_header(id));

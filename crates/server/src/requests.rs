@@ -1,8 +1,12 @@
-//! What is told of single requests: the slow ones in the log ([`slow`]), and who did what in a log of its own
-//! ([`audit`]).
+//! Records requests for the slow-request log ([`slow`]) and the audit log ([`audit`]).
 //!
-//! A front notes a call when it begins ([`Watched::note`]), and says how it ended. What is noted are keys and names,
-//! never values. Who calls is found out at the beginning: a call may end what its own token is good for.
+//! The frontend records each client call when it starts and reports it when it completes, whichever protocol it uses.
+//! The audit log resolves the user at the start, because a call may invalidate its own token.
+//!
+//! # Invariants
+//!
+//! - Logs contain keys and names, but never values or passwords.
+//! - No call waits for the audit log.
 
 pub(crate) mod audit;
 pub(crate) mod slow;
@@ -18,11 +22,10 @@ use self::audit::{AuditLog, Line};
 use self::slow::Slow;
 use crate::seam::{CallMetadata, PeerIdentity, Status};
 
-/// Finds the user that a call is made for, by its token and the common name of its certificate. `None`: nobody, or
-/// users are off.
+/// Resolves a token or a certificate's common name to a user. Returns `None` if there is none or auth is disabled.
 pub(crate) type Users = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
 
-/// What one front thread watches for. By default nothing.
+/// The request logs of one frontend thread. The default logs nothing.
 pub(crate) struct Watched {
     pub(crate) users: Users,
     pub(crate) slow: Option<Slow>,
@@ -35,15 +38,14 @@ impl Default for Watched {
     }
 }
 
-/// What is kept of a call until it ends.
 pub(crate) struct Note {
     peer: Option<Arc<PeerIdentity>>,
-    /// Known at once only if the call is for the audit log.
+    /// Set only if the audit log is enabled.
     user: Option<Arc<str>>,
     token: Option<Bytes>,
-    /// See [`asked::kept`]. Nothing until the request has come.
+    /// The request as trimmed by [`asked::kept`], once it has arrived.
     request: Option<Box<[u8]>>,
-    /// From the answer's header.
+    /// From the response header.
     revision: i64,
     succeeded: bool,
 }
@@ -59,7 +61,7 @@ impl Note {
 }
 
 impl Watched {
-    /// A call begins; `None` if nothing will be told of it, however it ends.
+    /// Returns `None` if the call can never be logged.
     pub(crate) fn note(&self, method: &'static Method, metadata: &CallMetadata) -> Option<Box<Note>> {
         let may_be_slow = self.slow.is_some() && !method.is_open_ended();
         if metadata.is_own || (self.audit.is_none() && !may_be_slow) {
@@ -75,11 +77,10 @@ impl Watched {
         (self.users)(token.as_deref(), common_name)
     }
 
-    /// A request message came on the call.
     pub(crate) fn request(&self, method: &'static Method, note: &mut Note, body: &Bytes) {
         if method.id == MethodId::Watch {
             if let Some(audit) = self.audit.as_ref().filter(|audit| audit.takes_reads()) {
-                // What waits to be written is not to keep the buffer that this came in.
+                // Copy the body, so that a queued line does not keep the read buffer alive.
                 let asked = asked::asked(method, Bytes::copy_from_slice(body));
                 if !asked.keys.is_empty() {
                     audit.add(Line::new(method, note, asked, None));
@@ -90,7 +91,7 @@ impl Watched {
         }
     }
 
-    /// A watcher was refused; its stream goes on.
+    /// Logs a rejected watcher. Its stream stays open.
     pub(crate) fn refused(&self, method: &'static Method, note: &Note, keys: (Bytes, Bytes), status: &Status) {
         if let Some(audit) = &self.audit {
             let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
@@ -99,12 +100,10 @@ impl Watched {
         }
     }
 
-    /// Whether answers are to be looked at.
     pub(crate) fn reads_answers(&self) -> bool {
         self.audit.is_some()
     }
 
-    /// The call ended.
     pub(crate) fn ended(&self, method: &'static Method, mut note: Box<Note>, status: &Status, took: Duration) {
         let slow = self.slow.as_ref().filter(|slow| !method.is_open_ended() && slow.is(took));
         let audit = self.audit.as_ref().filter(|audit| audit.wants(method, status));
@@ -125,8 +124,7 @@ impl Watched {
 }
 
 impl Note {
-    /// An answer of so many slices. The first of a call begins with the header, and a transaction's goes on with
-    /// whether it succeeded.
+    /// Extracts the revision and a transaction's `succeeded` flag from the first response.
     pub(crate) fn answer(&mut self, slices: &[Bytes]) {
         if self.revision != 0 {
             return;
@@ -141,7 +139,7 @@ impl Note {
     }
 }
 
-/// `ResponseHeader.revision`, and the field behind the header if that is a yes.
+/// Parses `ResponseHeader.revision`, and whether the field after the header is `true`.
 fn header(answer: &[u8]) -> Option<(i64, bool)> {
     const HEADER: u8 = 0x0a;
     const REVISION: u64 = 3 << 3;

@@ -1,5 +1,4 @@
-//! etcd's services (`cetera-services`) in this process: their way to the node, to the clocks, to the numbers and to the
-//! log.
+//! Connects `cetera-services` to this process's node, clocks, metrics and log.
 
 mod access;
 pub(crate) mod promote;

@@ -1,3 +1,3 @@
-//! The seam between fronts and services, as `cetera-services` has it.
+//! Re-exports the interface between frontends and services from `cetera-services`.
 
 pub use cetera_services::seam::*;

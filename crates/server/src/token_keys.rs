@@ -1,7 +1,7 @@
-//! The keys with which tokens are signed and checked (`--auth-token=jwt`, A-10).
+//! Loads the keys that sign and verify JWTs (`--auth-token=jwt`, A-10).
 //!
-//! They are read from files as people save them, once at a start. Private keys are PKCS #8, PKCS #1 or SEC 1, public keys
-//! what `openssl pkey -pubout` writes, all in PEM; the secret of an HMAC method is a file as it is, byte for byte.
+//! Keys are read once at startup. Private keys are PEM-encoded PKCS #8, PKCS #1 or SEC 1, and public keys are in the
+//! format of `openssl pkey -pubout`. An HMAC secret is the file's exact bytes.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{
@@ -13,9 +13,8 @@ use cetera_services::{Signer, Tokens};
 use cetera_state::auth::token_options::{JwtOptions, SignMethod, TokenOptions};
 use cetera_tls::pem;
 
-/// See the module.
 pub(crate) struct TokenKeys {
-    /// None: somebody else signs.
+    /// `None` if this member only verifies tokens.
     signs: Option<Signing>,
     checks: Checking,
 }
@@ -32,10 +31,6 @@ enum Checking {
     Public(Box<ParsedPublicKey>),
 }
 
-/// The tokens that the flag asks for, with their keys.
-///
-/// # Errors
-/// As [`TokenKeys::load`].
 pub(crate) fn tokens(options: &TokenOptions) -> Result<Tokens, String> {
     Ok(match options {
         TokenOptions::Simple => Tokens::Simple,
@@ -47,7 +42,6 @@ pub(crate) fn tokens(options: &TokenOptions) -> Result<Tokens, String> {
     })
 }
 
-/// What a method asks of its keys.
 enum Family {
     Hmac(hmac::Algorithm),
     Rsa(&'static dyn RsaEncoding, &'static dyn VerificationAlgorithm),
@@ -75,10 +69,7 @@ fn family(method: SignMethod) -> Family {
 }
 
 impl TokenKeys {
-    /// Reads the keys that the options name.
-    ///
-    /// # Errors
-    /// One line that names the file, and what is wrong with it.
+    /// Reads the key files. An error names the file and the problem.
     pub(crate) fn load(options: &JwtOptions) -> Result<Self, String> {
         let JwtOptions { sign_method, public_key, private_key, .. } = options;
         let family = family(*sign_method);
@@ -136,7 +127,7 @@ impl Signer for TokenKeys {
     }
 }
 
-/// Reads an HMAC secret. A blank one is refused because any client could sign tokens with it.
+/// Reads an HMAC secret. A blank one is rejected because any client could sign tokens with it.
 fn secret(file: &str) -> Result<Vec<u8>, String> {
     let secret = pem::read(file.as_ref())?;
     let marks: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
@@ -170,7 +161,7 @@ fn wrong(method: SignMethod, error: &KeyRejected) -> String {
     format!("this is no key for {}: {error}", method.name())
 }
 
-/// What the first block of PEM in a file holds whose label ends so.
+/// Returns the contents of the first PEM block whose label ends with `label`.
 fn block(file: &str, label: &str) -> Result<Vec<u8>, String> {
     let blocks = pem::blocks(&pem::read(file.as_ref())?).map_err(|why| format!("{file}: {why}"))?;
     match blocks.iter().find(|block| block.label.ends_with(label)) {
@@ -196,7 +187,7 @@ mod tests {
     use base64::Engine as _;
     use base64::prelude::BASE64_STANDARD;
 
-    /// Keys in files, as somebody saved them who works on Windows.
+    /// Writes key files as a Windows editor would, with a BOM and CRLF.
     struct Files(tempfile::TempDir);
 
     impl Files {
@@ -216,7 +207,7 @@ mod tests {
             path.to_str().expect("text").to_owned()
         }
 
-        /// The private and the public key of a new pair.
+        /// Generates a key pair and returns the private and public key files.
         fn pair(&self, name: &str, method: SignMethod) -> (String, String) {
             fn public<K: AsDer<PublicKeyX509Der<'static>>>(key: &K) -> Vec<u8> {
                 key.as_der().expect("a key").as_ref().to_vec()

@@ -1,8 +1,7 @@
-//! The versions of a group (V-1 to V-5): the leader asks all members for theirs and decides with them; every member says
-//! in its log what was decided.
+//! Decides the cluster version and feature level (V-1 to V-5).
 //!
-//! One thread, which mostly waits. It asks nobody while no answer could change anything: once the cluster is at this
-//! server's version, only a downgrade does.
+//! The leader polls all members and proposes changes, and every member logs them. Once the cluster has reached this
+//! server's version, polling stops unless a downgrade or a higher feature level is requested.
 
 mod decide;
 
@@ -23,17 +22,16 @@ use crate::log;
 use crate::proposer::{Failed, Proposer};
 use crate::remote::{self, Versions};
 
-/// Time between decisions of a leader (`monitorVersionInterval`).
+/// etcd's `monitorVersionInterval`.
 const DECIDE_EVERY: Duration = Duration::from_secs(4);
-/// Time between looks at what was decided, and at who leads.
+/// Interval between checks of the published state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How long a member's answer is waited for.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The feature level that is asked for at every start: none, because a raised level shuts out every etcd that would join.
-/// What needs one raises it when it is first used, as the first user does.
+/// The feature level requested at startup. It is 0 because a higher level prevents etcd members from joining; features
+/// raise the level on first use instead.
 pub const FEATURE_LEVEL_WANTED: u64 = 0;
 
-/// What `/version` answers (H-4).
+/// Returns the body of `/version` (H-4).
 pub fn json(published: &Published) -> String {
     let cluster = match &*published.cluster_version {
         "" => "not_decided",
@@ -43,10 +41,10 @@ pub fn json(published: &Published) -> String {
     format!("{{\"etcdserver\":\"{VERSION}\",\"etcdcluster\":\"{cluster}\",\"storage\":\"{storage}\"}}")
 }
 
-/// Starts the thread. It ends with the node.
+/// Starts the monitor thread, which exits with the node.
 ///
 /// # Errors
-/// The thread could not be started.
+/// Fails if the thread cannot be spawned.
 pub fn monitor(proposer: Proposer, feature_level_wanted: u64) -> io::Result<JoinHandle<()>> {
     let monitor = Monitor { proposer, wanted: feature_level_wanted.min(KNOWN_FEATURE_LEVEL), seen: Arc::from("") };
     std::thread::Builder::new().name("cetera-versions".into()).spawn(move || monitor.run())
@@ -55,19 +53,19 @@ pub fn monitor(proposer: Proposer, feature_level_wanted: u64) -> io::Result<Join
 struct Monitor {
     proposer: Proposer,
     wanted: u64,
-    /// The cluster version seen last.
+    /// The last cluster version logged.
     seen: Arc<str>,
 }
 
 impl Monitor {
     fn run(mut self) {
-        // Term of the last decision, and when the next one is due.
+        // The term of the last decision, and when the next is due.
         let mut decided = (0, Instant::now());
         while !self.proposer.node.has_ended() {
             let published = self.proposer.node.published();
             self.look(&published);
             let (term, due) = decided;
-            // A new leader decides at once.
+            // A new leader decides immediately.
             if published.leader == published.member_id && (published.term != term || Instant::now() >= due) {
                 self.decide(&published);
                 decided = (published.term, Instant::now() + DECIDE_EVERY);
@@ -81,7 +79,6 @@ impl Monitor {
         }
     }
 
-    /// Says what was decided since the last look.
     fn look(&mut self, published: &Published) {
         if self.seen == published.cluster_version {
             return;
@@ -111,7 +108,7 @@ impl Monitor {
         let cluster = Version::parse(&published.cluster_version);
         let downgrade = published.downgrade_target.as_deref().and_then(Version::parse);
         let own = Version { patch: 0, ..Version::SERVER };
-        // A member that is alone decides while it publishes itself.
+        // A sole member sets the version when it publishes itself.
         if cluster.is_none() && published.members.len() == 1 {
             return;
         }
@@ -169,7 +166,7 @@ fn tell(done: &Result<(), Failed>, what: &str, version: &str) {
     }
 }
 
-/// Whether all members know this level of our own features. Blocks until all have answered, or had time to.
+/// Returns whether all members support a feature level. Blocks until they respond or time out.
 pub(crate) fn all_know(published: &Published, level: u64) -> bool {
     let others: Vec<&Member> = published.members.iter().filter(|member| member.id != published.member_id).collect();
     let answers = ask(&others);
@@ -186,7 +183,7 @@ pub(crate) fn all_know(published: &Published, level: u64) -> bool {
     level <= KNOWN_FEATURE_LEVEL && answers.iter().all(knows)
 }
 
-/// All members' answers, each asked on a thread of its own.
+/// Queries all members in parallel.
 fn ask(members: &[&Member]) -> Vec<Option<Versions>> {
     std::thread::scope(|scope| {
         let asked: Vec<_> =
@@ -214,7 +211,7 @@ fn server_version(id: u64, versions: &Versions) -> Option<Version> {
     server
 }
 
-/// `3.7.0` as etcd tells a cluster version: `3.7`.
+/// Shortens `3.7.0` to `3.7`.
 fn minor(version: &str) -> &str {
     version.rsplit_once('.').map_or(version, |(minor, _)| minor)
 }

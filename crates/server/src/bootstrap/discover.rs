@@ -1,5 +1,4 @@
-//! The initial cluster where no flag tells it: from DNS, or from a registry that the first members share. Only a first
-//! start gets here, on a runtime that ends with the answer.
+//! Discovers the initial cluster through DNS or a discovery service. Only a first start uses it.
 
 use std::collections::HashMap;
 
@@ -12,23 +11,19 @@ use super::urls::{self, Resolve, UrlsMap};
 use crate::config::{Config, Discovery, Url};
 use crate::log;
 
-/// Says that nobody is asked for a cluster that this member knows.
 pub(super) fn ignored(config: &Config) {
     if let Discovery::Registry(_) = config.discovery {
         log::warning!("discovery token is ignored since cluster already initialized; valid logs are found");
     }
 }
 
-/// The members that DNS names. This one has its name among them, the others are called by their addresses.
-///
-/// # Errors
-/// etcd's words: DNS knows none, or not this one.
+/// Returns the members in the SRV records. This member gets its configured name; the others are named by address.
 pub(super) fn by_names(config: &Config, domain: &str, suffix: &str, resolve: Resolve<'_>) -> Result<UrlsMap, String> {
     let found = ask(async { Names::of_system()?.find(Service::Members, domain, suffix).await })?;
     let map = named(config, &found, resolve)?;
     log::info!("got bootstrap from DNS for etcd-server", "discovery-srv" = domain, "nodes" = urls::show_map(&map));
     if config.peer_tls.ca.is_empty() && found.iter().any(|target| target.is_secure) {
-        // Without an authority of the cluster's own, whoever forges an answer of DNS would have a good certificate too.
+        // Without a cluster CA, an attacker who forges a DNS response could also present a valid certificate.
         cetera_peer::remote::peer_client()
             .map_err(|error| error.to_string())?
             .expect_server_name(domain.trim_end_matches('.'));
@@ -36,8 +31,7 @@ pub(super) fn by_names(config: &Config, domain: &str, suffix: &str, resolve: Res
     Ok(map)
 }
 
-/// Gives each target a name. A port has one scheme: of two records for one address that of this member's own URLs counts,
-/// as all members speak alike.
+/// Names each target. If an address has records for both schemes, uses the scheme of this member's own URLs.
 fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<UrlsMap, String> {
     let mut own = HashMap::new();
     for url in &config.advertise_peer {
@@ -76,10 +70,7 @@ fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<Urls
     }
 }
 
-/// The members that wrote themselves down in the registry, after this one did.
-///
-/// # Errors
-/// etcd's words.
+/// Registers this member with the discovery service and returns the full member list. Errors match etcd's.
 pub(super) fn by_registry(config: &Config, options: &Options) -> Result<UrlsMap, String> {
     if config.join_existing {
         return Err("discovery URL should not be set when joining existing initial cluster".to_owned());
@@ -117,7 +108,7 @@ fn say(notice: &Notice<'_>) {
     }
 }
 
-/// Waits for an answer. A name that is still looked up then is nobody's business any more.
+/// Runs `future` on a temporary runtime, abandoning any DNS lookups still in flight afterwards.
 fn ask<T>(question: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
     let answer = runtime.block_on(question);
@@ -155,7 +146,7 @@ mod tests {
         assert_eq!(told("https://a:1", &three), missing);
     }
 
-    /// Who has records for both services.
+    /// The domain has SRV records for both schemes.
     #[test]
     fn a_port_speaks_in_one_way() {
         let both = ["https://a:1", "https://b:1", "http://a:1", "http://b:1"];

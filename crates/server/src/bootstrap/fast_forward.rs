@@ -1,5 +1,5 @@
-//! `--initial-election-tick-advance`: a member that starts, finds the others there and hears of no leader, need not
-//! wait for a whole election timeout.
+//! Implements `--initial-election-tick-advance`: a starting member that reaches its peers but finds no leader
+//! skips most of its first election timeout.
 
 use std::time::{Duration, Instant};
 
@@ -9,21 +9,21 @@ use crate::config::Config;
 use crate::log;
 use crate::node_thread::NodeHandle;
 
-/// How long the others are waited for (etcd `rafthttp.ConnReadTimeout`).
+/// How long to wait for peers (etcd's `rafthttp.ConnReadTimeout`).
 const WAIT: Duration = Duration::from_secs(5);
-/// Ticks of the election timeout that are left, so that a leader that is slow to tell of itself is not disturbed.
+/// Ticks that are not skipped, so that an existing leader has time to send a heartbeat.
 const TICKS_LEFT: usize = 2;
 
-/// Looks for the others until it has seen them or it is too late.
+/// Waits for peer connections and then advances the election timer.
 pub struct FastForward {
-    /// Until when it looks; `None` once it is over.
+    /// The deadline, or `None` once finished.
     until: Option<Instant>,
     election_ticks: usize,
     tick: Duration,
 }
 
 impl FastForward {
-    /// For a member that starts now.
+    /// Starts the wait.
     pub fn new(config: &Config) -> FastForward {
         let election_ticks = (config.election_ms / config.heartbeat_ms) as usize;
         let until = config.election_tick_advance.then(|| Instant::now() + WAIT);
@@ -33,12 +33,12 @@ impl FastForward {
         FastForward { until, election_ticks, tick: Duration::from_millis(config.heartbeat_ms) }
     }
 
-    /// Whether there is nothing left to look for.
+    /// Returns whether polling can stop.
     pub fn is_over(&self) -> bool {
         self.until.is_none()
     }
 
-    /// Looks once. As etcd, it takes two others to go by.
+    /// Checks the connections once. Like etcd, requires two connected peers.
     pub fn look(&mut self, node: &NodeHandle, is_connected: impl Fn(u64) -> bool) {
         let Some(until) = self.until else { return };
         let published = node.published();

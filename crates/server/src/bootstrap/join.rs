@@ -1,5 +1,7 @@
-//! Joining a cluster that runs (B-2, B-7): its members are asked who they are, and this member finds itself among them by
-//! its peer URLs, because `member add` gave it an id that no flag tells.
+//! Joins a running cluster (B-2, B-7).
+//!
+//! No flag carries the ID that `member add` assigned, so this member fetches the member list and finds itself by its
+//! peer URLs.
 
 use std::time::Duration;
 
@@ -15,26 +17,21 @@ use crate::inquiry::already_bootstrapped;
 use crate::log;
 use crate::remote::{self, Versions};
 
-/// How long each peer URL is waited for.
+/// Timeout for each peer URL.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a member is waited for that is to say whether a downgrade is under way: it must reach a majority for that, and
-/// the one that joins may be needed for one.
+/// Kept short because the downgrade query needs a quorum, which may depend on the joining member.
 const DOWNGRADE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The cluster as one of its members told it.
+/// The cluster as reported by one of its members.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Existing {
-    /// The cluster.
     pub(super) cluster_id: u64,
-    /// Its members, by id, this one among them.
+    /// Sorted by ID. Includes this member.
     pub(super) members: Vec<Member>,
 }
 
-/// Asks the peers, checks that this member may join, and says under which id.
-///
-/// # Errors
-/// etcd's words.
+/// Checks that this member may join. Returns the cluster and this member's ID. Errors match etcd's.
 pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Result<(Existing, u64), String> {
     own_urls(&config.name, map)?;
     no_duplicates(map)?;
@@ -43,7 +40,7 @@ pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Resu
             .map_err(|error| format!("error validating peerURLs {}: {error}", show(existing)))
     })?;
     let others = existing.members.iter().filter(|member| member.id != member_id);
-    // One that joins as well has its port, and no answer yet.
+    // Skip members that are also joining: they accept connections but do not respond yet.
     let others: Vec<&Member> = others.filter(|member| !member.client_urls.is_empty()).collect();
     let timeout = Duration::from_millis(config.request_timeout_ms());
     let versions: Vec<(u64, Option<Versions>)> =
@@ -61,7 +58,7 @@ pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Resu
     Ok((existing, member_id))
 }
 
-/// The peer URLs of the others, sorted.
+/// Returns the other members' peer URLs, sorted.
 pub(super) fn peer_urls(map: &UrlsMap, name: &str) -> Vec<String> {
     let mut urls: Vec<String> =
         map.iter().filter(|(member, _)| member != name).flat_map(|(_, urls)| urls.clone()).collect();
@@ -69,7 +66,7 @@ pub(super) fn peer_urls(map: &UrlsMap, name: &str) -> Vec<String> {
     urls
 }
 
-/// The first answer counts in which this member finds itself: one that is behind may not know of it yet.
+/// Uses the first response that lists this member. A lagging peer may not know about it yet.
 fn ask_members(
     urls: &[String],
     find: &mut dyn FnMut(&Existing) -> Result<u64, String>,
@@ -77,7 +74,7 @@ fn ask_members(
     const NO_ANSWER: &str =
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs";
     let mut not_found = None;
-    // All at once: one that joins as well has its port, and no answer yet.
+    // Query in parallel, because a peer that is also joining accepts connections but does not respond.
     for ((), url, answer) in remote::members_of_all(urls.iter().map(|url| ((), url.clone())), MEMBERS_TIMEOUT) {
         match answer {
             Ok((cluster_id, mut members)) => {
@@ -97,7 +94,7 @@ fn ask_members(
     Err(not_found.unwrap_or_else(|| NO_ANSWER.to_owned()))
 }
 
-/// Matches the members told by flags with those of the cluster by their URLs.
+/// Matches the configured members to the cluster's by URL, and returns this member's ID.
 fn find_self(name: &str, map: &UrlsMap, existing: &Existing, resolve: Resolve<'_>) -> Result<u64, String> {
     if existing.members.len() != map.len() {
         return Err("member count is unequal".to_owned());
@@ -127,7 +124,7 @@ fn find_self(name: &str, map: &UrlsMap, existing: &Existing, resolve: Resolve<'_
     own.ok_or_else(|| format!("couldn't find local name {name:?} among the members"))
 }
 
-/// At least one member must say a version of the cluster that we can join, and none one that we cannot.
+/// Returns whether at least one member reports a compatible cluster version and none an incompatible one.
 fn is_compatible(versions: &[(u64, Option<Versions>)], downgrade: bool) -> bool {
     let server = StateLimits::default().server_version;
     let mut max = Version { patch: 0, ..server };
@@ -169,8 +166,8 @@ fn is_compatible(versions: &[(u64, Option<Versions>)], downgrade: bool) -> bool 
     any
 }
 
-/// A member that ran before comes back with its data or not at all: what it acknowledged and whom it voted for is lost
-/// with its directory, and the others still count on it. etcd lets it in, and then one of the two stops.
+/// Rejects a member that has run before. It lost its votes and acknowledged entries with its data directory, but the
+/// others still rely on them. etcd lets it join, and one of the members then crashes.
 fn not_started(existing: &Existing, member_id: u64) -> Result<(), String> {
     let own = existing.members.iter().find(|member| member.id == member_id);
     match own.is_some_and(|own| !own.client_urls.is_empty()) {
@@ -179,7 +176,7 @@ fn not_started(existing: &Existing, member_id: u64) -> Result<(), String> {
     }
 }
 
-/// As etcd prints a cluster.
+/// Formats a cluster as etcd does.
 fn show(existing: &Existing) -> String {
     let members: Vec<String> = existing
         .members

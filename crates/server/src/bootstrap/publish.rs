@@ -1,5 +1,7 @@
-//! A member tells the cluster its name and its clients' URLs, through the log (B-9). Once that is applied here, so is all
-//! that an earlier life of this member acknowledged, and it is ready to serve.
+//! Publishes this member's name and client URLs through the Raft log (B-9).
+//!
+//! Once that entry is applied locally, so is every write that the member acknowledged before a restart, and it is ready
+//! to serve.
 
 use std::thread;
 use std::time::Duration;
@@ -10,15 +12,14 @@ use crate::config::{self, Config};
 use crate::log;
 use crate::proposer::{Failed, Proposer};
 
-/// Publishes this member, and the cluster's version if this member is alone and none is decided; in a group it waits for
-/// that decision, for without one every call is refused. Goes on until it is done: a member may wait for its cluster for
-/// days.
+/// Publishes this member and waits for a cluster version, without which all requests are rejected. A sole member sets
+/// the version itself. Retries indefinitely.
 ///
 /// # Errors
-/// The node has ended.
+/// Fails if the node stops.
 pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
     let published = proposer.node.published();
-    // Published at every start, as etcd does.
+    // Like etcd, publish on every start.
     let attributes = membershippb::ClusterMemberAttrSetRequest {
         member_id: published.member_id,
         member_attributes: Some(membershippb::Attributes {
@@ -53,8 +54,7 @@ pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
     Ok(())
 }
 
-/// Proposes until it is applied. Every try is a request of its own: what came of the one before may be unknown, and twice
-/// is as good as once.
+/// Retries with a new request ID each time. The request must be idempotent, because a failed attempt may still apply.
 fn until_done(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest) -> Result<(), String> {
     let mut said = None;
     loop {
@@ -62,7 +62,7 @@ fn until_done(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest
             Ok(()) => return Ok(()),
             Err(Failed::Stopped) => return Err(ENDED.to_owned()),
             Err(Failed::Now(error)) => {
-                // A member that is given another state is refused until it has that.
+                // Log each error once: a fenced member rejects proposals until it is repaired.
                 if said.as_ref() != Some(&error) {
                     log::warning!(
                         "failed to publish local member to cluster through raft",
@@ -78,5 +78,4 @@ fn until_done(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest
 }
 
 const ENDED: &str = "the node has ended";
-/// Time between tries.
 const RETRY: Duration = Duration::from_millis(100);

@@ -1,12 +1,12 @@
-//! Lets in clients whose `:authority` is malformed.
+//! Accepts clients that send a malformed `:authority`.
 //!
-//! etcd never looks at the value, nor do we, but `h2` resets the requests of Go's clientv3 3.5.0, which has
-//! `#initially=[127.0.0.1:2379]` there, as well as some of others: `127.0.0.1:2379/` of an endpoint that ends so, or
-//! `http://127.0.0.1:2379` of the maintenance calls of 3.4. So the value is overwritten where bytes come in, by a host
-//! of as many bytes. Unpacked that is no longer than what the client wrote, so that `h2` still has in its table of
-//! fields what the client refers to in its own.
+//! etcd ignores the value, but `h2` resets such requests. Go's clientv3 3.5.0 sends `#initially=[127.0.0.1:2379]`, the
+//! 3.4 maintenance client sends `http://127.0.0.1:2379`, and an endpoint with a trailing slash yields
+//! `127.0.0.1:2379/`. This module overwrites the value in the incoming bytes with a host name of the same length. The
+//! replacement never decodes to more than the original, so `h2` evicts no HPACK table entry that the client still
+//! references.
 //!
-//! A connection has one authority: after a first request without fault its bytes are passed on as they are.
+//! A connection has one authority, so if its first request is valid, the rest passes through unchanged.
 
 use std::io;
 use std::ops::Range;
@@ -17,22 +17,19 @@ use bytes::Bytes;
 use http::uri::Authority;
 use tokio::io::{AsyncRead, ReadBuf};
 
-/// What an HTTP/2 connection begins with, before its first frame.
 const PREFACE_BYTES: usize = 24;
-/// Bytes of an HTTP/2 frame header.
 const HEADER_BYTES: usize = 9;
-/// The largest frame that `h2` takes, without its header.
+/// The largest frame payload that `h2` accepts.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 const HEADERS: u8 = 1;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
-/// `:authority` in the static table of HPACK.
+/// The index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
-/// Set in the first byte of a string's length if the string is packed.
+/// Set in a string's first length byte if it is Huffman-encoded.
 const HUFFMAN: u8 = 0x80;
 
-/// What a URL is made of, by its Huffman codes (RFC 7541, appendix B): bits, the first code of so many, and the
-/// characters in the order of their codes.
+/// Huffman codes of URL characters (RFC 7541, appendix B): code length, first code, and characters in code order.
 const CODES: [(u32, usize, &[u8]); 10] = [
     (5, 0x0, b"012aceiost"),
     (6, 0x14, b" %-./3456789=A_bdfghlmnpru"),
@@ -48,23 +45,19 @@ const CODES: [(u32, usize, &[u8]); 10] = [
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Stage {
-    /// Nothing came.
     Preface,
-    /// No request came.
+    /// Waiting for the first request.
     First,
-    /// The first request was malformed.
     Mends,
-    /// Nothing is to be mended.
     Passes,
 }
 
-/// Reads a client's bytes and mends its requests.
 #[derive(Debug)]
 pub(crate) struct Mender {
     stage: Stage,
-    /// The beginning of a frame.
+    /// An incomplete frame.
     partial: Vec<u8>,
-    /// Frames to pass on.
+    /// Frames ready to be read.
     whole: Bytes,
 }
 
@@ -73,7 +66,7 @@ impl Mender {
         Mender { stage: Stage::Preface, partial: Vec::new(), whole: Bytes::new() }
     }
 
-    /// As that of `io`, except that frames come whole while there may be something to mend.
+    /// Reads from `io`, buffering whole frames while they may need rewriting.
     pub(crate) fn poll_read(
         &mut self,
         io: &mut (impl AsyncRead + Unpin),
@@ -96,7 +89,7 @@ impl Mender {
         }
     }
 
-    /// Takes the next bytes of the connection; none are its end.
+    /// Consumes input. An empty slice means EOF.
     fn push(&mut self, bytes: &[u8]) {
         self.partial.extend_from_slice(bytes);
         if bytes.is_empty() {
@@ -119,7 +112,7 @@ impl Mender {
         }
     }
 
-    /// Length of what begins at `start`, once it is known.
+    /// Returns the length of the preface or frame at `start`, once it is known.
     fn next_len(&mut self, start: usize) -> Option<usize> {
         if self.stage == Stage::Preface {
             return Some(PREFACE_BYTES);
@@ -127,7 +120,7 @@ impl Mender {
         let [a, b, c, ..] = *self.partial[start..].first_chunk::<HEADER_BYTES>()?;
         let len = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if len > FRAME_BYTES_MAX {
-            // It ends the connection, and is not worth waiting for.
+            // `h2` will close the connection, so do not buffer the frame.
             self.stage = Stage::Passes;
             return None;
         }
@@ -136,7 +129,7 @@ impl Mender {
 }
 
 impl Stage {
-    /// Mends a frame, and tells what to do with the next.
+    /// Rewrites `frame` if necessary and returns the next stage.
     fn after(self, frame: &mut [u8]) -> Self {
         if self == Stage::Preface {
             return Stage::First;
@@ -159,8 +152,7 @@ impl Stage {
     }
 }
 
-/// Finds the authority in a block of fields (RFC 7541, section 6), unless it is only referred to: where its length
-/// begins, and its value.
+/// Finds a literal `:authority` in a header block (RFC 7541, section 6). Returns the positions of its length and value.
 fn find(block: &[u8]) -> Option<(usize, Range<usize>)> {
     let mut rest = block;
     loop {
@@ -186,7 +178,7 @@ fn find(block: &[u8]) -> Option<(usize, Range<usize>)> {
     }
 }
 
-/// Takes a number that begins in the last `bits` of a byte.
+/// Decodes an HPACK integer with a prefix of `bits` bits.
 fn number(rest: &mut &[u8], bits: u32) -> Option<usize> {
     let max = (1 << bits) - 1;
     let mut number = usize::from(*rest.split_off_first()?) & max;
@@ -208,13 +200,12 @@ fn string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     rest.split_off(..len)
 }
 
-/// Whether `h2` would refuse an authority.
 fn is_malformed(len: u8, value: &[u8]) -> bool {
     let text = if len & HUFFMAN == 0 { Some(value.to_vec()) } else { unpack(value) };
     text.is_none_or(|text| Authority::try_from(text).is_err())
 }
 
-/// The text of a Huffman code, if it is made of [`CODES`].
+/// Returns `None` if the text has characters outside [`CODES`].
 fn unpack(packed: &[u8]) -> Option<Vec<u8>> {
     let mut text = Vec::with_capacity(packed.len() * 8 / 5);
     let (mut code, mut bits) = (0, 0);
@@ -238,13 +229,13 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     const PREFACE: &[u8; PREFACE_BYTES] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-    /// How grpc-go begins a request: method, scheme, and the path `/a`.
+    /// The start of a grpc-go request: method, scheme and the path `/a`.
     const START: &[u8] = b"\x83\x86\x04\x02/a";
     /// `#initially=[http://127.0.0.1:42001]`, as clientv3 3.5.0 sent it.
     const PACKED: &[u8] =
         b"\x41\x9c\xff\xa3Td\x98tQ\xea\x0f\xfd\xce\x94\xd7q\x86\x02'W\x02\xe0\\7\x1a\x10\x00\x1f\xfe\x7f";
 
-    /// Headers that are a whole request.
+    /// A HEADERS frame that is a complete request.
     fn request(stream: u8, flags: u8, payload: &[&[u8]]) -> Vec<u8> {
         let payload = payload.concat();
         [&[0, 0, payload.len() as u8, HEADERS, flags | 5, 0, 0, 0, stream], &*payload].concat()
@@ -254,7 +245,7 @@ mod tests {
         [&[0x41, value.len() as u8], value.as_bytes()].concat()
     }
 
-    /// What comes out of a connection that is read in pieces.
+    /// Feeds `stream` through the fixer in chunks of `size`.
     async fn read(stream: &[u8], size: usize) -> Vec<u8> {
         let mut mender = Mender::new();
         let (mut client, mut io) = tokio::io::duplex(size);
@@ -277,7 +268,7 @@ mod tests {
         tokio::join!(write, read).1
     }
 
-    /// The authorities that `h2` finds in requests.
+    /// Returns the authority that `h2` sees in each request.
     async fn served(stream: &[u8]) -> Vec<Option<String>> {
         let (mut client, io) = tokio::io::duplex(1 << 20);
         client.write_all(&read(stream, 7).await).await.expect("open");
@@ -299,7 +290,7 @@ mod tests {
             &PREFACE[..],
             b"\0\0\0\x04\0\0\0\0\0",
             &request(1, 0, &[START, PACKED]),
-            // The same again, as the client's table has it.
+            // The same value, as a reference to the dynamic table.
             &request(3, 0, &[START, b"\xbe"]),
             &request(5, PADDED | PRIORITY, &[b"\x02\0\0\0\0\0", START, &literal("/run/a"), b"\0\0"]),
         ]
@@ -316,7 +307,7 @@ mod tests {
     #[tokio::test(flavor = "current_thread")]
     async fn others_are_left_alone() {
         for value in ["127.0.0.1:2379", "[::1]:2379", "etcd-0.etcd.svc"] {
-            // What comes later is not looked at.
+            // Later requests are not inspected.
             let stream = [&PREFACE[..], &request(1, 0, &[START, &literal(value)]), &request(3, 0, &[&literal("#")])];
             assert_eq!(read(&stream.concat(), 20).await, stream.concat(), "{value}");
         }
@@ -324,7 +315,7 @@ mod tests {
             let stream = [&PREFACE[..], &request(1, 0, &[START, &literal(value)])].concat();
             assert_eq!(served(&stream).await, [Some("x".repeat(value.len()))], "{value}");
         }
-        // A frame that is too large is not waited for.
+        // An oversized frame is not buffered.
         let mut mender = Mender::new();
         mender.push(&[&PREFACE[..], b"\0\x40\x01\x01\x04\0\0\0\x01..."].concat());
         assert_eq!((mender.whole.len(), mender.partial.len()), (PREFACE_BYTES + HEADER_BYTES + 3, 0));

@@ -1,11 +1,9 @@
-//! A connection that writes once per turn of its task.
+//! Buffers a connection's output so that each turn of its task makes one write.
 //!
-//! `h2` flushes after every data frame of more than 256 bytes, which would be one system call for each answer. Here
-//! writes and flushes only gather; the task that polls the connection calls [`Gathered::poll_send`] when it has nothing
-//! more to do. What is gathered is bounded: beyond [`GATHERED_BYTES_MAX`] a write waits for the socket.
-//!
-//! A socket whose client reads as fast as it is written to would never end the turn. So a turn sends [`TURN_BYTES_MAX`], and the
-//! rest after all other tasks of the thread had theirs.
+//! `h2` flushes after every data frame over 256 bytes, which would cost a system call per response. Here writes only
+//! append to a buffer, and the task calls [`Gathered::poll_send`] at the end of its turn. Beyond
+//! [`GATHERED_BYTES_MAX`], writes wait for the socket. After [`TURN_BYTES_MAX`], the task yields so that a fast reader
+//! cannot starve other tasks.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -18,41 +16,35 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::authority::Mender;
 use super::pings::Scanner;
 
-/// Bytes gathered before a write goes to the socket at once.
 const GATHERED_BYTES_MAX: usize = 256 << 10;
-/// Bytes sent after which a turn ends.
 const TURN_BYTES_MAX: usize = 1 << 20;
-/// A buffer that grew beyond this is given to the next connection when it is empty.
+/// A larger buffer becomes the thread's [`Spare`] once it is empty.
 const KEPT_BYTES_MAX: usize = 16 << 10;
-/// What HTTP/2 writes at once at most: a frame of the default size and its header. A buffer that holds more than what is
-/// kept is about to hold all of a large answer, so it grows once.
+/// The largest write from `h2`: a default-size frame and its header.
 const FRAME_BYTES_MAX: usize = (16 << 10) + 9;
 
-/// A large buffer that no connection of the thread needs now. A new one for each large answer would cost more than to fill it.
+/// A large buffer shared by a thread's connections. Allocating one per large response would cost more than filling it.
 pub(crate) type Spare = Rc<Cell<Vec<u8>>>;
 
-/// The connection's task's end: sends what was gathered.
+/// The connection task's half, which sends the buffer.
 pub(crate) struct Gathered<T>(Rc<RefCell<Inner<T>>>);
 
-/// The protocol's end.
+/// The half that `h2` reads and writes.
 pub(crate) struct Buffered<T>(Rc<RefCell<Inner<T>>>);
 
 struct Inner<T> {
     io: T,
     out: Vec<u8>,
-    /// Bytes at the front of `out` that the socket has taken.
+    /// Bytes of `out` already written to the socket.
     sent: usize,
-    /// Bytes that the socket has taken in this turn.
     sent_in_turn: usize,
     spare: Spare,
     mender: Mender,
-    /// Whether something came since the last look.
     heard: bool,
     received: Scanner,
     answered: Scanner,
 }
 
-/// Splits a connection in its two ends.
 pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
     let inner = Rc::new(RefCell::new(Inner {
         io,
@@ -69,32 +61,30 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
 }
 
 impl<T: AsyncWrite + Unpin> Gathered<T> {
-    /// The task begins a turn.
     pub(crate) fn begin_turn(&self) {
         self.0.borrow_mut().sent_in_turn = 0;
     }
 
-    /// Writes what was gathered as far as the socket takes it, and the turn allows. The task is woken for the rest.
+    /// Writes as much as the socket and the turn's limit allow. The task is woken for the rest.
     pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.0.borrow_mut().poll_send(cx)
     }
 
-    /// Puts bytes behind what was gathered.
     pub(crate) fn push(&self, bytes: &[u8]) {
         self.0.borrow_mut().out.extend_from_slice(bytes);
     }
 
-    /// Pings that came since the last time.
+    /// Returns the number of pings received since the last call.
     pub(crate) fn take_pings(&self) -> u32 {
         self.0.borrow_mut().received.take()
     }
 
-    /// Whether anything came since the last time.
+    /// Returns whether any bytes arrived since the last call.
     pub(crate) fn take_heard(&self) -> bool {
         std::mem::take(&mut self.0.borrow_mut().heard)
     }
 
-    /// Data and headers frames sent since the last time.
+    /// Returns the number of DATA and HEADERS frames written since the last call.
     pub(crate) fn take_answered(&self) -> u32 {
         self.0.borrow_mut().answered.take()
     }
@@ -110,7 +100,7 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
                 Poll::Pending
             };
             let Poll::Ready(written) = written else {
-                // A socket that is never caught up with must not keep all that ever went through it.
+                // Drop sent bytes, or the buffer of a socket that never catches up would grow forever.
                 if self.sent >= GATHERED_BYTES_MAX {
                     self.out.drain(..self.sent);
                     self.sent = 0;
@@ -129,11 +119,11 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
         if self.out.capacity() > KEPT_BYTES_MAX {
             self.spare.set(std::mem::take(&mut self.out));
         }
-        // TLS may have taken all and still hold some of it.
+        // TLS may still have buffered data.
         Pin::new(&mut self.io).poll_flush(cx)
     }
 
-    /// Makes room for `more` bytes: a little, or at once all that may gather.
+    /// Switches to a full-size buffer in one step once the output is large.
     fn grow(&mut self, more: usize) {
         if self.out.len() + more > KEPT_BYTES_MAX && self.out.capacity() < GATHERED_BYTES_MAX {
             let mut large = self.spare.take();
@@ -189,7 +179,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Buffered<T> {
         true
     }
 
-    /// Nothing: the task sends when its turn ends.
+    /// Does nothing: the task sends at the end of its turn.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
@@ -255,7 +245,7 @@ mod tests {
         assert!(gathered.poll_send(&mut cx).is_ready());
         assert_eq!(far.read(&mut buf).await.expect("open"), 7);
         assert_eq!(&buf[..7], b"one two");
-        // A peer that does not read stops the writer at the bound.
+        // A peer that does not read blocks the writer at the limit.
         let mut written = 0;
         while let Poll::Ready(taken) = Pin::new(&mut protocol).poll_write(&mut cx, &[7; 5_000]) {
             written += taken.expect("open");

@@ -1,4 +1,4 @@
-//! The calls a front thread has open, and how output reaches each of them.
+//! Tracks a frontend thread's open calls and sends their output with backpressure.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -21,52 +21,46 @@ use crate::seam::{CallId, STREAM_BUDGET_BYTES, Status};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
-/// Unsent output of all calls of a thread at most, nearly: the more there is, the less one more call may hold.
+/// Soft limit on a thread's unsent stream output. Each call's budget shrinks as the total approaches it.
 const THREAD_QUEUED_BYTES: usize = 64 << 20;
-/// Of what is left of that, a call may take this share.
+/// A call may use the thread's remaining budget divided by this.
 const CALL_SHARE: usize = 8;
-/// What a call may give to its connection at once, beside what waits there. The rest stays in the call's own queue, so
-/// that an answer that comes later, on another call, stands behind a bounded part of it.
+/// Bytes that a call may hand to its connection at once. This bounds how long it delays other calls' responses.
 pub(crate) const CONNECTION_SHARE_BYTES: usize = 256 << 10;
-/// Pieces shorter than this are copied: what they are cut from may be much longer, and would stay as long as they do.
+/// Shorter pieces are copied when queued, so that they do not keep a larger buffer alive.
 const COPY_BYTES_MAX: usize = 4 << 10;
 const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 
-/// One open call.
 pub(crate) struct Call {
     pub(crate) method: &'static Method,
-    /// When the client stops waiting, by our clock; `u64::MAX` is never.
+    /// On the monotonic clock. `u64::MAX` means no deadline.
     pub(crate) deadline_ms: u64,
-    /// When it was entered.
     pub(crate) began: Option<Instant>,
-    /// What may be told of it at its end.
     pub(crate) note: Option<Box<Note>>,
-    /// Woken when there is output to send, or when the call is gone; only calls with a companion task have one.
+    /// The companion task, woken when output is queued or the call is removed.
     pub(crate) companion: Option<Waker>,
-    /// Whether it has a companion task, polled yet or not.
+    /// Set even if the companion has not been polled yet.
     pub(crate) is_attended: bool,
     sink: Sink,
     queue: Queue,
-    /// Services were told that the queue is over its budget and have not been told otherwise.
+    /// Whether the services have been told to pause.
     pub(crate) over_budget: bool,
-    /// The end, waiting behind the queue.
+    /// The status to send after the queued output.
     finish: Option<Status>,
-    /// Services have ended it.
+    /// Whether the services have finished the call.
     finished: bool,
 }
 
 enum Sink {
-    /// A stream of an HTTP/2 connection.
     Http2 { respond: SendResponse<Bytes>, stream: Option<SendStream<Bytes>>, load: LoadGuard },
-    /// A caller on this thread.
     Local(LocalSink),
 }
 
-/// Framed output that the connection does not take yet.
+/// Framed output that the connection cannot accept yet.
 struct Queue {
     pieces: VecDeque<Bytes>,
     bytes: usize,
-    /// Bytes in all queues of the thread that count together.
+    /// The total of this thread's queues of the same kind, unary or streaming.
     of_thread: Rc<Cell<usize>>,
 }
 
@@ -85,7 +79,7 @@ impl Queue {
         self.pieces.push_back(compact(piece));
     }
 
-    /// Takes up to `most` bytes off the first piece.
+    /// Takes up to `max` bytes from the first piece.
     fn take(&mut self, most: usize) -> Bytes {
         let first = self.pieces.front_mut().expect("the caller looked");
         let taken = first.split_to(most.min(first.len()));
@@ -106,7 +100,7 @@ impl Queue {
         self.forget(self.bytes);
     }
 
-    /// Bytes that may wait here before services are to make no more.
+    /// Returns how many bytes may be queued before the services must pause.
     fn budget(&self) -> usize {
         STREAM_BUDGET_BYTES.min(THREAD_QUEUED_BYTES.saturating_sub(self.of_thread.get()) / CALL_SHARE)
     }
@@ -118,35 +112,31 @@ impl Drop for Queue {
     }
 }
 
-/// A piece that may wait long: without the memory around it, if it is short.
+/// Detaches a short piece from the buffer that it was sliced from.
 pub(crate) fn compact(piece: Bytes) -> Bytes {
     if piece.len() < COPY_BYTES_MAX { Bytes::copy_from_slice(&piece) } else { piece }
 }
 
-/// Counts its call as open on its connection.
 struct LoadGuard(Rc<Load>);
 
 impl Drop for LoadGuard {
     fn drop(&mut self) {
-        // The end of a call, too, is something sent.
+        // Ending a call also sends a frame.
         self.0.sent.set(true);
         self.0.calls.set(self.0.calls.get() - 1);
     }
 }
 
-/// What sending came to.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Sent {
-    /// The call goes on.
     Open,
-    /// Its queue has just grown over the budget.
+    /// The queue has just exceeded its budget.
     OverBudget,
-    /// Nothing more can be sent: it ended, or the client is gone.
+    /// The call has ended or the client has disconnected.
     Gone,
 }
 
 impl Call {
-    /// A call on a connection with this load, of a thread whose calls have `queued` bytes unsent.
     pub(crate) fn http2(
         method: &'static Method,
         respond: SendResponse<Bytes>,
@@ -159,12 +149,10 @@ impl Call {
         Call::new(method, deadline_ms, Sink::Http2 { respond, stream: None, load }, Rc::clone(queued))
     }
 
-    /// A call made on this thread.
     pub(crate) fn local(method: &'static Method, sink: LocalSink, deadline_ms: u64) -> Self {
         Call::new(method, deadline_ms, Sink::Local(sink), Rc::default())
     }
 
-    /// How long it is open at this moment.
     pub(crate) fn took(&self, now: Instant) -> Duration {
         self.began.map_or(Duration::ZERO, |began| now.saturating_duration_since(began))
     }
@@ -185,7 +173,7 @@ impl Call {
         }
     }
 
-    /// Sends framed messages: what is short and has nothing before it goes to the connection, the rest into the queue.
+    /// Sends framed messages directly if they are small and nothing is queued, and queues them otherwise.
     pub(crate) fn send(&mut self, data: impl Iterator<Item = Bytes>) -> Sent {
         let stream = match &mut self.sink {
             Sink::Local(sink) => {
@@ -201,7 +189,7 @@ impl Call {
                 Err(_) => return Sent::Gone,
             },
         };
-        // A short answer of a unary call may wait in the connection until the window opens: it costs no task.
+        // A small unary response may wait inside `h2` for flow control, which avoids spawning a task.
         let is_unary = self.method.kind == Kind::Unary;
         let mut at_once = 0;
         for piece in data {
@@ -220,11 +208,11 @@ impl Call {
         {
             companion.wake();
         }
-        // Nothing follows the answer of a unary call.
+        // A unary call has no further output to pause.
         self.over(!is_unary && self.queue.bytes > self.queue.budget())
     }
 
-    /// Notes whether too much waits; services are told once.
+    /// Returns [`Sent::OverBudget`] only on the transition, so that the services are told once.
     fn over(&mut self, is_over: bool) -> Sent {
         if is_over && !self.over_budget {
             self.over_budget = true;
@@ -233,12 +221,11 @@ impl Call {
         Sent::Open
     }
 
-    /// Whether output waits for a companion task that does not exist.
     pub(crate) fn wants_companion(&self) -> bool {
         !self.is_attended && !self.queue.is_empty()
     }
 
-    /// Ends the call once all its output is sent.
+    /// Ends the call after its queued output is sent.
     pub(crate) fn finish(&mut self, status: Status) -> Sent {
         self.finished = true;
         if !self.queue.is_empty() {
@@ -247,25 +234,24 @@ impl Call {
         }
         match &mut self.sink {
             Sink::Local(sink) => sink.finish(status),
-            // The client may be gone; then there is nobody left to tell.
+            // Errors mean that the client has disconnected.
             Sink::Http2 { stream: Some(stream), .. } => drop(stream.send_trailers(trailers(&status))),
             Sink::Http2 { respond, .. } => drop(respond.send_response(trailers_only(&status, StatusCode::OK), true)),
         }
         Sent::Gone
     }
 
-    /// Whether services have ended it, sent or not.
     pub(crate) fn is_finished(&self) -> bool {
         self.finished
     }
 
-    /// Drops queued output and ends the call at once.
+    /// Drops queued output and ends the call immediately.
     pub(crate) fn abort(&mut self, status: Status) {
         self.queue.clear();
         self.finish(status);
     }
 
-    /// Moves queued output into the window as far as it is open. `Ready` once the queue is empty.
+    /// Sends queued output as flow control allows. Returns `Ready` once the queue is empty.
     pub(crate) fn poll_queue(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Sink::Http2 { stream: Some(stream), .. } = &mut self.sink else { return Poll::Ready(Sent::Open) };
         while let Some(piece) = self.queue.pieces.front() {
@@ -288,14 +274,14 @@ impl Call {
         }
     }
 
-    /// Whether services may produce again: told once per time over budget.
+    /// Returns true once when a paused call's queue has drained to half its budget.
     pub(crate) fn take_drained(&mut self) -> bool {
         let drained = self.over_budget && self.queue.bytes <= self.queue.budget() / 2;
         self.over_budget &= !drained;
         drained
     }
 
-    /// `Ready` when the client has reset the call or its connection is lost.
+    /// Returns `Ready` when the client has reset the stream or disconnected.
     pub(crate) fn poll_reset(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.sink {
             Sink::Local(_) => Poll::Pending,
@@ -305,7 +291,7 @@ impl Call {
     }
 }
 
-/// Whether `len` more bytes fit the window now; asks the connection for them.
+/// Reserves `len` bytes of the send window and returns whether they are available now.
 fn has_room(stream: &mut SendStream<Bytes>, len: usize) -> bool {
     stream.reserve_capacity(len);
     stream.capacity() >= len
@@ -342,17 +328,17 @@ fn trailers_only(status: &Status, http: StatusCode) -> Response<()> {
     response
 }
 
-/// Refuses a request before it becomes a call.
+/// Rejects a request that has not been registered as a call.
 pub(crate) fn refuse(mut respond: SendResponse<Bytes>, http: StatusCode, status: &Status) {
     if respond.send_response(trailers_only(status, http), true).is_err() {
         respond.send_reset(Reason::CANCEL);
     }
 }
 
-/// Uses of a slot at most: ids stay below 2^63, where services have numbers of their own.
+/// Keeps call IDs below 2^63. The services use higher IDs for internal calls.
 const USES_MAX: u32 = 1 << 31;
 
-/// The open calls by id. An id is never used twice: its upper half counts the uses of its slot.
+/// The open calls. IDs are never reused: the upper 32 bits count the uses of a slot.
 #[derive(Default)]
 pub(crate) struct Calls {
     slots: Vec<(u32, Option<Call>)>,
@@ -382,7 +368,7 @@ impl Calls {
         }
     }
 
-    /// Takes a call out; its companion, if any, is woken to end itself.
+    /// Removes a call and wakes its companion so that it exits.
     pub(crate) fn remove(&mut self, id: CallId) -> Option<Call> {
         let slot = id.0 as u32;
         let (uses, place) = self.slots.get_mut(slot as usize)?;
@@ -391,7 +377,7 @@ impl Calls {
         }
         let mut call = place.take()?;
         self.open -= 1;
-        // A slot whose counter is used up is never given out again.
+        // Retire a slot whose counter is exhausted.
         *uses += 1;
         if *uses < USES_MAX {
             self.free.push(slot);
@@ -402,7 +388,6 @@ impl Calls {
         Some(call)
     }
 
-    /// Every open call.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (CallId, &mut Call)> {
         self.slots.iter_mut().enumerate().filter_map(|(slot, (uses, call))| {
             let id = CallId(u64::from(*uses) << 32 | slot as u64);
@@ -431,7 +416,7 @@ mod tests {
         }
         assert!(queues[0].bytes > STREAM_BUDGET_BYTES, "the first may have all that one may");
         assert!(of_thread.get() <= THREAD_QUEUED_BYTES + queues.len() * piece.len(), "{} bytes wait", of_thread.get());
-        // Whoever reads is served: its queue is empty again and again.
+        // A client that reads is still served, because its queue keeps draining.
         let live = &mut queues[1_999];
         live.take(1_000);
         live.clear();
@@ -450,7 +435,7 @@ mod tests {
         assert!(waits.capacity() < 1 << 10);
     }
 
-    /// Services take numbers from 2^63 on for others than calls.
+    /// The services use IDs from 2^63 for internal calls.
     #[test]
     fn ids_never_reach_the_numbers_of_services() {
         let method = cetera_proto::services::method("/etcdserverpb.KV/Put").expect("there is one");

@@ -1,4 +1,4 @@
-//! HTTP/1.1 on the same port as gRPC: hyper reads requests, an [`HttpService`] answers them.
+//! Serves HTTP/1.1 on the client ports: hyper parses requests and an [`HttpService`] handles them.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -18,54 +18,52 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::Front;
 use crate::seam::PeerIdentity;
 
-/// How long a client may take to send a request's headers (H-14).
+/// H-14.
 pub(crate) const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Which paths a listener serves.
+/// The protocols and paths that a listener serves.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Serving {
     /// gRPC and HTTP.
     All,
-    /// gRPC alone.
+    /// Only gRPC.
     Grpc,
-    /// HTTP alone.
+    /// Only HTTP.
     Http,
-    /// Metrics and health alone (H-10).
+    /// Only metrics and health checks (H-10).
     Metrics,
 }
 
-/// The body of an answer, whole or still growing. It stays on its thread.
+/// A complete or streaming response body. It is not `Send`.
 pub type Body = Pin<Box<dyn hyper::body::Body<Data = Bytes, Error = Infallible>>>;
 
-/// A whole body.
 pub(crate) fn full(bytes: impl Into<Bytes>) -> Body {
     Box::pin(Full::new(bytes.into()))
 }
 
-/// An answer on its way.
+/// A pending response.
 pub type Answer = Pin<Box<dyn Future<Output = Response<Body>>>>;
 
-/// What answers HTTP/1.1 requests. One per front thread.
+/// Handles HTTP/1.1 requests. Each frontend thread has one.
 pub(crate) trait HttpService {
     fn respond(&self, front: Rc<Front>, serving: Serving, request: Request<Incoming>) -> Answer;
 }
 
-/// Who sends the requests of a connection. Each request has it among its extensions.
+/// The client of a connection, attached to each request as an extension.
 #[derive(Clone)]
 pub(crate) struct Sender {
     pub(crate) peer: Arc<PeerIdentity>,
-    /// Over TLS.
+    /// Whether the connection uses TLS.
     pub(crate) is_secure: bool,
 }
 
 impl Sender {
-    /// Whether its certificate has a common name.
     pub(crate) fn is_named(&self) -> bool {
         self.peer.common_name.as_ref().is_some_and(|name| !name.is_empty())
     }
 }
 
-/// Serves a connection until it ends or the front stops.
+/// Serves a connection until it closes or the frontend stops.
 pub(crate) async fn serve(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     sender: Sender,
@@ -90,7 +88,7 @@ pub(crate) async fn serve(
             stopping = true;
             connection.as_mut().graceful_shutdown();
         }
-        // Errors are the client's: a malformed request was answered, a lost connection cannot be.
+        // Ignore errors: hyper has already responded to a malformed request, and a lost connection needs no response.
         connection.as_mut().poll(cx).map(drop)
     })
     .await;

@@ -1,4 +1,4 @@
-//! gRPC over HTTP/2: streams of the `h2` crate in, calls out. No routing layer, no task per unary call.
+//! Serves gRPC directly on the `h2` crate, without a routing layer or a task per unary call.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,39 +23,36 @@ use crate::clock;
 use crate::patience::within;
 use crate::seam::{CallId, CallMetadata, PeerIdentity, Status};
 
-/// Bytes a stream may send us ahead.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// Bytes a connection may send us ahead: more than its streams ever do together, so that one whose requests are not
-/// read now never holds up the others. What may wait is bounded by stream, and in all by [`UNREAD_BYTES_MAX`].
+/// Large enough that a stream with unread requests never blocks the others. The stream windows and [`UNREAD_BYTES_MAX`]
+/// bound memory instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
-/// Requests of a thread that wait because their clients do not read the answers before.
+/// Per-thread limit on requests left unread because their clients are not reading responses.
 const UNREAD_BYTES_MAX: usize = 64 << 20;
-/// Streams that a client may reset before they were accepted; more at once looks like an attack. After a pause of this
-/// process there may be seconds of them.
+/// Streams that a client may reset before they are accepted; more are treated as an attack. Several seconds' worth can
+/// accumulate while this process is paused.
 const EARLY_RESETS_MAX: usize = 1 << 16;
-/// Streams that this side has given up and still knows.
+/// Locally reset streams that `h2` remembers.
 const OWN_RESETS_MAX: usize = 1_024;
-/// Allowance for small frames that were not looked at yet, each of which takes 256 bytes at most: as many as there may be
-/// renewals of leases under way on one stream.
+/// `h2`'s budget for small unread frames, at up to 256 bytes each. It covers the lease renewals in flight on one
+/// stream.
 const SMALL_FRAMES_BUDGET: usize = 256 << 16;
-/// How long the end of a request is waited for that was answered before.
+/// How long to wait for the end of a request after its response was sent.
 const LATE_END_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pieces of one request read before other tasks get their turn.
+/// Request chunks read before yielding to other tasks.
 const READS_PER_TURN: usize = 64;
 
-/// What a connection is served with.
 #[derive(Clone, Debug)]
 pub(crate) struct Http2Options {
     pub(crate) max_concurrent_streams: u32,
-    /// Shortest time between pings of the client.
+    /// Minimum interval between client pings.
     pub(crate) keepalive_min_time: Duration,
-    /// Time between pings to the client; `None` is never.
+    /// Interval between server pings. `None` disables them.
     pub(crate) keepalive_interval: Option<Duration>,
-    /// Time to wait for the answer to a ping.
     pub(crate) keepalive_timeout: Duration,
 }
 
-/// Serves a connection until it ends, or until the front stops and all its calls have ended.
+/// Serves a connection until it closes, or until the frontend stops and its calls have finished.
 pub(crate) async fn serve(
     io: impl AsyncRead + AsyncWrite + Unpin,
     peer: Arc<PeerIdentity>,
@@ -70,7 +67,7 @@ pub(crate) async fn serve(
         .max_concurrent_reset_streams(OWN_RESETS_MAX)
         .data_frame_budget(SMALL_FRAMES_BUDGET)
         .max_pending_accept_reset_streams(EARLY_RESETS_MAX);
-    // As in grpc-go, none is no limit.
+    // As in grpc-go, 0 means unlimited.
     if options.max_concurrent_streams > 0 {
         builder.max_concurrent_streams(options.max_concurrent_streams);
     }
@@ -80,7 +77,6 @@ pub(crate) async fn serve(
         let shaken = handshake.as_mut().poll(cx).map(Result::ok);
         if sent(&gathered, cx).is_err() { Poll::Ready(None) } else { shaken }
     });
-    // A peer that does not speak HTTP/2 gets no answer in it.
     let Some(mut connection) = shaken.await else { return };
     let ping_pong = connection.ping_pong().expect("taken once");
     let load = Rc::new(Load::default());
@@ -119,8 +115,7 @@ pub(crate) async fn serve(
     .await;
 }
 
-/// Sends what a turn of the connection has gathered. What the socket does not take now goes out when it does, which
-/// wakes this task. `Err` if the socket is gone.
+/// Sends the turn's output. If the socket is full, the task is woken later for the rest.
 fn sent(gathered: &Gathered<impl AsyncWrite + Unpin>, cx: &mut Context<'_>) -> std::io::Result<()> {
     match gathered.poll_send(cx) {
         Poll::Ready(result) => result,
@@ -128,7 +123,7 @@ fn sent(gathered: &Gathered<impl AsyncWrite + Unpin>, cx: &mut Context<'_>) -> s
     }
 }
 
-/// Ends when a ping was not answered in time, and nothing else came either: the ping may stand behind a large answer.
+/// Returns when a ping times out and nothing else has arrived. The ping may be queued behind a large response.
 async fn keepalive<T: AsyncWrite + Unpin>(
     mut ping_pong: h2::PingPong,
     options: Http2Options,
@@ -142,7 +137,7 @@ async fn keepalive<T: AsyncWrite + Unpin>(
         loop {
             match within(options.keepalive_timeout, &mut pong).await {
                 Ok(Ok(_)) => break,
-                // The connection's own end is noticed where it is polled.
+                // The connection task detects the closed connection.
                 Ok(Err(_)) => std::future::pending().await,
                 Err(_) if connection.take_heard() => {}
                 Err(_) => return,
@@ -151,11 +146,11 @@ async fn keepalive<T: AsyncWrite + Unpin>(
     }
 }
 
-/// What a request's headers say.
+/// The parsed request headers.
 struct Head {
     method: &'static Method,
     metadata: CallMetadata,
-    /// By our clock; 0 is past, `u64::MAX` never.
+    /// On the monotonic clock. 0 means already expired and `u64::MAX` no deadline.
     deadline_ms: u64,
     encoding: Option<Box<str>>,
 }
@@ -177,14 +172,14 @@ fn accept(
     let mut body = request.into_body();
     let mut assembler = Assembler::new(front.max_message_bytes, head.encoding);
     if head.deadline_ms == 0 {
-        // It has passed already (G-11): nothing is begun.
+        // The deadline has already passed, so do not start the call (G-11).
         front.counters.started(method);
         front.counters.handled(method, code::DEADLINE_EXCEEDED, Duration::ZERO);
         return refuse(respond, StatusCode::OK, &deadline_passed());
     }
     let queued = if method.kind == Kind::Unary { &front.answers } else { &front.queued };
     let mut call = Call::http2(method, respond, head.deadline_ms, load, queued);
-    // The common case: the whole request of a unary call came along with its headers.
+    // Fast path: a unary request usually arrives together with its headers.
     let mut first = None;
     let mut early = Vec::new();
     let mut end = body.is_end_stream();
@@ -224,7 +219,6 @@ fn spawn(front: &Rc<Front>, call: CallId, body: Option<RecvStream>, assembler: A
     tokio::task::spawn_local(Companion { front: Rc::clone(front), call, body, assembler, unread: 0 });
 }
 
-/// Gives a call without a companion one that sends its answer.
 pub(super) fn attend(front: &Rc<Front>, call: CallId) {
     spawn(front, call, None, Assembler::new(0, None));
 }
@@ -270,7 +264,7 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
     }
 }
 
-/// grpc-go's words for a path that names no call.
+/// Returns grpc-go's error text for an unknown path.
 fn unknown(path: &str) -> String {
     let Some((service, method)) = path.strip_prefix('/').unwrap_or(path).rsplit_once('/') else {
         return format!("malformed method name: {path:?}");
@@ -281,14 +275,14 @@ fn unknown(path: &str) -> String {
     }
 }
 
-/// The task beside a call that is more than one short request and one short answer.
+/// The task that drives a call with streaming, fragmented or large messages.
 struct Companion {
     front: Rc<Front>,
     call: CallId,
-    /// The request, until its end.
+    /// `None` once the request has ended.
     body: Option<RecvStream>,
     assembler: Assembler,
-    /// Bytes of the request that wait until the client reads its answers, as counted in [`Front::unread`].
+    /// This call's share of [`Frontend::unread`].
     unread: usize,
 }
 
@@ -304,13 +298,13 @@ impl Future for Companion {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let goes_on = self.step(cx).is_pending() && {
             let waker = cx.waker();
-            // The call may have ended in this very step.
+            // The call may have ended during this step.
             self.front.with(self.call, |call| call.companion = Some(waker.clone())).is_some()
         };
         if goes_on {
             return Poll::Pending;
         }
-        // A connection that is to end waits for nobody.
+        // Do not delay a shutdown.
         if !self.front.is_stopping()
             && let Some(body) = self.body.take().filter(|body| !body.is_end_stream())
         {
@@ -320,8 +314,8 @@ impl Future for Companion {
     }
 }
 
-/// Reads what comes of a request that needs no more. Let go of before its end it would be reset, and a client that ends
-/// its requests late would lose its connection over many of these.
+/// Discards the rest of a request. Dropping it instead would reset the stream, and a client that half-closes late would
+/// lose its connection after too many resets.
 async fn to_its_end(mut body: RecvStream) {
     while let Some(Ok(chunk)) = body.data().await {
         let _ = body.flow_control().release_capacity(chunk.len());
@@ -338,7 +332,7 @@ impl Companion {
         match sent {
             None => return Poll::Ready(()),
             Some((Poll::Ready(Sent::Gone), _)) => {
-                // Either the end was sent, which services know, or the client left, which they are told.
+                // Either the status was sent, or the client left and the services must be told.
                 self.front.cancel(self.call);
                 return Poll::Ready(());
             }
@@ -349,8 +343,7 @@ impl Companion {
                 }
             }
         }
-        // A client that does not read its answers may not ask more than its window takes, and all of them not more than
-        // this thread has room for.
+        // Backpressure: stop reading requests while the client is not reading responses.
         if !over_budget {
             self.read(cx);
         }
@@ -366,7 +359,7 @@ impl Companion {
         Poll::Pending
     }
 
-    /// Counts what waits of the request. Whether there is room for it.
+    /// Updates the count of unread request bytes. Returns false if the thread's limit is exceeded.
     fn count_unread(&mut self, waits: bool) -> bool {
         let unread = match &mut self.body {
             Some(body) if waits => body.flow_control().used_capacity(),
@@ -378,7 +371,6 @@ impl Companion {
         unread == 0 || of_thread <= UNREAD_BYTES_MAX
     }
 
-    /// Reads what has come.
     fn read(&mut self, cx: &mut Context<'_>) {
         for _ in 0..READS_PER_TURN {
             let Some(body) = &mut self.body else { return };

@@ -1,4 +1,4 @@
-//! The way in: listeners, connections on their way to the thread that serves them, and TLS before the first byte of HTTP.
+//! Accepts client connections and performs their TLS handshakes.
 
 use std::cell::{Cell, OnceCell};
 use std::io;
@@ -20,56 +20,54 @@ use crate::open_files;
 use crate::seam::PeerIdentity;
 use crate::socket::{Either, Listener, Loose, Stream};
 
-/// Idle time before a connection is probed, and between probes (etcd's `NewKeepAliveListener`).
+/// Idle time before the first probe and between probes (etcd's `NewKeepAliveListener`).
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
-/// Bytes that a socket may hold which it has not sent: enough to keep the network busy until this thread writes more. What is
-/// behind them can still be passed by a short answer.
+/// Limit on unsent bytes in the kernel. It keeps the network busy while letting small responses overtake large ones.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 256 << 10;
-/// Pause after a failed accept (out of file descriptors, say).
+/// Backoff after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A listener that is bound and not yet served.
+/// A listener that is bound but not yet accepting.
 pub struct Bound {
     listener: Listener,
     serving: Serving,
-    /// Where the URL is a secure one.
     tls: Option<Tls>,
 }
 
 impl Bound {
-    /// Binds a URL. `localhost` is its IPv4 address if it has one, as in Go.
+    /// Binds a URL. As in Go, `localhost` prefers IPv4.
     ///
     /// # Errors
-    /// The name does not resolve or the address cannot be bound.
+    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url, serving: Serving) -> io::Result<Bound> {
         Ok(Bound { listener: Listener::bind(url)?, serving, tls: None })
     }
 
-    /// Has every connection begin with a handshake.
+    /// Enables TLS.
     pub fn secured(self, tls: Tls) -> Bound {
         Bound { tls: Some(tls), ..self }
     }
 
-    /// Where it listens; `None` on a path.
+    /// Returns the bound address, or `None` for a Unix socket.
     pub fn address(&self) -> Option<SocketAddr> {
         self.listener.address().ok().flatten()
     }
 
-    /// What it serves.
+    /// Returns the protocols served.
     pub fn serving(&self) -> Serving {
         self.serving
     }
 }
 
-/// A connection on its way to the thread that serves it.
+/// An accepted connection in transit to its frontend thread.
 pub(super) struct Arrival {
     socket: Loose,
     pub(super) serving: Serving,
     tls: Option<Tls>,
 }
 
-/// Accepts until the task is ended, and gives connections to `deal`.
+/// Accepts connections until the task is aborted.
 pub(super) async fn accept(bound: Bound, deal: impl Fn(Arrival)) {
     let listener = match bound.listener.serve() {
         Ok(listener) => listener,
@@ -78,7 +76,7 @@ pub(super) async fn accept(bound: Bound, deal: impl Fn(Arrival)) {
     let most = open_files::for_clients();
     loop {
         match listener.accept().await {
-            // The system gives the lowest number that is free.
+            // The kernel assigns the lowest free descriptor, so its number tracks how many are open.
             Ok(socket) if socket.as_raw_fd() as u64 >= most => {
                 log::warning!("refused a connection: there are too many", "open-files" = socket.as_raw_fd());
                 drop(socket);
@@ -96,28 +94,26 @@ pub(super) async fn accept(bound: Bound, deal: impl Fn(Arrival)) {
     }
 }
 
-/// Gives connections to the threads in turn.
 pub(super) fn in_turn(next: &Cell<usize>, count: usize) -> usize {
     let number = next.get();
     next.set((number + 1) % count);
     number
 }
 
-/// What the handshakes of one thread share.
+/// Holds a thread's TLS acceptor.
 #[derive(Clone, Default)]
 pub(super) struct Door(Rc<OnceCell<Acceptor>>);
 
 impl Door {
-    /// Lets a connection in, after its handshake if there has to be one, and says whose it is. `None` if it is refused, which
-    /// is logged, or gone.
+    /// Performs the TLS handshake, if any, and identifies the client. Returns `None` if the connection failed.
     pub(super) async fn enter(&self, arrival: Arrival, options: &Http2Options) -> Option<(Stream, Arc<PeerIdentity>)> {
         let socket = arrival.socket.serve().ok()?;
         if let Either::Left(stream) = &socket {
-            // Without them it is served too; a client that left already is noticed where it is read.
+            // These options are optional, and a closed socket fails on the first read.
             let _ = prepare(stream, options);
         }
         let address = socket.peer_address();
-        // Go's word for who comes over a path.
+        // Go shows Unix socket clients as `@`.
         let shown = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
         let Some(tls) = arrival.tls else {
             return Some((Either::Left(socket), Arc::new(PeerIdentity { address: shown, common_name: None })));
@@ -137,8 +133,8 @@ impl Door {
     }
 }
 
-/// Small answers leave at once; a client that vanished without a word is noticed, also while it has something to read
-/// (grpc-go's server sets `TCP_USER_TIMEOUT` the same).
+/// Disables Nagle's algorithm and detects dead clients, even with data unacknowledged (`TCP_USER_TIMEOUT`, as in
+/// grpc-go).
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 fn prepare(stream: &TcpStream, options: &Http2Options) -> io::Result<()> {
     stream.set_nodelay(true)?;

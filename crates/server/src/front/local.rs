@@ -1,8 +1,8 @@
-//! Calls that this process makes to its own services: what other protocols than gRPC stand on.
+//! Makes in-process calls to the services, for the JSON gateway and health checks.
 //!
-//! A local call passes all that a client's call passes, with the metadata of whoever it is made for. Messages go both ways at the
-//! same time. Both ways are bounded: services make no more answers while [`STREAM_BUDGET_BYTES`] wait to be read, and a caller that
-//! sends much, or does not read, waits in [`LocalCall::send`]. A call that is dropped before its end is canceled.
+//! A local call carries its client's metadata and passes the same checks as a gRPC call. Both directions have
+//! backpressure: the services pause while [`STREAM_BUDGET_BYTES`] are unread, and [`LocalCall::send`] waits if the
+//! caller sends too much or does not read. Dropping a call cancels it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -18,32 +18,29 @@ use super::message::{Assembler, PREFIX_BYTES, too_large};
 use crate::clock;
 use crate::seam::{CallId, CallMetadata, STREAM_BUDGET_BYTES, Status};
 
-/// Bytes of requests that one call gives to the services in one batch.
+/// Request bytes that one call may add to a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// A call made on this thread.
 pub(crate) struct LocalCall {
     front: Rc<Front>,
     call: CallId,
     answers: Rc<RefCell<Answers>>,
-    /// The batch that the last message went into, and the bytes of this call in it.
+    /// The number of the last batch that this call added to, and its bytes in that batch.
     batch: Cell<(u64, usize)>,
 }
 
-/// Where services' output goes to.
 #[derive(Default)]
 pub(crate) struct LocalSink(Rc<RefCell<Answers>>);
 
-/// What the caller has not read.
+/// Unread responses.
 struct Answers {
     assembler: Assembler,
     messages: VecDeque<Bytes>,
-    /// Of the messages, with their prefixes.
+    /// Includes the gRPC prefixes.
     bytes: usize,
-    /// Services were told to make no more.
+    /// Whether the services have been told to pause.
     is_full: bool,
     status: Option<Status>,
-    /// The tasks that wait for a message, and to send one.
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -51,7 +48,7 @@ struct Answers {
 impl Default for Answers {
     fn default() -> Self {
         Answers {
-            // Services' answers are as long as they are.
+            // Responses have no size limit.
             assembler: Assembler::new(u32::MAX as usize, None),
             messages: VecDeque::new(),
             bytes: 0,
@@ -70,7 +67,7 @@ impl Answers {
 }
 
 impl Front {
-    /// Opens a call on this thread. `timeout_ms` is how long it may take in all; `None` is for ever.
+    /// Opens a call on this thread. `timeout_ms` covers the whole call.
     pub(crate) fn open_local(
         self: &Rc<Self>,
         method: &'static Method,
@@ -85,9 +82,6 @@ impl Front {
     }
 
     /// Makes a unary call on this thread.
-    ///
-    /// # Errors
-    /// Its status, unless that is OK.
     pub(crate) async fn call_local(
         self: &Rc<Self>,
         method: &'static Method,
@@ -107,20 +101,17 @@ impl Front {
 }
 
 impl LocalCall {
-    /// Sends a message, once the services have taken enough of those before and the caller has read enough of the answers.
-    ///
-    /// # Errors
-    /// The status of the call, if it has ended.
+    /// Sends a message, waiting for backpressure to clear. Fails with the call's status if it has ended.
     pub(crate) async fn send(&self, message: Bytes) -> Result<(), Status> {
         if message.len() > self.front.max_message_bytes {
             self.front.refuse(self.call, too_large(message.len(), self.front.max_message_bytes));
         }
         std::future::poll_fn(|cx| self.poll_writable(cx)).await?;
         while self.in_batch() >= BATCH_BYTES_MAX {
-            // The services have their turn before this task is polled again.
+            // Let the services take the batch.
             tokio::task::yield_now().await;
         }
-        // It may have ended meanwhile.
+        // The call may have ended while this task yielded.
         if let Some(status) = &self.answers.borrow().status {
             return Err(status.clone());
         }
@@ -141,25 +132,23 @@ impl LocalCall {
         }
     }
 
-    /// Bytes of this call that the services have not taken.
+    /// Returns this call's bytes that the services have not taken yet.
     fn in_batch(&self) -> usize {
         let (batch, bytes) = self.batch.get();
         if batch == self.front.batches() { bytes } else { 0 }
     }
 
-    /// Sends no more.
     pub(crate) fn half_close(&self) {
         if self.answers.borrow().status.is_none() {
             self.front.half_close(self.call);
         }
     }
 
-    /// The next answer; `None` after the last.
+    /// Returns the next response, or `None` after the last.
     pub(crate) async fn next(&self) -> Option<Bytes> {
         std::future::poll_fn(|cx| self.poll_next(cx)).await
     }
 
-    /// The same for those who poll.
     pub(crate) fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Bytes>> {
         let mut answers = self.answers.borrow_mut();
         let Some(message) = answers.messages.pop_front() else {
@@ -181,7 +170,7 @@ impl LocalCall {
         Poll::Ready(Some(message))
     }
 
-    /// How the call ended. Waits for that, and lets go of the answers that were not read.
+    /// Waits for the final status, discarding unread responses.
     pub(crate) async fn status(&self) -> Status {
         while self.next().await.is_some() {}
         self.answers.borrow().status.clone().expect("there are no more answers because it has ended")
@@ -195,7 +184,7 @@ impl Drop for LocalCall {
 }
 
 impl LocalSink {
-    /// Takes framed messages. Whether more wait than should.
+    /// Queues framed messages. Returns whether the budget is exceeded.
     pub(super) fn push(&self, data: impl Iterator<Item = Bytes>) -> bool {
         let answers = &mut *self.0.borrow_mut();
         for piece in data {
@@ -211,7 +200,6 @@ impl LocalSink {
         answers.is_full
     }
 
-    /// The call has ended.
     pub(super) fn finish(&self, status: Status) {
         let mut answers = self.0.borrow_mut();
         answers.status = Some(status);

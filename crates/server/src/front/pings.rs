@@ -1,56 +1,50 @@
-//! Refuses clients that ping too often, as grpc-go's server does (G-5).
+//! Disconnects clients that ping too often, as grpc-go does (G-5).
 //!
-//! `h2` answers pings without a word, so they are counted where bytes come in: a scanner steps from frame header to
-//! frame header. A ping is a strike if it comes sooner than `--grpc-keepalive-min-time` after the last, or, on a
-//! connection without calls, sooner than two hours. Anything sent to the client clears the strikes; the third ends the
-//! connection.
+//! `h2` acknowledges pings silently, so a scanner counts them in the incoming bytes. A ping is a strike if it follows
+//! the previous one within `--grpc-keepalive-min-time`, or within two hours on a connection without calls. Any response
+//! clears the strikes; the third strike closes the connection.
 
 use std::cell::Cell;
 use std::time::Duration;
 
-/// Strikes a client may have (`maxPingStrikes`).
+/// grpc-go's `maxPingStrikes`.
 const STRIKES_MAX: u32 = 2;
-/// Shortest time between pings on a connection without calls (`defaultPingTimeout`).
+/// Minimum ping interval on a connection without calls (`defaultPingTimeout`).
 const IDLE_MIN_TIME: Duration = Duration::from_secs(2 * 60 * 60);
-/// Bytes of an HTTP/2 frame header.
 const HEADER_BYTES: usize = 9;
-/// What an HTTP/2 connection begins with, before its first frame.
 const PREFACE_BYTES: usize = 24;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const PING: u8 = 6;
 const ACK: u8 = 1;
 
-/// GOAWAY with ENHANCE_YOUR_CALM and grpc-go's words; clients lengthen their interval by them.
+/// A GOAWAY frame with ENHANCE_YOUR_CALM. gRPC clients recognize the text and ping less often.
 pub(crate) const GOAWAY: &[u8] = b"\x00\x00\x16\x07\x00\x00\x00\x00\x00\x7f\xff\xff\xff\x00\x00\x00\x0btoo_many_pings";
 
-/// Counts frames of interest in one direction of a connection's bytes.
+/// Counts matching frames in one direction of a connection.
 #[derive(Debug)]
 pub(crate) struct Scanner {
     counts: fn(kind: u8, flags: u8) -> bool,
     /// Bytes until the next frame header.
     skip: usize,
     header: [u8; HEADER_BYTES],
-    /// Bytes of `header` that have come.
+    /// Bytes of `header` received so far.
     filled: usize,
     found: u32,
 }
 
 impl Scanner {
-    /// Finds the pings of a client.
     pub(crate) fn of_client() -> Self {
         let counts = |kind, flags| kind == PING && flags & ACK == 0;
         Scanner { counts, skip: PREFACE_BYTES, header: [0; HEADER_BYTES], filled: 0, found: 0 }
     }
 
-    /// Finds the frames of a server that clear the client's strikes: each may be answered by a ping that measures the
-    /// connection.
+    /// Counts DATA and HEADERS frames. A client that estimates bandwidth may send a ping for each.
     pub(crate) fn of_server() -> Self {
         let counts = |kind, _| kind == DATA || kind == HEADERS;
         Scanner { counts, skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0 }
     }
 
-    /// Takes the next bytes of the connection.
     pub(crate) fn scan(&mut self, mut bytes: &[u8]) {
         loop {
             let skipped = self.skip.min(bytes.len());
@@ -73,29 +67,27 @@ impl Scanner {
         }
     }
 
-    /// Frames found since the last time.
     pub(crate) fn take(&mut self) -> u32 {
         std::mem::take(&mut self.found)
     }
 }
 
-/// What a connection's calls tell its [`Guard`].
+/// A connection's activity, as seen by its [`Guard`].
 #[derive(Debug, Default)]
 pub(crate) struct Load {
-    /// Open calls.
     pub(crate) calls: Cell<usize>,
-    /// Whether something was sent since the last look.
+    /// Whether anything was sent since the last check.
     pub(crate) sent: Cell<bool>,
 }
 
-/// Judges the pings of one connection.
+/// Enforces the ping policy on one connection.
 #[derive(Debug)]
 pub(crate) struct Guard {
     min_time: Duration,
     last_ms: Option<u64>,
     strikes: u32,
-    /// Frames sent that no ping has answered. A client that measures the connection pings once for a frame it reads,
-    /// which may be long after the frame was written.
+    /// Frames sent but not yet matched by a ping. A bandwidth-estimating client pings when it reads a frame, which may
+    /// be long after the write.
     credit: u32,
 }
 
@@ -104,12 +96,11 @@ impl Guard {
         Guard { min_time, last_ms: None, strikes: 0, credit: 0 }
     }
 
-    /// Data and headers frames were sent.
     pub(crate) fn sent(&mut self, frames: u32) {
         self.credit = self.credit.saturating_add(frames);
     }
 
-    /// Whether the client may go on after these pings.
+    /// Returns whether the connection may stay open after these pings.
     pub(crate) fn allows(&mut self, pings: u32, load: &Load, now_ms: u64) -> bool {
         if load.sent.take() {
             self.strikes = 0;

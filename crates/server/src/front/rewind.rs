@@ -1,4 +1,4 @@
-//! Tells HTTP/2 from HTTP/1.1 by the first bytes of a connection, and gives those bytes back to whoever serves it.
+//! Distinguishes HTTP/2 from HTTP/1.1 by a connection's first bytes, and replays those bytes to the protocol handler.
 
 use std::io;
 use std::pin::Pin;
@@ -6,17 +6,14 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-/// What an HTTP/2 client without TLS sends first.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The protocols told apart.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Protocol {
     Http1,
     Http2,
 }
 
-/// Reads as much as it takes to tell.
 pub(crate) async fn peek<T: AsyncRead + Unpin>(mut io: T) -> io::Result<(Protocol, Rewind<T>)> {
     let mut read = Vec::with_capacity(PREFACE.len());
     loop {
@@ -34,7 +31,6 @@ pub(crate) async fn peek<T: AsyncRead + Unpin>(mut io: T) -> io::Result<(Protoco
     }
 }
 
-/// A connection whose first bytes were read and are given again.
 pub(crate) struct Rewind<T> {
     read: Vec<u8>,
     given: usize,

@@ -1,4 +1,4 @@
-//! The front over real sockets, with services that only play back.
+//! Tests the frontend over real sockets with stub services.
 
 mod hostile;
 
@@ -24,8 +24,8 @@ const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
-/// Put and Watch echo; RangeStream sends as many chunks as its one byte says, as far as its budget goes; Status never
-/// answers, and reports when it is cancelled by answering the oldest Compact.
+/// Put and Watch echo. RangeStream sends the number of chunks in its request byte, within its budget. Status never
+/// responds. Compact returns the number of canceled calls once there is one.
 #[derive(Default)]
 struct Playback {
     methods: HashMap<CallId, MethodId>,
@@ -119,7 +119,7 @@ impl Services for Playback {
     }
 }
 
-/// Answers the path it was asked for, or what a local Put echoed.
+/// Responds with the request path, or with the result of a local Put.
 struct Pages;
 
 impl HttpService for Pages {
@@ -163,7 +163,6 @@ fn start_with(threads: usize, max_concurrent_streams: u32) -> Server {
     Server { fronts, address }
 }
 
-/// Runs a client on its own runtime.
 fn client(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     tokio::task::LocalSet::new().block_on(&runtime, async {
@@ -203,7 +202,7 @@ struct Got {
 }
 
 impl Got {
-    /// gRPC status and text, from the trailers or a trailers-only answer.
+    /// Returns the gRPC code and message from the trailers or a trailers-only response.
     fn status(&self) -> (&str, &str) {
         let map = self.trailers.as_ref().unwrap_or(&self.headers);
         let text = |name: &str| map.get(name).map_or("", |value| value.to_str().expect("ASCII"));
@@ -243,11 +242,11 @@ fn unary_calls_answers_and_refusals() {
         let got = unary(&mut sender, PUT, &[], framed(b"hello")).await;
         assert_eq!((got.http, &got.data[..], got.status()), (StatusCode::OK, &framed(b"hello")[..], ("0", "")));
         assert_eq!(got.headers["content-type"], "application/grpc");
-        // Large answers pass as they are, around what is copied.
+        // Large responses are sent without copying.
         let large = framed(&vec![7; 3 << 20]);
         let got = unary(&mut sender, PUT, &[], large.clone()).await;
         assert!(got.data == large && got.status() == ("0", ""));
-        // An error without an answer has no trailers of its own.
+        // An error without a message is a trailers-only response.
         let got = unary(&mut sender, "/etcdserverpb.KV/Range", &[], framed(b"x")).await;
         assert_eq!((got.status(), got.trailers.is_none()), (("9", "50%25 wrong%0A"), true));
 
@@ -263,7 +262,7 @@ fn unary_calls_answers_and_refusals() {
                 "3",
                 "invalid gRPC request content-type \"application/json\"",
             ),
-            // Too late before it began: a service would have echoed.
+            // Expired on arrival; otherwise the service would have echoed.
             (PUT, &[("grpc-timeout", "1n")], framed(b"x"), 200, "4", "context deadline exceeded"),
             (PUT, &[("grpc-timeout", "5x")], framed(b"x"), 400, "13", "malformed grpc-timeout: \"5x\""),
             (
@@ -349,7 +348,7 @@ fn streams_both_ways_to_an_orderly_end() {
     server.fronts.stop(Duration::from_secs(5));
 }
 
-/// Some write the end of a request when the rest has left, and the answer may be quicker.
+/// Some clients half-close in a separate frame, which may arrive after the response.
 #[test]
 fn a_client_that_ends_its_requests_late_keeps_its_connection() {
     let server = start(1);
@@ -373,7 +372,7 @@ fn a_client_that_does_not_read_holds_its_stream_and_nothing_else() {
         let (response, mut stream) = call(&mut sender, RANGE_STREAM, &[]);
         stream.send_data(framed(&[20]), true).expect("open");
         let (_, mut body) = response.await.expect("a response").into_parts();
-        // Its window is full now; a call on another connection passes.
+        // Its window is now full, but a call on another connection succeeds.
         let mut other = connect(server.address).await;
         assert_eq!(unary(&mut other, PUT, &[], framed(b"hello")).await.status(), ("0", ""));
         let data = read(&mut body, usize::MAX).await;
@@ -387,7 +386,7 @@ fn a_client_that_does_not_read_holds_its_stream_and_nothing_else() {
 
 #[test]
 fn calls_that_nobody_reads_stop_no_other_call_of_their_connection() {
-    // No limit of streams is none.
+    // A stream limit of 0 means unlimited.
     let server = start_with(1, 0);
     client(async {
         let stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
@@ -399,7 +398,7 @@ fn calls_that_nobody_reads_stop_no_other_call_of_their_connection() {
         let mut unread = Vec::new();
         for _ in 0..8 {
             let (response, mut stream) = call(&mut sender, WATCH, &[]);
-            // More than the server holds of answers and of requests.
+            // More than the server buffers in responses and requests.
             let message = framed(&[7; 100_000]);
             stream.send_data(message.repeat(30).into(), false).expect("open");
             unread.push((response.await.expect("a response"), stream));
@@ -407,7 +406,7 @@ fn calls_that_nobody_reads_stop_no_other_call_of_their_connection() {
         for _ in 0..100 {
             assert_eq!(unary(&mut sender, PUT, &[], framed(b"hello")).await.status(), ("0", ""));
         }
-        // Whoever reads at last gets all.
+        // A client that eventually reads gets everything.
         for (response, mut stream) in unread {
             stream.send_data(Bytes::new(), true).expect("open");
             let data = read(&mut response.into_body(), usize::MAX).await;
@@ -428,7 +427,7 @@ fn many_clients_that_come_at_once_find_room_before_they_are_accepted() {
     assert_eq!(connected.expect("nobody is turned away").len(), clients);
 }
 
-/// Waits until the services have seen `n` cancelled calls.
+/// Waits until the services have seen `n` canceled calls.
 async fn cancelled(sender: &mut SendRequest<Bytes>, n: u32) {
     loop {
         let got = unary(sender, "/etcdserverpb.KV/Compact", &[], framed(b"?")).await;
@@ -450,24 +449,24 @@ fn services_hear_of_every_way_a_client_leaves() {
         stream.send_reset(Reason::CANCEL);
         drop(body);
         cancelled(&mut sender, 1).await;
-        // A reset behind the client's own end.
+        // A reset after the client's half-close.
         let (response, mut stream) = call(&mut sender, RANGE_STREAM, &[]);
         stream.send_data(framed(&[200]), true).expect("open");
         let (_, body) = response.await.expect("a response").into_parts();
         drop((body, stream));
         cancelled(&mut sender, 2).await;
-        // A unary call that waits is found by the sweep.
+        // The sweep finds a pending unary call.
         let (response, mut stream) = call(&mut sender, STATUS, &[]);
         stream.send_data(framed(b"x"), true).expect("open");
         tokio::task::yield_now().await;
         stream.send_reset(Reason::CANCEL);
         drop((response, stream));
         cancelled(&mut sender, 3).await;
-        // Its deadline passes.
+        // An expired deadline.
         let got = unary(&mut sender, STATUS, &[("grpc-timeout", "20m")], framed(b"x")).await;
         assert_eq!(got.status(), ("4", "context deadline exceeded"));
         cancelled(&mut sender, 4).await;
-        // The connection is lost.
+        // A lost connection.
         let mut other = connect(server.address).await;
         let (response, mut stream) = call(&mut other, WATCH, &[]);
         stream.send_data(framed(b"a"), false).expect("open");
@@ -485,7 +484,7 @@ fn http1_lives_on_the_same_port() {
     client(async {
         for (path, body) in [("/x", &b"/x"[..]), ("/local", b"local")] {
             let mut stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
-            // A first byte that HTTP/2 shares, and the rest later.
+            // Send a first byte that also matches the HTTP/2 preface, and the rest later.
             stream.write_all(b"P").await.expect("open");
             tokio::task::yield_now().await;
             let rest = format!("OST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
@@ -518,7 +517,7 @@ fn stopping_ends_streams_and_waits_for_calls() {
             (&trailers["grpc-status"], &trailers["grpc-message"]),
             (&"14".parse().expect("valid"), &"etcdserver: server stopped".parse().expect("valid"))
         );
-        // The unary call had until its deadline.
+        // The unary call was allowed to run until its deadline.
         assert_eq!(finish(waiting).await.status(), ("4", "context deadline exceeded"));
         tokio::task::spawn_blocking(|| stopped.join().expect("no panic")).await.expect("no panic");
     });

@@ -1,4 +1,7 @@
-//! The front threads: one current-thread runtime each, with a pump between its connections and its services.
+//! Runs the frontend threads, each with a current-thread runtime and a pump between its connections and its services.
+//!
+//! The first thread accepts all connections and distributes them round-robin. Other threads reach a frontend thread
+//! only through its [`Inbox`].
 
 use std::future::Future;
 use std::io;
@@ -28,16 +31,16 @@ use crate::requests::Watched;
 use crate::seam::{Inbound, Mail, Outbound, Services};
 use crate::socket::Either;
 
-/// Time between ticks of the services and checks of deadlines.
+/// Interval between service ticks and deadline checks.
 const TICK: Duration = Duration::from_millis(100);
 
-/// What comes to a front thread from other threads.
+/// Input to a frontend thread from other threads.
 #[derive(Default)]
 pub struct Inbox {
     waiting: Mutex<Waiting>,
-    /// Set when something is waiting, so that the pump need not lock to find nothing.
+    /// Set when `waiting` has changed, so that an idle pump can skip the lock.
     filled: AtomicBool,
-    /// Whether there are watch streams on the thread.
+    /// Whether the thread has watch streams.
     wants_changes: AtomicBool,
 }
 
@@ -52,9 +55,8 @@ struct Waiting {
 
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 enum Stop {
-    /// Finish unary calls, end streams, then stop.
+    /// End streams and wait for unary calls.
     Graceful,
-    /// Stop now.
     Hard,
 }
 
@@ -83,7 +85,7 @@ impl Inbox {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         f(&mut waiting);
         let pump = if self.filled.swap(true, Ordering::AcqRel) { None } else { waiting.pump.clone() };
-        // Who is woken wants the lock at once.
+        // Unlock first, because the pump takes the lock as soon as it wakes.
         drop(waiting);
         if let Some(pump) = pump {
             pump.wake();
@@ -91,12 +93,12 @@ impl Inbox {
     }
 }
 
-/// What front threads are started with.
+/// Settings of the frontend threads.
 #[derive(Clone, Debug)]
 pub struct FrontOptions {
     /// Number of threads, at least one.
     pub threads: usize,
-    /// Largest request message in bytes.
+    /// Maximum request message size.
     pub max_message_bytes: usize,
     /// `--max-concurrent-streams`.
     pub max_concurrent_streams: u32,
@@ -108,28 +110,28 @@ pub struct FrontOptions {
     pub keepalive_timeout: Duration,
 }
 
-/// What runs on one front thread; made on that thread.
+/// The handlers of one frontend thread, created on that thread.
 pub(crate) struct Tenants {
     pub(crate) services: Box<dyn Services>,
     pub(crate) http: Rc<dyn HttpService>,
     pub(crate) watched: Watched,
 }
 
-/// The running front threads.
+/// The running frontend threads.
 pub struct Fronts {
     inboxes: Vec<Arc<Inbox>>,
     threads: Vec<JoinHandle<()>>,
-    /// Says nothing; its other ends are gone when all threads have ended.
+    /// Never receives. It disconnects when all threads have exited.
     running: Receiver<()>,
 }
 
 impl Fronts {
-    /// One inbox per thread, to be told to whoever has mail for them before the threads start.
+    /// Creates one inbox per thread. Register them with the node before starting the threads.
     pub fn inboxes(threads: usize) -> Vec<Arc<Inbox>> {
         (0..threads.max(1)).map(|_| Arc::default()).collect()
     }
 
-    /// Starts a thread for each inbox. `tenants` makes what runs on it, given the thread's number.
+    /// Starts a thread for each inbox. Each calls `handlers` with its thread number.
     pub(crate) fn start(
         inboxes: Vec<Arc<Inbox>>,
         options: &FrontOptions,
@@ -159,14 +161,14 @@ impl Fronts {
         Ok(fronts)
     }
 
-    /// Serves more listeners. The first thread accepts for all.
+    /// Starts accepting on more listeners.
     pub fn listen(&self, listeners: Vec<Bound>) {
         if let Some(first) = self.inboxes.first() {
             first.put(|waiting| waiting.listeners.extend(listeners));
         }
     }
 
-    /// Ends streams, lets unary calls finish for at most `patience`, then stops (G-16).
+    /// Ends streams, waits up to `grace` for unary calls, then stops (G-16).
     pub fn stop(self, patience: Duration) {
         let put = |stop: Stop| self.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = Some(stop)));
         put(Stop::Graceful);
@@ -174,7 +176,6 @@ impl Fronts {
             put(Stop::Hard);
         }
         for thread in self.threads {
-            // One that panicked has ended, too.
             let _ = thread.join();
         }
     }
@@ -220,13 +221,12 @@ impl FrontThread {
                 stop: None,
             };
             pump.interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            // A task of its own: it must be polled in turn with the connections, not before each of them.
+            // Spawn the pump so that it is polled in turn with the connections instead of before each one.
             let _ = spawn_local(std::future::poll_fn(move |cx| pump.turn(cx))).await;
         });
     }
 }
 
-/// What every connection of a thread is served with.
 #[derive(Clone)]
 struct Connections {
     front: Rc<Front>,
@@ -248,22 +248,22 @@ impl Connections {
                 (Protocol::Http1, Serving::All | Serving::Http | Serving::Metrics) => {
                     http1::serve(io, Sender { peer, is_secure }, own.front, serving, own.http).await;
                 }
-                // Not spoken here: the connection is closed.
+                // The listener does not serve this protocol.
                 _ => {}
             }
         });
     }
 }
 
-/// Times that a turn looks for more: where other threads always bring some, connections would never be read or written.
+/// Limits a turn, so that a steady stream of mail cannot starve the connections.
 const PASSES_MAX: usize = 16;
 
-/// Carries batches between the connections' queue, the services and the node's mail.
+/// Moves batches between the connections, the services and the node's mail.
 struct Pump {
     connections: Connections,
     services: Box<dyn Services>,
     inbox: Arc<Inbox>,
-    /// Of all threads, and the one that gets the next connection.
+    /// The inboxes of all threads. `next` indexes the one that gets the next connection.
     inboxes: Vec<Arc<Inbox>>,
     next: Rc<std::cell::Cell<usize>>,
     acceptors: Vec<tokio::task::JoinHandle<()>>,
@@ -276,8 +276,7 @@ struct Pump {
 }
 
 impl Pump {
-    /// One turn of the thread: everything that waits goes through the services once, until nothing does or the
-    /// connections must have their turn.
+    /// Passes all pending input through the services, up to [`PASSES_MAX`] times.
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if !self.started {
             self.started = true;
@@ -313,7 +312,7 @@ impl Pump {
             self.deliver();
         }
         if pending || !idle {
-            // Again, once the connections had their turn and the sockets were looked at.
+            // Run again after the runtime has polled the sockets and other tasks.
             let _ = std::pin::pin!(tokio::task::yield_now()).poll(cx);
         }
         match self.stop {

@@ -1,4 +1,4 @@
-//! The console's page at `/ui/`. What it holds, and who may have it, is the crate `cetera-console`.
+//! Serves the web console at `/ui/`. Its files and access policy are in `cetera-console`.
 
 use bytes::Bytes;
 use cetera_console::{File, Mode, POLICY, find};
@@ -10,10 +10,8 @@ use http::{Method, Request, Response, StatusCode};
 
 use crate::front::http1::{Body, full};
 
-/// The paths of the console.
 pub(super) const PATHS: [&str; 2] = ["/ui", "/ui/"];
 
-/// On every answer.
 const HEADERS: [(HeaderName, &str); 4] = [
     (CACHE_CONTROL, "no-cache"),
     (CONTENT_SECURITY_POLICY, POLICY),
@@ -21,7 +19,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (X_CONTENT_TYPE_OPTIONS, "nosniff"),
 ];
 
-/// The answer to a request, if its path is the console's.
+/// Returns `None` if the console is off or the path is not one of its own.
 pub(super) fn respond<B>(mode: Mode, request: &Request<B>) -> Option<Response<Body>> {
     let path = request.uri().path();
     if mode == Mode::Off || !PATHS.iter().any(|pattern| super::matches(pattern, path)) {

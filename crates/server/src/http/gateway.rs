@@ -1,7 +1,7 @@
-//! The JSON gateway: `/v3/...` (J-1). What the paths and the JSON mean is the crate `cetera-gateway`; here are bodies, calls
-//! on this front thread, and answers.
+//! Serves the JSON gateway at `/v3/` (J-1) through local calls. `cetera-gateway` defines the paths and the JSON
+//! mapping.
 //!
-//! A call made for a request is dropped with it: when the client leaves, it is canceled.
+//! A client that disconnects cancels its call.
 
 mod body;
 mod lines;
@@ -22,29 +22,26 @@ use crate::front::Front;
 use crate::front::http1::{Body, Sender, full};
 use crate::seam::{CallMetadata, PeerIdentity};
 
-/// A request's messages may be this many times longer as JSON: base64 takes a third more, and some room is for names,
-/// spaces and escapes.
+/// Allowed size of JSON relative to protobuf. Base64 adds a third; the rest covers names, whitespace and escapes.
 const JSON_LEN_FACTOR: usize = 2;
-/// JSON of a short message may be longer than that.
+/// The JSON size limit is never lower than this.
 const JSON_LEN_MIN: usize = 64 << 10;
 
-/// How long the JSON of one message may be.
+/// Returns the size limit for one JSON message.
 fn value_max(front: &Front) -> usize {
     (front.max_message_bytes * JSON_LEN_FACTOR).max(JSON_LEN_MIN)
 }
 
-/// What is told to who shows a certificate with a common name while users are on: it would not be the user (J-14).
+/// Returned when auth is enabled and the client certificate has a common name, which the gateway ignores (J-14).
 pub(super) const NAMED: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
 
-/// Where a request goes, if its path is the gateway's.
 pub(super) fn find(request: &Request<Incoming>) -> Option<Route> {
     let text = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
     let form = text("content-type") == Some("application/x-www-form-urlencoded");
     route(request.method().as_str(), request.uri().path(), form, text("x-http-method-override"))
 }
 
-/// Answers a request that goes there.
 pub(super) async fn respond(front: Rc<Front>, route: Route, request: Request<Incoming>) -> Response<Body> {
     match route {
         Route::Call(call) => answer(front, call, request).await.unwrap_or_else(|status| refused(&status)),
@@ -61,11 +58,11 @@ async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Res
     let first = requests.next().await;
     let many = call.method().kind == Kind::Bidi && first.is_ok();
     if !many {
-        // So that the connection can be used again, and the client hears why.
+        // Drain the body so that the client can read an error and reuse the connection.
         requests.drain().await;
     }
     let first = first?;
-    // The clock of calls counts milliseconds: what is less is over.
+    // Deadlines have millisecond resolution, so a shorter timeout has already expired.
     let timeout_ms = metadata.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
     if timeout_ms == Some(0) {
         return Err(Status::deadline_exceeded());
@@ -74,7 +71,7 @@ async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Res
     if many {
         return Ok(lines::respond(opened, call, first, Some(requests)).await);
     }
-    // No body is an empty message.
+    // An empty body is an empty message.
     let first = first.unwrap_or_default();
     if call.method().kind == Kind::ServerStream {
         return Ok(lines::respond(opened, call, Some(first), None).await);
@@ -90,8 +87,7 @@ async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Res
     Ok(json(StatusCode::OK, true, full(call.response(&message.unwrap_or_default())?)))
 }
 
-/// What services look at.
-/// A certificate's name says nothing here: as in etcd, only a token tells the user of a request.
+/// Drops the certificate's common name: as in etcd, only a token identifies a gateway user.
 fn of_call(metadata: Metadata, sender: Option<&Sender>) -> CallMetadata {
     let mut pairs = metadata.pairs;
     let mut take = |name: &str| {
@@ -107,7 +103,7 @@ fn of_call(metadata: Metadata, sender: Option<&Sender>) -> CallMetadata {
     }
 }
 
-/// An answer in JSON; `answered` is whether the call gave one.
+/// Builds a JSON response. `has_response` says whether the call produced a message.
 fn json(status: StatusCode, answered: bool, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
@@ -138,7 +134,7 @@ fn redirect(mut path: String, query: Option<&str>) -> Response<Body> {
     }
     let mut response = Response::new(full(Bytes::new()));
     *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
-    // A path that was escaped has characters that no header may hold, and leads nowhere.
+    // A percent-decoded path may not be a valid header value. Such a path matches no route anyway.
     if let Ok(path) = HeaderValue::from_str(&path) {
         response.headers_mut().insert(LOCATION, path);
     }

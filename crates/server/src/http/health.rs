@@ -1,4 +1,4 @@
-//! `/health`, `/livez` and `/readyz` (H-1 to H-3).
+//! Serves `/health`, `/livez` and `/readyz` (H-1 to H-3).
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -15,27 +15,24 @@ use crate::front::Front;
 use crate::metrics::METRICS;
 use crate::seam::CallMetadata;
 
-/// How much longer a range is waited for than it may take.
+/// Added to the Range timeout, so that the node's more specific timeout error arrives first.
 const GRACE_MS: u64 = 500;
-/// The reason told by a member whose write-ahead log failed: only a new start can help it.
+/// Only a restart clears this failure.
 const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
-/// The reason given by a member that has no quorum within its history.
+/// Reported by a member that has no quorum within its history.
 const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
-/// Checks of `/livez`.
 const LIVE: &[&str] = &["serializable_read"];
-/// Checks of `/readyz`.
 const READY: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
 
-/// One request for somebody's health.
+/// A parsed health request.
 pub(super) enum Check {
     /// `/health`.
     Health { serializable: bool, exclude: BTreeSet<String> },
-    /// `/livez`, `/readyz`, or one of their checks alone.
+    /// `/livez`, `/readyz` or one of their individual checks.
     Probe { page: &'static str, checks: Vec<&'static str>, verbose: bool, single: bool },
 }
 
 impl Check {
-    /// The check that a path asks for.
     pub(super) fn of(path: &str, query: &str) -> Option<Check> {
         let pairs = || query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         let exclude: BTreeSet<String> =
@@ -60,9 +57,8 @@ impl Check {
         }
     }
 
-    /// `timeout_ms` is for each range that is asked for.
+    /// `timeout_ms` applies to each Range.
     pub(super) async fn run(self, front: &Rc<Front>, published: &Source, timeout_ms: u64) -> Page {
-        // The node's word that it took too long is to come before the front's.
         let asked = Asked { front, published, timeout_ms: timeout_ms + GRACE_MS };
         match self {
             Check::Health { serializable, exclude } => {
@@ -75,7 +71,6 @@ impl Check {
     }
 }
 
-/// A check under way.
 struct Asked<'a> {
     front: &'a Rc<Front>,
     published: &'a Source,
@@ -93,7 +88,7 @@ fn health_page(reason: Option<String>) -> Page {
 }
 
 impl Asked<'_> {
-    /// Alarms, leader, then one range, as H-1 says. `Err` is the reason told.
+    /// Checks alarms, the leader and then one Range (H-1). The error is the reported reason.
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
         let published = (self.published)();
         if published.log_failed {
@@ -118,7 +113,7 @@ impl Asked<'_> {
         self.range(serializable).await.map_err(|error| format!("RANGE ERROR:{error}"))
     }
 
-    /// One key of the store, read as a client would read it; on a learner, too, which refuses clients more than that.
+    /// Reads one key. The call is internal, so it also works on a learner.
     async fn range(&self, serializable: bool) -> Result<(), String> {
         let request = RangeRequest { key: Bytes::from_static(b"health"), limit: 1, serializable, ..Default::default() };
         let method = MethodId::Range.method();
@@ -130,7 +125,7 @@ impl Asked<'_> {
     async fn probe(&self, page: &'static str, checks: &[&'static str], verbose: bool, single: bool) -> Page {
         let mut lines = String::new();
         let mut failed = false;
-        // Not among the checks, so that a member which is well answers as etcd does.
+        // Not a listed check, so that a healthy member's output matches etcd's.
         if (self.published)().log_failed {
             failed = true;
             let _ = writeln!(lines, "[-]write_ahead_log failed: {LOG_FAILED}");

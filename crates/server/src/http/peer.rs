@@ -1,9 +1,8 @@
-//! What a member answers on its peer URLs besides consensus (P-8 to P-13): members and versions for those who join,
-//! promotions and lease requests that other members forward, hashes to compare. Other members ask, ours and etcd's
-//! alike.
+//! Serves etcd's HTTP endpoints on the peer port (P-8 to P-13): members, versions, hashes, and forwarded promotions and
+//! lease requests.
 //!
-//! Handlers may block, for as long as a request may take. The transport bounds the bodies it reads, and adds this
-//! server's version and the cluster's id to every answer.
+//! Handlers may block for up to a request timeout. The transport limits body sizes and adds the server version and
+//! cluster ID to every response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,9 +29,9 @@ use crate::rpc::promote::promote_as_leader;
 use crate::rpc::status::Error;
 use crate::versions;
 
-/// How long a hash over the whole store may take: others that are due before it included.
+/// Includes the time spent queued behind other hashes.
 const HASH_WAIT: Duration = Duration::from_secs(60);
-/// How long a lease request may wait for the lessor (etcd `applyTimeout`).
+/// etcd's `applyTimeout`.
 const LEASE_WAIT: Duration = Duration::from_secs(1);
 
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
@@ -40,14 +39,13 @@ const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-cetera-feature-level");
 const PROTOBUF: &str = "application/protobuf";
 
-/// etcd's words, which its members look for in what they are answered.
+/// Error texts that etcd members match on.
 mod words {
     pub(super) use crate::rpc::promote::words::*;
     pub(super) const LEASE_NOT_FOUND: &str = "lease not found";
     pub(super) const LEASE_TIMEOUT: &str = "waiting for node to catch up its applied index has timed out";
 }
 
-/// The endpoints of one member.
 pub(crate) struct PeerEndpoints {
     node: NodeHandle,
     settings: Arc<Settings>,
@@ -111,7 +109,7 @@ impl PeerEndpoints {
         response
     }
 
-    /// P-11. What was forwarded once is not forwarded again: who asks the wrong member asks the next.
+    /// P-11. Never forwards: a member that reaches a non-leader retries by itself.
     fn promote(&self, method: &Method, id: &str) -> Response<Bytes> {
         if *method != Method::POST {
             return not_allowed(Some("POST"));
@@ -163,7 +161,7 @@ impl PeerEndpoints {
         }
     }
 
-    /// P-10, a renewal.
+    /// P-10.
     fn renew(&self, request: &Request<Bytes>) -> Response<Bytes> {
         let lease = match self.lease_request(request, |body| LeaseKeepAliveRequest::decode(body).map(|r| r.id).ok()) {
             Ok(lease) => lease,
@@ -179,7 +177,7 @@ impl PeerEndpoints {
         }
     }
 
-    /// P-10, a question for the time left.
+    /// P-10.
     fn time_to_live(&self, request: &Request<Bytes>) -> Response<Bytes> {
         let read = |body| Some(LeaseInternalRequest::decode(body).ok()?.lease_time_to_live_request.unwrap_or_default());
         let LeaseTimeToLiveRequest { id: lease, keys } = match self.lease_request(request, read) {
@@ -200,7 +198,7 @@ impl PeerEndpoints {
         }
     }
 
-    /// A lease request that this member may answer: it leads.
+    /// Decodes a lease request and checks that this member is the leader.
     fn lease_request<T>(
         &self,
         request: &Request<Bytes>,
@@ -212,7 +210,7 @@ impl PeerEndpoints {
         let asked = decode(request.body().clone())
             .ok_or_else(|| Box::new(error(StatusCode::BAD_REQUEST, "error unmarshalling request")))?;
         let published = self.published();
-        // The node would pass it on, perhaps to the one it came from.
+        // Otherwise the node would forward the request, possibly back to its sender.
         if published.leader != published.member_id {
             return Err(Box::new(error(StatusCode::BAD_REQUEST, Error::NotPrimaryLessor.row().1)));
         }
@@ -220,7 +218,7 @@ impl PeerEndpoints {
     }
 }
 
-/// What a promotion came to. etcd's members tell the errors apart by code and words.
+/// etcd members distinguish these errors by status code and text.
 fn promoted(result: Result<Arc<Vec<Member>>, Error>) -> Response<Bytes> {
     match result {
         Ok(members) => json(members_json(&members)),
@@ -235,12 +233,12 @@ fn promoted(result: Result<Arc<Vec<Member>>, Error>) -> Response<Bytes> {
     }
 }
 
-/// As Go reads a decimal id.
+/// Parses a decimal ID as Go does, rejecting a sign.
 fn parse_id(text: &str) -> Option<u64> {
     if text.bytes().all(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
-/// The members as a JSON list and a newline, as Go's encoder writes it.
+/// Encodes members as Go's JSON encoder does, with a trailing newline.
 fn members_json(members: &[Member]) -> Bytes {
     let mut out = vec![b'['];
     for (at, member) in members.iter().enumerate() {
@@ -253,7 +251,7 @@ fn members_json(members: &[Member]) -> Bytes {
     out.into()
 }
 
-/// The revision that a `HashKVRequest` in JSON asks for; an object without one asks for the present.
+/// Parses a JSON `HashKVRequest`. A missing revision means the current one.
 fn revision_of(body: &[u8]) -> Option<i64> {
     let value: serde_json::Value = serde_json::from_slice(body).ok()?;
     match value.as_object()?.get("revision") {
@@ -262,7 +260,7 @@ fn revision_of(body: &[u8]) -> Option<i64> {
     }
 }
 
-/// A `HashKVResponse` as Go's encoder writes it: zeros are left out.
+/// Encodes a `HashKVResponse` as Go does, omitting zero fields.
 fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::seam::Status> {
     let found = view.hash_kv(revision)?;
     let mut out = format!("{{\"header\":{{\"revision\":{}}}", view.revision());
@@ -279,7 +277,6 @@ fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::seam::Status> {
     Ok(out.into())
 }
 
-/// What the node's silence or refusal is called.
 fn refusal_of(reply: Option<Reply>) -> Error {
     match reply {
         Some(Reply::Refused(refusal)) => refusal.into(),
@@ -287,14 +284,13 @@ fn refusal_of(reply: Option<Reply>) -> Error {
     }
 }
 
-/// A body of what is no JSON.
 fn typed(content_type: &'static str, body: impl Into<Bytes>) -> Response<Bytes> {
     let mut response = Response::new(body.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
-/// As Go's `http.Error` answers.
+/// Matches Go's `http.Error`.
 fn error(status: StatusCode, line: &str) -> Response<Bytes> {
     text(status, format!("{line}\n"))
 }

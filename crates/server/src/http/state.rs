@@ -1,11 +1,11 @@
-//! What this member has become, for whoever compares members from outside: `/cetera/state`. etcd has nothing like it.
+//! Serves `/cetera/state`, which lets operators compare members. etcd has no equivalent.
 
 use cetera_node::published::Published;
 use http::StatusCode;
 
 use super::Page;
 
-/// All of one published state. Members with the same applied index and the same finished compaction must have the same hash.
+/// Members with the same applied index and finished compaction must report the same hash.
 pub(super) fn page(published: &Published) -> Page {
     let hash = published.state_hash;
     let foreign = published.history.conflicts.iter().map(|(member, _)| member);

@@ -1,4 +1,4 @@
-//! What a member is put together from: its listeners, the peers' thread, the front threads.
+//! Creates a member's listeners, peer transport, audit log and frontend threads.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ use crate::requests::slow::Slow;
 use crate::rpc::{RpcServices, Settings, watch::WatchService};
 use crate::tls;
 
-/// Request messages may be this much longer than `--max-request-bytes` (G-2).
+/// Request messages may exceed `--max-request-bytes` by this much (G-2).
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 
-/// Binds all that is not for members. `tls` is there if one of the URLs needs it.
+/// Binds the client and metrics listeners. `tls` is set if any URL needs it.
 pub(super) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<Bound>, String> {
     let mut bound = Vec::new();
     let client = if config.listen_client_http.is_empty() { Serving::All } else { Serving::Grpc };
@@ -51,13 +51,12 @@ pub(super) fn bind_peers(config: &Config) -> Result<Vec<PeerListener>, String> {
     config.listen_peer.iter().map(|url| PeerListener::bind(url).map_err(|error| not_bound(url, &error))).collect()
 }
 
-/// Certificates of the client port, if it needs some.
 pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
     let mut urls = config.listen_client.iter().chain(&config.listen_client_http).chain(&config.listen_metrics);
     urls.any(Url::is_secure).then(|| tls::load(config.client_tls.clone())).transpose()
 }
 
-/// Certificates of the peer port, also for what is asked of other members before the transport is there.
+/// Also installs the settings for requests to other members that precede the transport.
 pub(super) fn peer_tls(config: &Config) -> Result<Tls, String> {
     let tls = tls::load(config.peer_tls.clone())?;
     cetera_peer::remote::set_peer_client(&tls);
@@ -89,7 +88,7 @@ pub(super) fn start_peers(
     Peers::start(handle, options, listeners, node, http).map_err(|error| error.to_string())
 }
 
-/// An error as Go words the common one.
+/// Formats a bind error as Go does.
 fn not_bound(url: &Url, error: &std::io::Error) -> String {
     let why = match error.kind() {
         std::io::ErrorKind::AddrInUse => "address already in use".to_string(),
@@ -101,7 +100,6 @@ fn not_bound(url: &Url, error: &std::io::Error) -> String {
     }
 }
 
-/// What all services share, those for other members included.
 pub(super) fn settings(config: &Config, running: &Running) -> Arc<Settings> {
     Arc::new(Settings {
         max_request_bytes: config.max_request_bytes,
@@ -115,7 +113,6 @@ pub(super) fn settings(config: &Config, running: &Running) -> Arc<Settings> {
     })
 }
 
-/// Opens the audit log, if there is to be one, and starts its thread.
 pub(super) fn start_audit_log(config: &Config) -> Result<Option<Arc<AuditLog>>, String> {
     let Some((path, reads)) = &config.audit_log else { return Ok(None) };
     let failed = |error: std::io::Error| format!("the audit log {} cannot be written: {error}", path.display());

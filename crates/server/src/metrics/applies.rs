@@ -1,4 +1,4 @@
-//! How long it takes to change and to read the state: log entries applied, ranges read.
+//! Records the latency of applying entries and reading ranges.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,13 +8,11 @@ use cetera_node::tally::Applied;
 use super::histogram::{Histogram, histograms};
 use super::metric;
 
-/// Buckets of both: 0.1 ms, doubled 19 times.
 const BUCKETS: usize = 20;
 const FIRST: Duration = Duration::from_micros(100);
-/// An entry that takes longer is slow.
 const SLOW: Duration = Duration::from_millis(100);
 
-/// What is applied, as etcd names it; the most common first.
+/// etcd's operation names, most common first.
 const OPS: [&str; 30] = [
     "Put",
     "Txn",
@@ -48,7 +46,7 @@ const OPS: [&str; 30] = [
     "AuthRoleRevokePermission",
 ];
 
-/// Refused, and done.
+/// Failures, then successes.
 type Pair = [Histogram<BUCKETS>; 2];
 
 #[derive(Debug)]
@@ -67,11 +65,11 @@ impl Applies {
         }
     }
 
-    /// These were applied one after the other, which took so long: the same time for each.
+    /// Divides `took` evenly among the entries.
     pub(super) fn add(&self, applied: &[Applied], took: Duration) {
         let each = took / applied.iter().map(|applied| applied.count).sum::<u32>().max(1);
         for Applied { op, done, count } in applied {
-            // Not there: what only we have.
+            // Operations that only Cetera has are not reported.
             if let Some(at) = OPS.iter().position(|known| known == op) {
                 self.entries[at][usize::from(*done)].observe_each(each, u64::from(*count));
             }
@@ -81,7 +79,7 @@ impl Applies {
         }
     }
 
-    /// So many ranges were answered, and refused, which took so long.
+    /// Divides `took` evenly among the ranges.
     pub(super) fn ranged(&self, [answered, refused]: [u64; 2], took: Duration) {
         if answered + refused > 0 {
             let each = took / u32::try_from(answered + refused).unwrap_or(u32::MAX);
@@ -110,7 +108,6 @@ impl Applies {
     }
 }
 
-/// Each with the label that tells it from the other.
 fn outcomes(pair: &Pair) -> impl Iterator<Item = (&Histogram<BUCKETS>, &'static str)> {
     pair.iter().zip(["success=\"false\"", "success=\"true\""])
 }

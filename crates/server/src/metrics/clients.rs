@@ -1,4 +1,4 @@
-//! Which versions of the client API the callers say they speak (G-7).
+//! Counts requests by client API version (G-7).
 
 use std::fmt::Write as _;
 use std::sync::atomic::Ordering;
@@ -6,12 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cetera_services::ClientCalls;
 
-/// Versions counted apart; clients choose the text, so that there must be an end. What comes later counts as [`OTHER`].
+/// Bounds the label's cardinality, because clients choose its value. Further versions count as [`OTHER`].
 const VERSIONS_MAX: usize = 64;
-/// All versions beyond [`VERSIONS_MAX`].
 const OTHER: &str = "other";
 
-/// The process's numbers.
 #[derive(Debug)]
 pub(super) struct ClientRequests(Mutex<Vec<Row>>);
 
@@ -26,7 +24,6 @@ impl ClientRequests {
         ClientRequests(Mutex::new(Vec::new()))
     }
 
-    /// Where calls of this version are counted.
     pub(super) fn calls(&self, version: &str) -> Arc<ClientCalls> {
         let mut rows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = |version: &str| rows.iter().find(|row| *row.version == *version);

@@ -1,4 +1,4 @@
-//! How long calls took on one front thread, in the buckets of two of etcd's histograms.
+//! Records one frontend thread's RPC latencies in the buckets of two etcd histograms.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use super::histogram::series;
 
 /// Buckets of `etcd_server_request_duration_seconds`: 1 ms, doubled 13 times.
 const REQUEST_BUCKETS: usize = 14;
-/// Buckets of `grpc_server_handling_seconds`, in milliseconds: the defaults of Prometheus' client for Go.
+/// Buckets of `grpc_server_handling_seconds`: the Go Prometheus client's defaults.
 const HANDLING_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
-/// Calls of one method.
+/// The latencies of one method.
 #[derive(Debug, Default)]
 pub(super) struct Durations {
-    /// Those refused, and those answered.
+    /// Failures, then successes.
     requests: [Buckets<{ REQUEST_BUCKETS + 1 }>; 2],
     handling: Buckets<{ HANDLING_MS.len() + 1 }>,
 }
 
-/// The last bucket is for what is longer than all bounds.
+/// The last bucket is `+Inf`.
 #[derive(Debug)]
 struct Buckets<const N: usize> {
     counts: [Count; N],
@@ -41,10 +41,10 @@ impl<const N: usize> Buckets<N> {
 }
 
 impl Durations {
-    /// A call ended. Only the thread that counts here may say so.
+    /// Only the owning thread may call this.
     pub(super) fn add(&self, took: Duration, is_good: bool) {
         let ms = u64::try_from(took.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-        // The first power of two that is no less.
+        // The exponent of the next power of two.
         let doubled = (u64::BITS - ms.saturating_sub(1).leading_zeros()) as usize;
         self.requests[usize::from(is_good)].add(doubled.min(REQUEST_BUCKETS), took);
         let bucket = HANDLING_MS.iter().position(|bound| ms <= *bound);
@@ -52,7 +52,7 @@ impl Durations {
     }
 }
 
-/// One series of those threads' sums, unless there is nothing to tell.
+/// Renders the sum over `threads`, unless it is empty.
 fn render<const N: usize>(
     out: &mut String,
     name: &str,
@@ -67,7 +67,6 @@ fn render<const N: usize>(
     }
 }
 
-/// Appends what all threads counted of one method as requests, refused or answered.
 pub(super) fn render_requests(out: &mut String, name: &str, kind: &str, threads: &[&Durations]) {
     for (at, is_good) in [false, true].into_iter().enumerate() {
         let buckets: Vec<_> = threads.iter().map(|durations| &durations.requests[at]).collect();
@@ -76,13 +75,12 @@ pub(super) fn render_requests(out: &mut String, name: &str, kind: &str, threads:
     }
 }
 
-/// Appends what all threads counted of one method as calls of gRPC.
 pub(super) fn render_handling(out: &mut String, name: &str, labels: &str, threads: &[&Durations]) {
     let buckets: Vec<_> = threads.iter().map(|durations| &durations.handling).collect();
     render(out, name, labels, HANDLING_MS.iter().map(|ms| Duration::from_millis(*ms)), &buckets);
 }
 
-/// The type that etcd gives a request of this method (`getRequestType`); `None` for those it does not time.
+/// Returns etcd's type label (`getRequestType`), or `None` if etcd does not time the method.
 pub(super) fn request_type(method: MethodId) -> Option<&'static str> {
     Some(match method {
         MethodId::Range => "Range",

@@ -1,4 +1,4 @@
-//! What each front thread counts about its calls.
+//! Counts RPCs per frontend thread and sums the counters when they are scraped.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use cetera_proto::services::{Kind, METHODS, Method, MethodId};
 use super::durations::{self, Durations};
 use super::took::{self, Took};
 
-/// gRPC's codes by number, as `grpc_code` labels spell them.
+/// The `grpc_code` labels, indexed by code.
 const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -31,24 +31,23 @@ const CODES: [&str; 17] = [
     "Unauthenticated",
 ];
 
-/// Whether etcd's histogram of requests counts this as a success: a read that was answered; a write that the group has
-/// decided, whatever came of it.
+/// As in etcd, a read counts as a success if it returned OK, and a write if it has any definite outcome.
 fn is_success(method: MethodId, code: usize) -> bool {
     let is_decided = !matches!(CODES[code], "Canceled" | "DeadlineExceeded" | "Internal" | "Unavailable");
     code == 0 || (method != MethodId::Range && is_decided)
 }
 
-/// The name of a code; whatever is none counts as Unknown, as clients take it.
+/// Returns a code's name. Like gRPC clients, treats an invalid code as `Unknown`.
 pub(crate) fn code_name(code: u32) -> &'static str {
     CODES.get(code as usize).unwrap_or(&CODES[2])
 }
 
-/// A number that one thread writes and any thread reads.
+/// A counter with one writer and any number of readers.
 #[derive(Debug, Default)]
 pub(super) struct Count(AtomicU64);
 
 impl Count {
-    /// Only the owning thread may call this: a load and a store, no locked instruction.
+    /// Only the owning thread may call this, because it avoids an atomic read-modify-write.
     pub(super) fn add(&self, n: u64) {
         self.0.store(self.0.load(Ordering::Relaxed) + n, Ordering::Relaxed);
     }
@@ -62,37 +61,35 @@ impl Count {
 struct MethodCounters {
     started: Count,
     handled: [Count; CODES.len()],
-    /// Messages.
+    /// Message counts.
     received: Count,
     sent: Count,
     took: Durations,
 }
 
-/// The numbers of one front thread; only that thread may count.
+/// The counters of one frontend thread. Only that thread may update them.
 #[derive(Debug)]
 pub struct FrontCounters {
     methods: Vec<MethodCounters>,
     received_bytes: Count,
     sent_bytes: Count,
-    /// Calls with one answer, by [`took::bucket`].
+    /// Unary calls by [`latency::bucket`].
     took: [Count; Took::BUCKETS],
 }
 
-/// What all front threads have counted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FrontTotals {
-    /// Calls that ended with an error, unless the client left.
+    /// Calls that ended with an error other than `Canceled`.
     pub(super) failed: u64,
-    /// Watch streams that are open.
+    /// Open watch streams.
     pub(super) watches: u64,
     pub(super) took: Took,
 }
 
-/// Those of the threads that run.
 static ALL: Mutex<Vec<Weak<FrontCounters>>> = Mutex::new(Vec::new());
 
 impl FrontCounters {
-    /// New numbers that [`render`] counts in, as long as somebody holds them.
+    /// Creates counters that [`render`] includes until they are dropped.
     pub fn register() -> Arc<FrontCounters> {
         let counters = Arc::new(FrontCounters {
             methods: METHODS.iter().map(|_| MethodCounters::default()).collect(),
@@ -106,14 +103,14 @@ impl FrontCounters {
         counters
     }
 
-    /// A call began.
+    /// Counts a started call.
     pub fn started(&self, method: &Method) {
         self.methods[method.id as usize].started.add(1);
     }
 
-    /// A call ended.
+    /// Counts a completed call.
     pub fn handled(&self, method: &Method, code: u32, took: Duration) {
-        // Whatever is no code counts as Unknown, as clients take it.
+        // An invalid code counts as `Unknown`.
         let code = if (code as usize) < CODES.len() { code as usize } else { 2 };
         let counters = &self.methods[method.id as usize];
         counters.handled[code].add(1);
@@ -123,20 +120,19 @@ impl FrontCounters {
         }
     }
 
-    /// A request message came.
+    /// Counts a request message.
     pub fn received(&self, method: &Method, bytes: usize) {
         self.methods[method.id as usize].received.add(1);
         self.received_bytes.add(bytes as u64);
     }
 
-    /// So many response messages were handed to the connection.
+    /// Counts response messages.
     pub fn sent(&self, method: &Method, messages: usize, bytes: usize) {
         self.methods[method.id as usize].sent.add(messages as u64);
         self.sent_bytes.add(bytes as u64);
     }
 }
 
-/// The sums over all front threads.
 pub(super) fn totals() -> FrontTotals {
     let mut totals = FrontTotals::default();
     let all: Vec<_> = ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect();
@@ -165,8 +161,7 @@ fn kind_label(kind: Kind) -> &'static str {
     }
 }
 
-/// Appends the sums over all front threads in Prometheus text. Each method is there from the start, with each code.
-/// `extensive`: how long calls took, too.
+/// Renders every method and code, including zeros. `extensive` adds `grpc_server_handling_seconds`.
 pub(super) fn render(out: &mut String, extensive: bool) {
     let all: Vec<_> = ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect();
     let sum = |get: &dyn Fn(&FrontCounters) -> u64| all.iter().map(|counters| get(counters)).sum::<u64>();

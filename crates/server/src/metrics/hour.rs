@@ -1,5 +1,4 @@
-//! The last hour in numbers, for those who look without a system that gathers metrics: one sample every ten seconds, of what
-//! the metrics count anyway.
+//! Samples the metrics every ten seconds and keeps the last hour for the console.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +9,6 @@ use cetera_proto::ceterapb::Sample;
 use super::METRICS;
 use super::front::{self, FrontTotals};
 
-/// Time between two samples.
 pub(crate) const EVERY_MS: u64 = 10_000;
 const SAMPLES_MAX: usize = 360;
 
@@ -20,11 +18,10 @@ static PAST: Mutex<Past> = Mutex::new(Past { samples: VecDeque::new(), before: N
 
 struct Past {
     samples: VecDeque<Sample>,
-    /// What was counted at the last sample.
+    /// The totals at the last sample.
     before: Option<Totals>,
 }
 
-/// All that was counted since the start.
 #[derive(Clone, Debug, Default)]
 struct Totals {
     reads: u64,
@@ -42,7 +39,6 @@ impl Totals {
         }
     }
 
-    /// What happened since `before`.
     fn since(&self, before: &Totals) -> Sample {
         let took = self.front.took.since(&before.front.took);
         let count = |now: u64, then: u64| now.saturating_sub(then) as i64;
@@ -58,7 +54,7 @@ impl Totals {
     }
 }
 
-/// Takes a sample if one is due. Whoever has a clock at hand calls it; all but one in ten seconds only look at a number.
+/// Takes a sample if one is due. Any thread may call this; usually it costs one atomic load.
 pub(crate) fn tick(now_ms: u64) {
     let due = NEXT_MS.load(Ordering::Relaxed);
     if now_ms < due || NEXT_MS.compare_exchange(due, now_ms + EVERY_MS, Ordering::Relaxed, Ordering::Relaxed).is_err() {
@@ -74,7 +70,7 @@ pub(crate) fn tick(now_ms: u64) {
     }
 }
 
-/// The samples of the last hour, the oldest first.
+/// Returns the samples, oldest first.
 pub(crate) fn samples() -> Vec<Sample> {
     PAST.lock().unwrap_or_else(PoisonError::into_inner).samples.iter().copied().collect()
 }

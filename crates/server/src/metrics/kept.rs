@@ -1,4 +1,4 @@
-//! What clients keep here: watchers and leases.
+//! Counts watchers and leases.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use cetera_services::WatchCounts;
 use super::histogram::Histogram;
 use super::metric;
 
-/// Buckets for times that leases are granted for: 1 s, doubled 23 times.
+/// TTL buckets: 1 s, doubled 23 times.
 const LEASE_BUCKETS: usize = 24;
 
-/// What the watch hubs of all front threads hold.
+/// Totals over the watch hubs of all frontend threads.
 #[derive(Debug)]
 pub(super) struct Watches {
     streams: AtomicI64,
@@ -47,14 +47,13 @@ impl Watches {
     }
 }
 
-/// What happened to leases.
 #[derive(Debug)]
 pub(super) struct Leases {
     granted: AtomicU64,
     revoked: AtomicU64,
     expired: AtomicU64,
     renewed: AtomicU64,
-    /// How long they were granted for.
+    /// Granted TTLs.
     seconds: Histogram<LEASE_BUCKETS>,
 }
 

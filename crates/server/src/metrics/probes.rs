@@ -1,11 +1,11 @@
-//! What the checks of `/livez` and `/readyz` came to.
+//! Counts the results of the `/livez` and `/readyz` checks.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use super::family;
 
-/// By page and check.
+/// Keyed by endpoint and check.
 #[derive(Debug)]
 pub(super) struct Probes(Mutex<BTreeMap<(&'static str, &'static str), Outcomes>>);
 

@@ -1,10 +1,10 @@
-//! What the operating system counts for this process.
+//! Reads process metrics from `/proc`.
 
 use std::fs;
 
 use super::metric;
 
-/// Appends `process_*` and `os_fd_*`; what cannot be read is left out.
+/// Renders `process_*` and `os_fd_*`, omitting values that cannot be read.
 pub(super) fn render(out: &mut String) {
     if let Ok(stat) = fs::read_to_string("/proc/self/stat")
         && let Some((_, rest)) = stat.rsplit_once(") ")
@@ -29,7 +29,7 @@ pub(super) fn render(out: &mut String) {
         metric(out, "gauge", "process_open_fds", "Number of open file descriptors.", used);
         metric(out, "gauge", "os_fd_used", "The number of used file descriptors.", used);
     }
-    // Unlimited is the most that the number holds, as in etcd.
+    // As in etcd, unlimited is reported as the maximum value.
     let memory = limit("Max address space").unwrap_or(u64::MAX);
     let help = "Maximum amount of virtual memory available in bytes.";
     metric(out, "gauge", "process_virtual_memory_max_bytes", help, memory);
@@ -50,19 +50,19 @@ fn boot_time() -> Option<f64> {
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }
 
-/// The soft limit of open files.
+/// Returns the soft limit on open files.
 pub(crate) fn fd_limit() -> Option<u64> {
     limit("Max open files")
 }
 
-/// A soft limit; `None` if there is none.
+/// Returns a soft limit, or `None` if it is unlimited.
 fn limit(name: &str) -> Option<u64> {
     let limits = fs::read_to_string("/proc/self/limits").ok()?;
     let line = limits.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_ascii_whitespace().next()?.parse().ok()
 }
 
-/// A number of the process's network, by its name in the kernel's table: a line of names, and below it one of values.
+/// Reads an `IpExt` counter. The kernel prints a row of names followed by a row of values.
 fn ip_octets(name: &str) -> Option<u64> {
     let table = fs::read_to_string("/proc/self/net/netstat").ok()?;
     let mut rows = table.lines().filter_map(|line| line.strip_prefix("IpExt: "));
@@ -75,7 +75,7 @@ fn ip_octets(name: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// The system counts pages, and not everywhere have they 4 KiB.
+    /// The kernel counts pages, which are not always 4 KiB.
     #[test]
     fn resident_memory_is_what_the_system_says_in_bytes() {
         let mut out = String::new();
@@ -85,7 +85,7 @@ mod tests {
         let status = fs::read_to_string("/proc/self/status").expect("Linux tells");
         let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
         let seen = kib.expect("a line").parse::<f64>().expect("a number") * 1_024.0;
-        // Other tests take and free some meanwhile.
+        // Concurrent tests allocate and free memory.
         assert!(told > seen / 2.0 && told < seen * 2.0, "{told} bytes, and {seen} are seen");
     }
 }

@@ -1,4 +1,4 @@
-//! What the metrics tell of the member itself: who leads, what became of proposals and checks, and what is wrong.
+//! Renders the member's own metrics: leadership, proposals, health checks and alarms.
 
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,16 +1,15 @@
-//! How long calls take, by powers of two of a microsecond.
+//! Estimates latency percentiles from a histogram with power-of-two microsecond buckets.
 
 use std::time::Duration;
 
 const BUCKETS: usize = 28;
-/// What takes longer is slow: etcd warns of the same (`warning-apply-duration`).
+/// etcd's default `--warning-apply-duration`.
 const SLOW_US: u64 = 100_000;
 
-/// Calls by the power of two that their microseconds are below.
+/// Bucket `n` counts calls that took less than 2^n microseconds.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Took([u64; BUCKETS]);
 
-/// The bucket of a duration.
 pub(crate) fn bucket(took: Duration) -> usize {
     let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
     ((u64::BITS - us.leading_zeros()) as usize).min(BUCKETS - 1)
@@ -27,8 +26,7 @@ impl Took {
         Took(std::array::from_fn(|bucket| self.0[bucket].saturating_sub(before.0[bucket])))
     }
 
-    /// What so many of a hundred calls took at most, as precise as the buckets are: between two of them in proportion.
-    /// 0 if there were none.
+    /// Interpolates linearly within a bucket. Returns 0 if the histogram is empty.
     pub(crate) fn at_most_us(&self, percent: u64) -> u64 {
         let all: u64 = self.0.iter().sum();
         let wanted = (all * percent).div_ceil(100);
@@ -43,7 +41,7 @@ impl Took {
         0
     }
 
-    /// About how many calls were slow.
+    /// Returns the approximate number of slow calls.
     pub(crate) fn slow(&self) -> u64 {
         let first = bucket(Duration::from_micros(SLOW_US));
         self.0[first..].iter().sum()

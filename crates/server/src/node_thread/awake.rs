@@ -1,12 +1,10 @@
-//! A processor that stays awake while somebody writes who waits for each answer.
+//! Keeps one CPU awake while a client issues sequential writes (`--stay-awake`).
 //!
-//! One write at a time wakes a thread after another, here and on the other members, each on a processor that had nothing
-//! to do meanwhile and sleeps. On a virtual machine the waking takes as long as the disk. So a thread that does nothing
-//! keeps one processor awake as long as one short write follows another at once. It is of the scheduling class that gives
-//! way to everything else, and when it does the kernel moves it to the next processor that would sleep.
+//! A single write wakes several threads in turn, each on a CPU that has gone idle. On a virtual machine those wake-ups
+//! can take as long as the fsync. While short writes arrive back to back, a `SCHED_IDLE` thread therefore spins. It
+//! yields to all other threads, and the kernel then migrates it to the next idle CPU.
 //!
-//! Other machines wake in no time, and nothing is gained. Which one this is shows in the writes themselves: now and
-//! then some are made with a processor awake, and as many without.
+//! Where wake-ups are fast, spinning gains nothing, so a periodic trial compares write latency with and without it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,37 +13,35 @@ use std::time::{Duration, Instant};
 
 use crate::log;
 
-/// Entries of a write above which it is not one by somebody who waits: batches keep the machine at work.
+/// Larger batches keep the CPUs busy anyway.
 const ENTRIES_MAX: usize = 2;
-/// Time that a write may take. With a slower disk there is little to be gained.
+/// With a slower disk, the gain is negligible.
 const WRITE_MAX: Duration = Duration::from_millis(1);
-/// Time from the end of a write to the next one: the answer's way to the client, and the next request's way here.
+/// The longest gap between sequential writes: one round trip to the client.
 const REST_MAX: Duration = Duration::from_micros(500);
-/// How many of the last 32 writes must have come like that. Writes of many who do not wait for each other rarely do.
+/// How many of the last 32 writes must look sequential. Writes from independent clients rarely do.
 const CLOSE_MIN: u32 = 24;
-/// Writes that are compared with as many others.
+/// Writes in each half of a trial.
 const TRIAL_WRITES: u32 = 128;
-/// Writes for which the outcome counts.
+/// Writes between trials.
 const VERDICT_WRITES: u32 = 16_384;
-/// Processors that there may be. One is none to spare; among many, a single one that is awake is seldom the one that is
-/// needed.
+/// A single CPU cannot be spared, and among many the spinning one is rarely the one needed.
 const PROCESSORS: std::ops::RangeInclusive<usize> = 2..=4;
-/// Looks at nothing between two looks at the clock.
+/// Spins between clock reads.
 const SPINS: usize = 20;
 
 const ENDS: u64 = u64::MAX;
 
-/// Whether the writes of the log come from somebody who waits for each answer.
+/// Detects a client that waits for each response before its next write.
 #[derive(Default)]
 struct Rhythm {
     began: Duration,
     ended: Duration,
-    /// A bit for each of the last writes: set if it was short and came soon after the one before.
+    /// One bit per recent write, set if it was small and closely followed a fast write.
     close: u32,
 }
 
 impl Rhythm {
-    /// A write of that many entries begins. Times are since any fixed moment.
     fn begins(&mut self, entries: usize, now: Duration) {
         let quick = self.ended.saturating_sub(self.began) <= WRITE_MAX;
         let soon = now.saturating_sub(self.ended) <= REST_MAX;
@@ -62,24 +58,23 @@ impl Rhythm {
     }
 }
 
-/// Finds out whether writes follow each other sooner while a processor is kept awake.
+/// Measures whether spinning shortens the interval between writes.
 #[derive(Default)]
 struct Trial {
-    /// Writes since the trial began.
     writes: u32,
     last: Duration,
-    /// From one write to the next, in all: first with a processor awake, then without.
+    /// Total time between writes, with and without spinning.
     took: [Duration; 2],
 }
 
 impl Trial {
-    /// Another write of somebody who waits begins. Whether to stay awake for it.
+    /// Records the start of a sequential write and returns whether to spin for it.
     fn begins(&mut self, now: Duration) -> bool {
         let (half, next) = (self.writes.saturating_sub(1) / TRIAL_WRITES, self.writes / TRIAL_WRITES);
         if self.writes == 0 {
             self.took = [Duration::ZERO; 2];
         } else if let Some(took) = self.took.get_mut(half as usize) {
-            // One that met another's long write says nothing.
+            // Cap outliers caused by unrelated slow writes.
             *took += (now - self.last).min(WRITE_MAX + REST_MAX);
         }
         self.last = now;
@@ -88,7 +83,7 @@ impl Trial {
         next == 0 || (next >= 2 && awake * 8 <= asleep * 7)
     }
 
-    /// Nobody waits: what was measured so far says nothing.
+    /// Discards an unfinished trial.
     fn interrupted(&mut self) {
         if self.writes <= 2 * TRIAL_WRITES {
             self.writes = 0;
@@ -96,19 +91,19 @@ impl Trial {
     }
 }
 
-/// Told by the log thread when it writes.
+/// Controls the spinning thread. The log thread reports each write to it.
 pub(super) struct Awake {
     rhythm: Rhythm,
     trial: Trial,
     stays: bool,
     epoch: Instant,
-    /// Until when to stay awake, in nanoseconds since `epoch`; [`ENDS`] when the thread is to end.
+    /// When to stop spinning, in nanoseconds since `epoch`. [`STOP`] ends the thread.
     until: Arc<AtomicU64>,
     thread: Option<Thread>,
 }
 
 impl Awake {
-    /// Starts the thread, if it is `wanted` and this is a machine for it. Without it nothing is lost but time.
+    /// Starts the thread if it is `wanted` and the CPU count is suitable. A failure only costs latency.
     pub(super) fn new(wanted: bool) -> Awake {
         let (epoch, until) = (Instant::now(), Arc::<AtomicU64>::default());
         let stay = {
@@ -144,7 +139,7 @@ impl Awake {
     fn stay_until(&self, until: Duration) {
         if let Some(thread) = self.thread.as_ref().filter(|_| self.stays) {
             self.until.store(nanos(until), Ordering::Relaxed);
-            // Without a system call, but for the first time.
+            // This makes a system call only if the thread is parked.
             thread.unpark();
         }
     }
@@ -159,8 +154,7 @@ impl Drop for Awake {
     }
 }
 
-/// Processors that the process may use; none if it has less time than they have: what is spent on staying awake would be
-/// missing elsewhere.
+/// Returns the usable CPUs, or 0 under a CPU quota, which spinning would consume.
 #[cfg(target_os = "linux")]
 fn processors() -> usize {
     let allowed = rustix::thread::sched_getaffinity(None).map_or(0, |set| set.count() as usize);
@@ -182,14 +176,13 @@ fn stay_awake(epoch: Instant, until: &AtomicU64) {
     }
 }
 
-/// Puts this thread into the class that runs only where nothing else would. The lowest priority of the usual class is not
-/// enough: the kernel takes a processor that it keeps awake for a busy one, and wakes another.
+/// A low nice level is not enough: the kernel would treat the spinning CPU as busy and wake another one.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn give_way() -> std::io::Result<()> {
     let priority: libc::c_int = 0;
-    // The system call itself: musl has a function for it that always fails.
-    // SAFETY: the priority, which is all that the kernel takes, outlives the call; thread 0 is the one that calls.
+    // Use the raw system call, because musl's wrapper always fails.
+    // SAFETY: the kernel reads only the priority, which outlives the call. PID 0 is the calling thread.
     match unsafe { libc::syscall(libc::SYS_sched_setscheduler, 0, libc::SCHED_IDLE, &raw const priority) } {
         0 => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
@@ -211,7 +204,7 @@ fn give_way() -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    /// How many of a thousand writes somebody waited for, as the rhythm has it.
+    /// Returns how many of 1,000 writes are detected as sequential.
     fn awaited(entries: usize, write_us: u64, mut rest_us: impl FnMut(u64) -> u64) -> usize {
         let (mut rhythm, mut now) = (Rhythm::default(), Duration::from_secs(1));
         let mut write = |number| {
@@ -224,7 +217,7 @@ mod tests {
         (0..1000).filter(|&number| write(number)).count()
     }
 
-    /// Of many writes, for how many a processor was kept awake.
+    /// Returns the fraction of writes with spinning enabled.
     fn stayed(awake_us: u64, asleep_us: u64) -> f64 {
         const WRITES: u32 = 100_000;
         let (mut trial, mut now) = (Trial::default(), Duration::from_secs(1));
@@ -248,7 +241,7 @@ mod tests {
         assert!(trial.begins(Duration::from_secs(9)) && trial.writes == 1, "it begins anew");
     }
 
-    /// Rests between writes that know nothing of each other: exponentially distributed.
+    /// Returns exponentially distributed gaps, as between independent writes.
     fn by_chance(mean_us: f64) -> impl FnMut(u64) -> u64 {
         let mut state = 1_u64;
         move |_| {
@@ -260,7 +253,7 @@ mod tests {
 
     #[test]
     fn who_waits_for_each_answer_is_noticed_and_a_few_late_writes_are_forgiven() {
-        // All but the first, which came out of silence, and those that it takes to notice.
+        // All but the first write and those needed for detection.
         assert_eq!(awaited(1, 150, |_| 250), 1000 - CLOSE_MIN as usize);
         assert!(awaited(1, 150, |number| if number % 8 == 0 { 5_000 } else { 250 }) > 900);
     }

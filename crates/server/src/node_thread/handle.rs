@@ -1,7 +1,23 @@
-//! How others reach the node: its inbox, the state it published, and the answers to calls of this process's own.
+//! Hands events from other threads to the node, and returns its replies and published state.
 //!
-//! Whether the thread that brings an event steps the node or wakes the node thread is decided in [`cetera_node::shell`];
-//! here are the locks.
+//! # The handoff
+//!
+//! 1. A frontend thread queues an event in the node's [`Inbox`] with [`NodeHandle::send_and_step`]. The peer thread and
+//!    the log thread do the same for messages and completed fsyncs.
+//! 2. If the event is small, the cluster has several members and the node's lock is free, that thread steps the node
+//!    itself. This saves a wake-up for each of the five steps of a Put in a three-member cluster.
+//!    [`cetera_node::shell`] defines the policy.
+//! 3. If another thread holds the lock, the sender returns, and the holder picks up the event. In all other cases, and
+//!    for timers, the node thread ([`NodeHandle::run`]) steps the node.
+//! 4. The stepping thread publishes the new state, then posts replies to the [`MailBox`] that each [`Ticket`] names.
+//!    Threads other than frontends block in [`NodeHandle::request`] instead.
+//!
+//! # Invariants
+//!
+//! - One thread at a time steps the node. It rechecks the inbox after unlocking, so no event is stranded.
+//! - The node's lock is taken before any other, and only the node thread blocks on it while the node runs.
+//! - The state that contains a write is published before that write's reply or watch event is posted.
+//! - A frontend that subscribes to changes misses none; see [`NodeHandle::want_changes`].
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -22,59 +38,55 @@ use crate::clock;
 use crate::peer::{PeerNode, PeersHandle};
 use crate::seam::{Made, Mail, OWN_FRONT, Status};
 
-/// Where a front thread gets its mail.
+/// Receives replies and changes for one frontend thread.
 pub trait MailBox: Send + Sync {
-    /// Takes all of `mail` and wakes the thread. One lock, one wake.
+    /// Drains `mail` into the mailbox with one lock and at most one wake-up.
     fn post(&self, mail: &mut Vec<Mail>);
-    /// Sets whether the thread is to be told of changes. Not, to begin with.
+    /// Subscribes to or unsubscribes from changes. A mailbox starts unsubscribed.
     fn want_changes(&self, wanted: bool);
-    /// Whether it is.
+    /// Returns whether the mailbox is subscribed.
     fn wants_changes(&self) -> bool;
 }
 
-/// How fronts and services reach the node. Cheap to clone.
+/// A cheaply cloneable handle to the node.
 #[derive(Clone)]
 pub struct NodeHandle(Arc<Shared>);
 
 struct Shared {
-    /// The moment that the shell counts time from.
+    /// The origin of [`NodeHandle::now`].
     epoch: Instant,
     entry: Mutex<Entry>,
     wake: Condvar,
-    /// The node and what carries out its effects; none before it runs and when it has ended. Locked before everything
-    /// else.
+    /// `None` before the node thread starts and after the node stops.
     node: Mutex<Option<(Stepper, Process)>>,
     published: Mutex<Arc<Published>>,
     changed: Condvar,
-    /// Who waits for `changed`. Grows under the lock of `published`; a condition that nobody waits for costs a system
-    /// call too.
+    /// Threads waiting on `changed`, incremented under the `published` lock. Lets `publish` skip a system call.
     waiting: AtomicUsize,
-    /// Told when the node took what the peers gave it, if that was as much as it may be given.
+    /// Notified when an inbox that was full of peer messages is drained.
     peer_room: Notify,
     disk_low: AtomicBool,
     work: Queues,
     own: Mutex<Own>,
-    /// Told when the node thread has ended.
     end: Condvar,
     own_slots: AtomicU64,
     peers: PeersHandle,
     logins: Arc<Logins>,
 }
 
-/// Who waits in [`NodeHandle::ask`] and [`NodeHandle::work`].
+/// Threads blocked in [`NodeHandle::request`] or [`NodeHandle::run_job_blocking`].
 #[derive(Default)]
 struct Own {
     waiting: Vec<(u64, mpsc::Sender<Mail>)>,
-    /// The node thread has ended: nobody will answer.
+    /// Whether the node thread has exited.
     ended: bool,
 }
 
-/// What comes in.
 #[derive(Default)]
 struct Entry {
     inbox: Inbox,
     boxes: Vec<(u16, Arc<dyn MailBox>)>,
-    /// Why the node had to stop while another thread stepped it.
+    /// A fatal error from a step on another thread, for the node thread to return.
     fatal: Option<Fatal>,
 }
 
@@ -99,21 +111,20 @@ impl NodeHandle {
         }))
     }
 
-    /// Queues an event for the node thread. Never blocks for longer than a push under a lock.
+    /// Queues an event and wakes the node thread. Never steps the node on this thread.
     pub fn send(&self, event: Event) {
         lock(&self.0.entry).inbox.send(event);
         self.0.wake.notify_one();
     }
 
-    /// Queues an event of a front. If it is short and the node at rest, it is stepped here. The caller holds no lock that
-    /// a mailbox or the peers' handle takes.
+    /// Queues an event and, if possible, steps the node on this thread. A step posts mail and sends peer messages, so
+    /// the caller must not hold a mailbox or peer lock.
     pub(crate) fn send_and_step(&self, event: Event) {
         let turns_max = lock(&self.0.entry).inbox.bring(event);
         self.see_to_it(turns_max);
     }
 
-    /// Steps the node on this thread while there is anything for it to take, or wakes the node thread. If another
-    /// thread has the node, that one does: everybody looks into the inbox again after letting go of the node.
+    /// Runs up to `turns_max` turns on this thread, and wakes the node thread for whatever remains.
     fn see_to_it(&self, turns_max: usize) {
         for turns in 0.. {
             let next = lock(&self.0.entry).inbox.next(turns, turns_max);
@@ -149,51 +160,49 @@ impl NodeHandle {
         self.0.wake.notify_one();
     }
 
-    /// The state published last. Take it once per batch of calls.
+    /// Returns the latest published state. This takes a lock, so call it once per batch.
     pub fn published(&self) -> Arc<Published> {
         lock(&self.0.published).clone()
     }
 
-    /// Sets whether front thread `front` is told of changes. A thread that nothing concerns is not woken for each write.
+    /// Subscribes a frontend to changes, or unsubscribes it so that writes do not wake it.
     ///
-    /// Nothing falls between the two: the front sets this and then takes the published state; who steps the node
-    /// publishes the state with a change and then looks here ([`MailBox::wants_changes`]). The lock of the published
-    /// state puts one of them first. If it is the stepper, the change is in what the front takes. If it is the front,
-    /// the stepper sees what was set and posts the change.
+    /// The frontend subscribes and then reads the published state. The stepping thread publishes a change and then
+    /// checks [`MailBox::wants_changes`]. The `published` lock orders the two, so the change is either in the state
+    /// that the frontend reads or posted to its mailbox.
     pub fn want_changes(&self, front: u16, wanted: bool) {
         if let Some((_, mailbox)) = lock(&self.0.entry).boxes.iter().find(|(number, _)| *number == front) {
             mailbox.want_changes(wanted);
         }
     }
 
-    /// What this member keeps of those who log in.
     pub(crate) fn logins(&self) -> &Arc<Logins> {
         &self.0.logins
     }
 
-    /// Whether another member says that this one was removed.
+    /// Returns whether a peer has reported that this member was removed.
     pub fn is_removed(&self) -> bool {
         self.0.peers.is_removed()
     }
 
-    /// Whether the reserve of free disk is being used up: writes that grow the store are to be refused.
+    /// Returns whether free disk space is below the reserve, so that writes that grow the store must be rejected.
     pub fn disk_low(&self) -> bool {
         self.0.disk_low.load(Ordering::Acquire)
     }
 
-    /// Registers the mailbox of front thread `front`; while it wants them, it also gets every batch of changes.
+    /// Registers a frontend thread's mailbox.
     pub fn register(&self, front: u16, mailbox: Arc<dyn MailBox>) {
         lock(&self.0.entry).boxes.push((front, mailbox));
     }
 
-    /// Runs `work` on a background thread over the state published then; answered by [`Mail::Work`].
+    /// Runs `work` on a worker thread against the state published at that time. The result arrives as [`Mail::Work`].
     pub fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work) {
         if let Err(error) = self.0.work.push(kind, ticket, work) {
             self.worked(ticket, Err(error.into()));
         }
     }
 
-    /// Asks and waits for the answer, on a thread that may block. `make` is given the ticket to put into the event.
+    /// Sends an event and blocks for the reply. Returns `None` on timeout or if the node has stopped.
     pub fn ask(&self, make: impl FnOnce(Ticket) -> Event, timeout: Duration) -> Option<Reply> {
         match self.await_mail(|ticket| self.send(make(ticket)), timeout)? {
             Mail::Reply(_, reply) => Some(reply),
@@ -201,7 +210,7 @@ impl NodeHandle {
         }
     }
 
-    /// Runs `work` as [`NodeHandle::run_job`] does and waits for its result, on a thread that may block.
+    /// Like [`NodeHandle::run_job`], but blocks for the result.
     pub fn work(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<Made, Status>> {
         match self.await_mail(|ticket| self.run_job(kind, ticket, work), timeout)? {
             Mail::Work(_, result) => Some(result),
@@ -225,39 +234,39 @@ impl NodeHandle {
         mail
     }
 
-    /// Since when there are connections to and from `member`, by [`crate::clock::now_ms`].
+    /// Returns since when `member` has been connected in both directions, on the [`crate::clock::now_ms`] clock.
     pub fn connected_since_ms(&self, member: u64) -> Option<u64> {
         // A member of another history holds connections but does not count toward a quorum.
         let is_foreign = self.published().history.conflicts.iter().any(|(other, _)| *other == member);
         self.0.peers.connected_since_ms(member).filter(|_| !is_foreign)
     }
 
-    /// Whether the node thread has ended: nothing will be answered any more.
+    /// Returns whether the node thread has exited.
     pub fn has_ended(&self) -> bool {
         lock(&self.0.own).ended
     }
 
-    /// Waits until the node thread has ended, or for `at_most`.
+    /// Waits up to `timeout` for the node thread to exit.
     pub fn wait_for_end(&self, at_most: Duration) {
         let own = lock(&self.0.own);
         drop(self.0.end.wait_timeout_while(own, at_most, |own| !own.ended));
     }
 
-    /// Waits until the node publishes a new state, or for `at_most`.
+    /// Waits up to `timeout` for a new published state.
     pub fn wait_for_change(&self, at_most: Duration) {
         let published = lock(&self.0.published);
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
-        // Woken early or late makes no difference: the caller looks again.
+        // Callers recheck the state, so spurious and missed wake-ups are harmless.
         drop(self.0.changed.wait_timeout(published, at_most));
         self.0.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Ends the node thread after what is queued now; waiters are told `etcdserver: server stopped`.
+    /// Stops the node after the queued events. Pending requests fail with `etcdserver: server stopped`.
     pub fn stop(&self) {
         self.send(Event::Stop);
     }
 
-    /// Answers a ticket with what was worked out for it elsewhere.
+    /// Posts the result of a job to its requester.
     pub(crate) fn worked(&self, ticket: Ticket, result: Result<Made, Status>) {
         let boxes = lock(&self.0.entry).boxes.clone();
         self.post(&boxes, [(ticket, Mail::Work(ticket, result))]);
@@ -269,7 +278,7 @@ impl PeerNode for NodeHandle {
         NodeHandle::send(self, event);
     }
 
-    /// Queues it, or steps it, as [`NodeHandle::send_and_step`] does.
+    /// Like [`NodeHandle::send_and_step`]. Returns whether the inbox can take more peer messages.
     fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
         let mut entry = lock(&self.0.entry);
         let turns_max = entry.inbox.hear(messages, bytes);
@@ -296,9 +305,9 @@ impl PeerNode for NodeHandle {
     }
 }
 
-/// What the stepper and the node thread need of it.
+/// Methods for the thread that steps the node.
 impl NodeHandle {
-    /// The node thread: steps when something came and nobody else did it, and when time has come.
+    /// Runs the node thread, which handles timers and the events that other threads leave to it.
     pub(super) fn run(&self, stepper: Stepper, process: Process) -> Result<(), Fatal> {
         let _end = End(self.clone());
         *lock(&self.0.node) = Some((stepper, process));
@@ -317,7 +326,7 @@ impl NodeHandle {
                 && let (until, now) = (stepper.due(), self.now())
                 && until > now
             {
-                // Another thread did what the alarm was set for.
+                // Another thread has already done the work that was due.
                 lock(&self.0.entry).inbox.rest(until, now);
                 continue;
             }
@@ -338,8 +347,7 @@ impl NodeHandle {
         }
     }
 
-    /// Sleeps until something is queued, or the alarm goes; then the node is the node thread's next. Whether it is to
-    /// stop.
+    /// Sleeps until an event or a timer is due, then makes other threads yield the node. Returns whether to stop.
     fn sleep(&self) -> bool {
         let mut entry = lock(&self.0.entry);
         while entry.fatal.is_none()
@@ -352,18 +360,17 @@ impl NodeHandle {
         entry.inbox.is_stopping()
     }
 
-    /// The user that a call is made for; `None`: nobody, or users are off.
+    /// Returns the caller's user name, or `None` if it is anonymous or auth is disabled.
     pub(crate) fn user(&self, token: Option<&[u8]>, common_name: Option<&str>) -> Option<Arc<str>> {
         let is_on = self.published().auth.is_enabled();
         is_on.then(|| self.logins().name_of(token, common_name, clock::now_ms(), clock::unix_ms)).flatten()
     }
 
-    /// Time since the shell's fixed moment.
     pub(crate) fn now(&self) -> Duration {
         self.0.epoch.elapsed()
     }
 
-    /// Appends all that waits to `events`.
+    /// Drains the inbox into `events` and refreshes the caller's copy of the mailbox list.
     pub(super) fn take(&self, events: &mut Vec<Event>, boxes: &mut Vec<(u16, Arc<dyn MailBox>)>) {
         let mut entry = lock(&self.0.entry);
         if !entry.inbox.has_room_for_peers() {
@@ -375,26 +382,24 @@ impl NodeHandle {
         }
     }
 
-    /// Lets go of the node and ends the threads that work out answers. The node thread has ended.
+    /// Drops the node and stops the worker threads, after the node thread has exited.
     pub(super) fn forget_node(&self) {
-        // There is one only if a thread panicked that stepped it.
+        // The node is still here only if a thread panicked while stepping it.
         *lock(&self.0.node) = None;
         self.0.work.end();
     }
 
-    /// Whether nothing waits.
     pub(super) fn is_idle(&self) -> bool {
         lock(&self.0.entry).inbox.is_empty()
     }
 
-    /// Whether `new` names other members than the state before it.
+    /// Returns whether `new` changes the membership.
     pub(super) fn is_new_roster(&self, new: &Published) -> bool {
         let published = lock(&self.0.published);
         !Arc::ptr_eq(&published.members, &new.members) || !Arc::ptr_eq(&published.removed_members, &new.removed_members)
     }
 
-    /// Gives back the state before it: what only that held is freed with it, which takes time that nobody should wait
-    /// for.
+    /// Returns the previous state, so that the caller can free it after sending replies.
     pub(super) fn publish(&self, published: Arc<Published>) -> Arc<Published> {
         let mut place = lock(&self.0.published);
         let before = std::mem::replace(&mut *place, published);
@@ -406,19 +411,18 @@ impl NodeHandle {
         before
     }
 
-    /// Sets whether the reserve of free disk is being used up.
     pub(super) fn set_disk_low(&self, low: bool) {
         self.0.disk_low.store(low, Ordering::Release);
     }
 
-    /// Posts mail, grouped by front.
+    /// Posts mail in one batch per frontend.
     pub(super) fn post(&self, boxes: &[(u16, Arc<dyn MailBox>)], mail: impl IntoIterator<Item = (Ticket, Mail)>) {
         let mut by_front: Vec<Vec<Mail>> = boxes.iter().map(|_| Vec::new()).collect();
         for (ticket, mail) in mail {
             if ticket.front == OWN_FRONT {
                 let own = lock(&self.0.own);
                 if let Some((_, sender)) = own.waiting.iter().find(|(slot, _)| *slot == ticket.slot) {
-                    // The asker may have given up.
+                    // The requester may have timed out.
                     let _ = sender.send(mail);
                 }
             } else if let Some(at) = boxes.iter().position(|(front, _)| *front == ticket.front) {
@@ -433,7 +437,7 @@ impl NodeHandle {
     }
 }
 
-/// Tells those who would wait for the node thread that it has ended, however it did.
+/// Releases blocked threads when the node thread exits, even by panic.
 struct End(NodeHandle);
 
 impl Drop for End {

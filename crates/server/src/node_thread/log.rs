@@ -1,5 +1,8 @@
-//! The write-ahead log and its thread: everything that waits is appended, and synced as one. What that means for the node
-//! is decided in [`cetera_node::shell`]; here are the locks, and who waits for which.
+//! Runs the log thread, which appends all queued writes to the write-ahead log with one fsync.
+//!
+//! There is no batching delay: the next batch accumulates during the current fsync. Writes reach the log in order, and
+//! the node learns that one is durable only after its fsync succeeds. [`cetera_node::shell`] defines the policy; this
+//! module supplies the locks.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,23 +22,22 @@ use crate::log;
 use crate::metrics::METRICS;
 use crate::requests::slow::{self, Doing};
 
-/// Pause between two pieces of the next segment, for the log's own writes.
+/// Pause between preallocation chunks, which leaves disk time for the log's own writes.
 const PREPARE_REST: Duration = Duration::from_millis(8);
 
-/// The write-ahead log between the node and the log thread.
 pub(super) struct Log {
-    /// Locked while the log is written and synced.
+    /// Held during writes and fsyncs.
     writer: Mutex<LogWriter>,
     room: LogRoom,
     queue: Mutex<VecDeque<WalWrite>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
-    /// The log thread is to end. Set under the lock of the queue.
+    /// Tells the log thread to exit. Set under the `queue` lock.
     ended: AtomicBool,
 }
 
 impl Log {
-    /// `sync`: whether anything is synced at all. Segments are made ready by whoever listens to `prepare`.
+    /// `prepare` leads to the jobs thread, which preallocates segments.
     pub(super) fn new(wal: Wal, sync: bool, prepare: mpsc::Sender<ShellJob>) -> Log {
         let (writer, room) = LogWriter::new(wal, sync);
         Log {
@@ -48,18 +50,17 @@ impl Log {
         }
     }
 
-    /// Ends the log thread once it has written what waits, if there is room for that, and the jobs thread.
+    /// Stops the jobs thread and the log thread, which first writes its queue unless the disk is full.
     pub(super) fn end(&self) {
         let queue = lock(&self.queue);
         self.ended.store(true, Ordering::Release);
         drop(queue);
         self.wake.notify_one();
-        // It may have ended.
         let _ = self.prepare.send(ShellJob::End);
     }
 
-    /// Appends and syncs on this thread, if nothing is queued for the log thread and it is not writing: then order allows
-    /// it. What it does not allow, or there is no room for, is queued.
+    /// Writes and syncs on this thread if the log thread is idle, which preserves order. Queues whatever is not
+    /// written.
     pub(super) fn write_inline(&self, mut writes: VecDeque<WalWrite>) -> Option<Event> {
         let queue = lock(&self.queue);
         let taken = if queue.is_empty() { self.writer.try_lock().ok() } else { None };
@@ -82,28 +83,26 @@ impl Log {
         self.wake.notify_one();
     }
 
-    /// Lets go of what a checkpoint covers.
+    /// Releases the segments that a checkpoint at `index` covers.
     pub(super) fn release(&self, index: u64) {
         if let Err(error) = lock(&self.writer).release(index, &self.room) {
             log::warning!("releasing log segments failed", "error" = log::Shown(error));
         }
     }
 
-    /// Between two pieces of the next segment.
     pub(super) fn let_disk_rest(&self) {
         if !self.room.is_short() {
             thread::sleep(PREPARE_REST);
         }
     }
 
-    /// Takes a segment that was made ready.
     pub(super) fn install(&self, prepared: Prepared) {
         if let Err(error) = lock(&self.writer).install(prepared, &self.room, clock::now_ms()) {
             log::warning!("preparing a log segment failed", "error" = log::Shown(error));
         }
     }
 
-    /// Appends and syncs. What the disk has no room for stays in `writes`.
+    /// Appends and syncs. Writes that do not fit on the disk stay in `writes`.
     fn write(&self, writer: &mut LogWriter, writes: &mut VecDeque<WalWrite>) -> Option<Event> {
         let started = Instant::now();
         let written = writer.write(writes, &self.room, clock::now_ms());
@@ -113,7 +112,7 @@ impl Log {
             slow::done(Doing::Sync, took);
         }
         if let Some(job) = written.prepare {
-            // Without the jobs thread the log makes its segments itself.
+            // If the jobs thread has exited, the log creates segments itself.
             let _ = self.prepare.send(ShellJob::Prepare(job));
         }
         if let Some(error) = written.error {
@@ -125,12 +124,11 @@ impl Log {
         written.event
     }
 
-    /// [`LogRoom::is_at_hand`]. Never waits.
     pub(super) fn has_room_at_hand(&self, bytes: u64) -> bool {
         self.room.is_at_hand(bytes)
     }
 
-    /// [`LogRoom::has`]. Waits for nobody who writes.
+    /// Never waits for a write in progress.
     pub(super) fn has_room(&self, bytes: u64) -> bool {
         match self.writer.try_lock() {
             Ok(mut writer) => self.room.has(bytes, Some(&mut writer)),
@@ -139,7 +137,6 @@ impl Log {
         }
     }
 
-    /// The log thread: everything that waits is appended and synced as one.
     pub(super) fn run(&self, handle: &NodeHandle, mut awake: Awake) {
         let mut full = false;
         loop {
@@ -150,8 +147,8 @@ impl Log {
                 }
                 queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
             }
-            // Who steps the node needs the queue, and is not to wait for whoever has the log. An inline write does not
-            // overtake: it finds the queue filled, or the log locked.
+            // Unlock the queue before waiting for the writer, because the stepping thread needs it. An inline write
+            // cannot overtake: it finds either the queue non-empty or the writer locked.
             drop(queue);
             let mut writer = lock(&self.writer);
             let mut writes = std::mem::take(&mut *lock(&self.queue));
@@ -168,7 +165,7 @@ impl Log {
             }
             drop(writer);
             match event {
-                // What came meanwhile is written first.
+                // Step the node here only if no more writes are waiting.
                 Some(event) if lock(&self.queue).is_empty() => handle.send_and_step(event),
                 Some(event) => handle.send(event),
                 None => {}

@@ -4,13 +4,11 @@ use cetera_node::Published;
 
 use crate::log;
 
-/// What to do about a history conflict.
 const HISTORY_REMEDY: &str = "decide which data to keep; stop each member that has other data and move its data directory \
     aside; then either restore the same snapshot on every member (`cetera util snapshot salvage` makes one from a \
     stopped member), or replace those members: member remove, member add, and start with \
     --initial-cluster-state=existing on an empty data directory";
 
-/// Logs what changed between two published states.
 pub(super) fn log_changes(before: &Published, now: &Published) {
     log_fence(before, now);
     if before.history != now.history {

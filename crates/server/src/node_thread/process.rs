@@ -1,5 +1,7 @@
-//! What the node's shell ([`cetera_node::shell`]) has this process do: messages go to the peers' thread, log writes to
-//! the log thread, answers to the front threads, jobs to the threads for them.
+//! Performs the effects of a node step for [`cetera_node::shell`], on whichever thread is stepping.
+//!
+//! Messages go to the peer transport, log writes to the log thread, replies and changes to the frontends, and jobs to
+//! the background threads.
 
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
@@ -25,7 +27,6 @@ use crate::peer::PeersHandle;
 use crate::requests::slow::{self, Doing};
 use crate::seam::Mail;
 
-/// Where the effects of the node's steps go.
 pub(super) struct Process {
     pub(super) handle: NodeHandle,
     pub(super) log: Arc<Log>,
@@ -102,7 +103,7 @@ impl Outside for Process {
 
     fn changed(&mut self, batch: Arc<EventBatch>) {
         METRICS.applied(&batch);
-        // Asked only now that the state is published: see `NodeHandle::want_changes`.
+        // Check subscriptions only after publishing; see `NodeHandle::want_changes`.
         for (_, mailbox) in self.boxes.iter().filter(|(_, mailbox)| mailbox.wants_changes()) {
             mailbox.post(&mut vec![Mail::Events(batch.clone())]);
         }

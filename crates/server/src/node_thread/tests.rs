@@ -1,4 +1,4 @@
-//! What is left of a member when its disk fails: whole members, services and all, on a disk in memory.
+//! Tests how a complete member handles failures of an in-memory disk.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -31,9 +31,8 @@ use crate::seam::{CallId, Mail, Status};
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
-/// Nothing here takes as long unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Request ids begin here, further on at each start.
+/// Each restart adds an offset to this.
 const FIRST_ID: u64 = 7 << 48 | 1 << 47;
 
 #[derive(Default)]
@@ -58,14 +57,14 @@ impl MailBox for TestBox {
     }
 }
 
-/// Sizes of a member's files.
+/// Segment sizes.
 #[derive(Copy, Clone)]
 struct Sizes {
     wal: u64,
     log: u64,
 }
 
-/// Both logs have room for a whole test.
+/// Large enough that neither log rolls over.
 const ROOMY: Sizes = Sizes { wal: 1 << 20, log: 1 << 20 };
 
 fn services(handle: &NodeHandle, front: u16, first_id: u64) -> RpcServices<NodeHandle> {
@@ -139,7 +138,7 @@ impl TestMember {
         Ok(member)
     }
 
-    /// As at every start: once it is applied, so is everything an earlier life acknowledged.
+    /// Once this entry is applied, so is everything acknowledged before the restart.
     fn publish(&self) {
         let version = cetera_proto::membershippb::ClusterVersionSetRequest { ver: "3.7.0".to_string() };
         let request = InternalRaftRequest {
@@ -161,7 +160,7 @@ impl TestMember {
         self.front.call(PUT, &put)
     }
 
-    /// Hands over what was called and waits until each of `calls` is answered, or the node has ended.
+    /// Runs the frontend until all `calls` have completed or the node has stopped.
     fn answers(&mut self, calls: &[CallId]) -> Vec<Option<Status>> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -184,7 +183,7 @@ impl TestMember {
         self.answers(&[call]).remove(0)
     }
 
-    /// The keys there are, by two kinds of read that must agree.
+    /// Returns all keys, checking that linearizable and serializable reads agree.
     fn keys(&mut self) -> Vec<Bytes> {
         let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), keys_only: true, ..Default::default() };
         let calls =
@@ -214,7 +213,7 @@ fn refused(error: Error) -> Option<Status> {
     Some(error.into())
 }
 
-/// Every acknowledged key is there; others only if they were `unknown`.
+/// Checks that all acknowledged keys exist, and that any others are in `unknown`.
 fn check_keys(found: &[Bytes], acknowledged: &[usize], unknown: &[usize]) {
     for n in acknowledged {
         assert!(found.contains(&key(*n)), "{n} was acknowledged and is lost");
@@ -224,7 +223,7 @@ fn check_keys(found: &[Bytes], acknowledged: &[usize], unknown: &[usize]) {
     }
 }
 
-/// Names a new log's first segment, and not the next one, which is made in the background.
+/// Matches a new log's first segment but not the preallocated one.
 const SEGMENT: &str = "/wal/0000000000000001";
 
 #[test]
@@ -240,7 +239,7 @@ fn after_a_failed_sync_nothing_is_acknowledged_and_reads_go_on() {
     let under_way: Vec<CallId> = (20..25).map(|n| member.put(n, 100)).collect();
     // Their outcome is unknown.
     assert!(member.answers(&under_way).iter().all(|answer| *answer == refused(Error::Timeout)));
-    // The disk is well again; what was lost is not.
+    // The disk has recovered, but the log stays failed.
     for n in 25..30 {
         let call = member.put(n, 100);
         assert_eq!(member.answer(call), refused(Error::Stopped));
@@ -280,7 +279,7 @@ fn a_front_that_wants_no_changes_is_not_told() {
     let mut put = |n| {
         let call = member.put(n, 10);
         assert_eq!(member.answer(call), Some(ok()));
-        // Whoever is told is told before the answer leaves.
+        // Changes are posted before the reply.
         lock(&other.mail).drain(..).filter(|mail| matches!(mail, Mail::Events(_))).count()
     };
     assert_eq!(put(0), 0);
@@ -288,7 +287,7 @@ fn a_front_that_wants_no_changes_is_not_told() {
     assert_eq!(put(1), 1);
     other.want_changes(false);
     assert_eq!(put(2), 0);
-    // Each says it through the node, for itself; front threads begin without.
+    // Subscriptions are per frontend and start disabled.
     assert!(!sockets.wants_changes());
     member.handle.want_changes(2, true);
     assert_eq!((sockets.wants_changes(), other.wants_changes()), (true, false));
@@ -297,7 +296,7 @@ fn a_front_that_wants_no_changes_is_not_told() {
     member.stop();
 }
 
-/// The log's own files are in order; the next one cannot be made. Nothing written after that may stand behind a hole.
+/// The next segment cannot be created. No later write may leave a gap in the log.
 #[test]
 fn a_segment_that_cannot_be_made_ends_the_log_without_a_hole() {
     let disk = MemoryVfs::new();
@@ -324,7 +323,7 @@ fn a_segment_that_cannot_be_made_ends_the_log_without_a_hole() {
         }
     }
     assert!(stopped && !unknown.is_empty() && acknowledged.len() > 20, "{} {}", acknowledged.len(), unknown.len());
-    // The disk is well again for the files; the log of this life has ended.
+    // The disk has recovered, but the log stays failed until a restart.
     disk.clear_faults();
     let call = member.put(9_999, 10);
     assert_eq!(member.answer(call), refused(Error::Stopped));
@@ -336,7 +335,7 @@ fn a_segment_that_cannot_be_made_ends_the_log_without_a_hole() {
     member.stop();
 }
 
-/// Puts values until one is refused for lack of room; returns who was acknowledged.
+/// Puts values until the disk is full. Returns the acknowledged keys.
 fn fill(member: &mut TestMember, from: usize, bytes: usize) -> Vec<usize> {
     let mut acknowledged = Vec::new();
     for n in from.. {
@@ -357,12 +356,12 @@ fn a_full_disk_refuses_writes_until_it_has_room() {
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
     let call = member.put(0, 100);
     assert_eq!(member.answer(call), Some(ok()));
-    // Both logs have their first files; a few more segments of the write-ahead log, then no more.
+    // Leave space for only a few more WAL segments.
     disk.set_capacity((32 << 20) + (400 << 10));
     let mut acknowledged = vec![0];
     acknowledged.extend(fill(&mut member, 1, 1_000));
     assert!(acknowledged.len() > 100, "{}", acknowledged.len());
-    // Refused cleanly: reads go on, and the next is refused like the first.
+    // The rejection is clean: reads continue, and the next write fails the same way.
     assert_eq!(member.keys().len(), acknowledged.len());
     let refused_call = member.put(99_998, 1_000);
     assert_eq!(member.answer(refused_call), refused(Error::NoSpace));
@@ -380,7 +379,7 @@ fn a_full_disk_refuses_writes_until_it_has_room() {
     member.stop();
 }
 
-/// Before the disk is full: what grows the store is refused, what gives space back passes, and it ends by itself.
+/// Below the reserve, puts are rejected and deletes succeed. The member recovers without intervention.
 #[test]
 fn a_disk_whose_reserve_is_used_up_refuses_what_grows_the_store() {
     const RESERVE: u64 = 8 << 20;
@@ -409,14 +408,14 @@ fn a_disk_whose_reserve_is_used_up_refuses_what_grows_the_store() {
     member.stop();
 }
 
-/// The node's own entries ask nobody for room; they wait for it.
+/// The node's own entries skip the space check and wait for free space instead.
 #[test]
 fn a_lease_that_ends_on_a_full_disk_is_revoked_when_there_is_room() {
     let disk = MemoryVfs::new();
     let sizes = Sizes { wal: 64 << 10, log: 32 << 20 };
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
     let mut calls = vec![member.put(0, 100)];
-    // So many that their revocations fit no rest of a segment.
+    // Enough leases that their revocations cannot fit in the rest of a segment.
     for id in 1..=1_000 {
         calls.push(member.front.call("/etcdserverpb.Lease/LeaseGrant", &LeaseGrantRequest { ttl: 1, id }));
     }
@@ -429,7 +428,7 @@ fn a_lease_that_ends_on_a_full_disk_is_revoked_when_there_is_room() {
         let body = member.front.answer(call).messages[0].clone();
         LeaseLeasesResponse::decode(body).expect("a response").leases.len()
     };
-    // Their time passes, and nothing fails by it.
+    // The leases expire without failing the log.
     let deadline = Instant::now() + Duration::from_millis(2_500);
     while Instant::now() < deadline {
         member.handle.wait_for_change(Duration::from_millis(50));
@@ -459,7 +458,7 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
         assert_eq!(member.answer(call), Some(ok()));
         acknowledged.push(n);
     }
-    // Files of the write-ahead log are there; the revision log's next one finds no room.
+    // The WAL has space, but the revision log cannot allocate its next segment.
     disk.fail(Fault::always(Op::Allocate, FaultError::Enospc).path("/log/"));
     let mut unknown = None;
     for n in 10..1_000 {
@@ -479,7 +478,7 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
     let error = threads.join().expect_err("it could not go on").to_string();
     assert!(error.starts_with("revision log: allocate segment-"), "{error}");
     drop(data_dir);
-    // A start that finds no room says so and leaves everything as it is.
+    // A restart without space fails and changes nothing.
     let error = TestMember::start(&disk, sizes, 2).err().expect("there is still no room").to_string();
     assert!(error.starts_with("revision log: allocate segment-"), "{error}");
     disk.clear_faults();
@@ -489,12 +488,12 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
         again.stop();
     }
     let mut again = TestMember::start(&disk, sizes, 4).expect("there is room");
-    // Nothing crashed: what the log had is applied now.
+    // There was no crash, so the logged write is applied now.
     assert_eq!(again.keys().len(), acknowledged.len() + 1);
     again.stop();
 }
 
-/// One HTTP/1.1 request to a member's front; status and body.
+/// Returns the status and body of an HTTP GET.
 fn get(address: std::net::SocketAddr, path: &str) -> (u16, String) {
     use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address).expect("it listens");
@@ -554,7 +553,7 @@ fn health_is_told_after_the_log_failed() {
     let ill = (503, "{\"health\":\"false\",\"reason\":\"WRITE-AHEAD LOG FAILED\"}\n".to_string());
     assert_eq!(get(address, "/health"), ill);
     assert_eq!(get(address, "/health?serializable=true"), ill);
-    // Reads still work, and a probe says so.
+    // Reads still work, and the probe reports that.
     let lines = "[-]write_ahead_log failed: WRITE-AHEAD LOG FAILED\n[+]serializable_read ok\n";
     assert_eq!(get(address, "/livez"), (503, lines.to_string()));
     let (status, lines) = get(address, "/readyz?verbose");

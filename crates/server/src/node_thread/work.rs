@@ -1,4 +1,5 @@
-//! What would hold up the thread that serves a connection is worked out on threads of their own.
+//! Runs expensive work on thread pools so that it does not block a frontend: large responses, store hashes and password
+//! hashes.
 
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex};
@@ -13,13 +14,12 @@ use super::handle::NodeHandle;
 use super::lock;
 use crate::requests::slow::{self, Doing};
 
-/// Works of one kind that wait at most; beyond it TooManyRequests.
+/// Queue limit per kind of work. Beyond it, requests fail with `TooManyRequests`.
 const WAITING_MAX: usize = 4_096;
 
-/// None: whoever takes it ends.
+/// `None` stops the worker that receives it.
 type Queued = Option<(Ticket, Work)>;
 
-/// Where work is left.
 pub(super) struct Queues {
     answers: SyncSender<Queued>,
     hashes: SyncSender<Queued>,
@@ -27,7 +27,6 @@ pub(super) struct Queues {
     answerers: usize,
 }
 
-/// Where it is taken.
 pub(super) struct Workers {
     answers: Receiver<Queued>,
     hashes: Receiver<Queued>,
@@ -35,7 +34,6 @@ pub(super) struct Workers {
     answerers: usize,
 }
 
-/// `answerers`: threads for answers, at least one.
 pub(super) fn queues(answerers: usize) -> (Queues, Workers) {
     let answerers = answerers.max(1);
     let (answers, taken_answers) = mpsc::sync_channel(WAITING_MAX);
@@ -45,13 +43,12 @@ pub(super) fn queues(answerers: usize) -> (Queues, Workers) {
     (Queues { answers, hashes, passwords, answerers }, workers)
 }
 
-/// Threads that hash passwords, beside so many for answers: when all clients come back at once, the others go on.
+/// Uses half the CPUs, so that a burst of logins does not starve other requests.
 fn hashers(answerers: usize) -> usize {
     (answerers / 2).max(1)
 }
 
 impl Queues {
-    /// Whether there was room.
     pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work) -> Result<(), Error> {
         let queue = match kind {
             WorkKind::Answer => &self.answers,
@@ -59,23 +56,23 @@ impl Queues {
             WorkKind::Password => &self.passwords,
         };
         match queue.try_send(Some((ticket, work))) {
-            // Without a receiver the process is going down; the caller's connection goes with it.
+            // The workers are gone only during shutdown, which also closes the caller's connection.
             Ok(()) | Err(mpsc::TrySendError::Disconnected(_)) => Ok(()),
             Err(mpsc::TrySendError::Full(_)) => Err(Error::RequestTooManyRequests),
         }
     }
 
-    /// Ends the threads, behind what waits.
+    /// Stops the workers after their queued work.
     pub(super) fn end(&self) {
         let passwords = std::iter::repeat_n(&self.passwords, hashers(self.answerers));
         let ends = std::iter::repeat_n(&self.answers, self.answerers).chain([&self.hashes]).chain(passwords);
-        // Those that never started have no receiver.
+        // Sending fails if the workers never started.
         ends.for_each(|queue| drop(queue.send(None)));
     }
 }
 
 impl Workers {
-    /// Starts the threads, and adds them to `threads`; each works over the state published when its turn comes.
+    /// Starts the workers and adds them to `threads`.
     pub(super) fn spawn(self, handle: &NodeHandle, threads: &mut Vec<thread::JoinHandle<()>>) -> std::io::Result<()> {
         let kinds = [
             ("cetera-answers", self.answers, self.answerers, false),
@@ -107,10 +104,9 @@ impl Workers {
     }
 }
 
-/// Lowers the priority of this thread: where processors are few, whoever waits for a short answer goes first. On Linux a
-/// priority belongs to a thread, elsewhere to the process.
+/// Lets short requests run first when CPUs are scarce. Only Linux has per-thread priorities.
 fn give_way() {
     #[cfg(target_os = "linux")]
-    // What cannot be lowered stays as it is: all works, less smoothly.
+    // A failure only affects latency.
     let _ = rustix::process::setpriority_process(None, 10);
 }

@@ -1,5 +1,4 @@
-//! The peer port over real sockets: whole groups of node threads in one process, and peers that are made of a socket and
-//! ill will.
+//! Tests the peer transport over real sockets, with in-process clusters and misbehaving fake peers.
 
 mod fake;
 mod group;
@@ -20,10 +19,9 @@ use super::Kind;
 use super::frame::{FRAME_BYTES_MAX, whole};
 use crate::tls;
 
-/// Nothing here takes as long unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Asks until `f` gives something.
+/// Polls `f` until it returns a value.
 fn wait_for<T>(what: &str, mut f: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -66,7 +64,7 @@ fn a_group_elects_writes_and_survives_the_stop_of_one() {
     group.stop_all();
 }
 
-/// A step that takes long is begun by whoever brought its event, and ended by the node thread.
+/// A slow step begins on the thread that delivers its event and finishes on the node thread.
 #[test]
 fn many_keys_are_deleted_through_every_member() {
     let mut group = Group::start(3, Timing::Quick);
@@ -80,7 +78,7 @@ fn many_keys_are_deleted_through_every_member() {
             assert!(keys.iter().all(|key| view.get(key.as_bytes(), 0).expect("the present").is_none()), "by {at}");
         }
     }
-    // The last one was asked for at member 2, which has it; others may be behind.
+    // Member 2 handled the last request and has applied it; the others may lag.
     let applied = group.published(2).applied_index;
     wait_for("end that all have applied", || {
         (0..3).all(|at| group.published(at).applied_index >= applied).then_some(())
@@ -89,13 +87,13 @@ fn many_keys_are_deleted_through_every_member() {
     group.stop_all();
 }
 
-/// Files as `--peer-...` flags name them, in a directory of their own.
+/// The files for the `--peer-*` TLS flags, in a temporary directory.
 struct Files {
     dir: tempfile::TempDir,
 }
 
 impl Files {
-    /// A certificate for 127.0.0.1 and `member`, signed by `ca`, or by itself.
+    /// Creates a certificate for 127.0.0.1 and `member`, either self-signed or signed by a separate CA.
     fn new(own_authority: bool) -> Files {
         let files = Files { dir: tempfile::tempdir().expect("a directory") };
         let params = |names: &[&str]| {
@@ -161,9 +159,9 @@ fn who_is_not_allowed_gets_no_answer_over_tls() {
     let group = Group::start_with(2, Timing::Slow, Some(tls::load(files.allowing("stranger")).expect("good files")));
     let mut stream = std::net::TcpStream::connect(group.address(0)).expect("listening");
     stream.write_all(group.hello(2).as_bytes()).expect("written");
-    // Without TLS there is no answer but an alert.
+    // A plaintext request gets only a TLS alert.
     assert!(!fake::head(&mut stream).contains("HTTP/1.1"));
-    // Verified, and not the name that may call.
+    // The certificate is valid, but its name is not allowed.
     let stranger = tls::load(files.settings()).expect("good files");
     let stream = std::net::TcpStream::connect(group.address(0)).expect("listening");
     let mut answer = Vec::new();
@@ -209,7 +207,7 @@ fn who_does_not_belong_is_refused_as_by_etcd() {
         let answer = answer(text);
         assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.ends_with(body), "{answer}");
     }
-    // It told its URLs, and may be one that joined since.
+    // The sender advertised its URLs and may have joined recently.
     assert!(answer(with("x-server-from", "9")).starts_with("HTTP/1.1 101 "));
     let mut published = (*group.published(0)).clone();
     published.removed_members = Arc::new([2].into());
@@ -253,13 +251,13 @@ fn http_of_the_peer_port() {
     group.stop_all();
 }
 
-/// Elections are by time-out an hour away: only a connection that broke can bring one on.
+/// The election timeout is an hour, so only a broken connection can trigger an election.
 #[test]
 fn a_leader_whose_connection_is_reset_is_gone() {
     let group = Group::alone(2, Timing::Slow);
     let fake = Fake::listen(group.listener(1));
     for kind in Kind::LINKS {
-        // Whichever of the two connections it is.
+        // Either of the two connections triggers it.
         let mut stream = fake.dial(&group.hello_of(2, kind), group.address(0));
         let term = group.published(0).term + 1;
         fake::write(&mut stream, &[message(2, 1, MessageType::MsgHeartbeat, term).into()]);
@@ -270,7 +268,7 @@ fn a_leader_whose_connection_is_reset_is_gone() {
     group.stop_all();
 }
 
-/// Where the log says it is, nobody answers.
+/// The peer does not respond at its address in the log.
 #[test]
 fn a_peer_that_moved_is_answered_where_it_says_it_is() {
     let group = Group::alone(2, Timing::Slow);
@@ -282,7 +280,7 @@ fn a_peer_that_moved_is_answered_where_it_says_it_is() {
     group.stop_all();
 }
 
-/// Neither the log nor it itself knows yet: its host has another address.
+/// The peer's IP address has changed, but neither the log nor its advertised URLs show that.
 #[test]
 fn a_peer_that_moved_is_answered_where_it_calls_from() {
     let mut group = Group::alone(2, Timing::Slow);
@@ -316,7 +314,7 @@ fn nonsense_ends_a_connection_and_nothing_else() {
         let mut stream = fake.dial(&group.hello(2), group.address(0));
         stream.write_all(&bytes).expect("written");
         let mut rest = Vec::new();
-        // Closed, by whichever way: bytes that were not read make it a reset.
+        // Unread bytes turn the close into a reset, so accept either.
         let _ = stream.read_to_end(&mut rest);
         assert!(rest.is_empty());
     }
@@ -341,13 +339,13 @@ fn one_that_missed_what_the_logs_let_go_of_is_sent_a_snapshot() {
     let (names, applied) = (group.names(laggard), group.published(leader).applied_index);
     group.restart(laggard);
     wait_for("member that catches up", || (group.published(laggard).applied_index >= applied).then_some(()));
-    // The state that came with it has a log of its own.
+    // An installed snapshot has its own revision log directory.
     assert_ne!(group.names(laggard), names);
     group.put(laggard, "after");
     group.stop_all();
 }
 
-/// Its sender is not left to believe that it arrived: it begins anew at once.
+/// The connection closes without an acknowledgment, so that the sender restarts immediately.
 #[test]
 fn a_damaged_snapshot_ends_its_connection_and_is_wanted_from_its_start() {
     let group = Group::alone(2, Timing::Slow);
@@ -391,7 +389,7 @@ fn a_peer_that_reads_nothing_costs_its_queue_and_delays_nobody() {
             PeerMessage::from(raftpb::Message { entries: vec![entry], ..message(1, to, MessageType::MsgApp, 1) })
         };
         group.peers(0).post(&mut vec![append(2), append(3)], Vec::new(), None);
-        // One at a time: the brisk one is never behind by more than a message.
+        // Send one at a time, so that the fast peer never falls behind.
         brisk.wait_for_messages(index as usize);
     }
     group.peers(0).post(&mut vec![message(1, 2, MessageType::MsgHeartbeat, 1).into()], Vec::new(), None);

@@ -1,9 +1,7 @@
-//! The audit log (`--audit-log`): a JSON line for each call that changes something, each login and each refusal; for
-//! each read as well, if that was asked for.
+//! Writes the audit log (`--audit-log`): one JSON line per mutation, login and auth failure, and optionally per read.
 //!
-//! Front threads leave lines in a queue, and a thread of the log's own writes them. Nobody waits for it: when the queue
-//! is full, because the disk is slow or full, lines are dropped and counted, and the log says how many are missing,
-//! where they are missing.
+//! Frontend threads queue lines for a writer thread and never wait for it. If a slow or full disk fills the queue,
+//! lines are dropped and counted, and a marker in the log records the gap.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -22,18 +20,15 @@ use crate::log::{self, LogFile, quote, rfc3339};
 use crate::metrics::{METRICS, code_name};
 use crate::seam::{PeerIdentity, Status};
 
-/// Bytes that may wait to be written; as many may be on their way into the file.
+/// The writer may hold as many bytes again.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
-/// What a line takes in the queue besides its keys, with a short value that came with them.
+/// The estimated size of a queued line, excluding its keys.
 const LINE_BYTES: usize = 512;
-/// Lines are written together, about so many bytes at a time.
 const WRITE_BYTES: usize = 64 << 10;
-/// How long the writer lets lines gather: so often it is woken at most.
+/// Limits how often the writer wakes.
 const GATHER: Duration = Duration::from_millis(20);
-/// How long the last lines may take when the member ends.
 const END_PATIENCE: Duration = Duration::from_secs(2);
 
-/// What one line tells.
 pub(crate) struct Line {
     at_ms: u64,
     method: &'static Method,
@@ -42,7 +37,7 @@ pub(crate) struct Line {
     asked: Asked,
     revision: i64,
     succeeded: bool,
-    /// None: the call goes on.
+    /// `None` if the call is still open.
     status: Option<Status>,
 }
 
@@ -84,7 +79,7 @@ impl Line {
         text("method", self.method.path);
         self.asked.more.iter().for_each(|(name, value)| text(name, value));
         let is_done = self.status.as_ref().is_none_or(|status| status.code == 0);
-        // Of a transaction that was done, only what it did.
+        // For a completed transaction, log only the branch that ran.
         let is_told = |keys: &&Keys| !is_done || keys.if_succeeded.is_none_or(|half| half == self.succeeded);
         let mut before = ",\"keys\":[{";
         for keys in self.asked.keys.iter().filter(is_told) {
@@ -113,7 +108,7 @@ impl Line {
     }
 }
 
-/// A key as text; one that is none in hexadecimal digits, under a name that says so.
+/// Writes a key as text, or in hex under `<name>_hex` if it is not UTF-8.
 fn key(name: &str, key: &Bytes, out: &mut String) {
     match std::str::from_utf8(key) {
         Ok(key) => {
@@ -130,7 +125,6 @@ fn key(name: &str, key: &Bytes, out: &mut String) {
     }
 }
 
-/// See the module.
 pub(crate) struct AuditLog {
     reads: bool,
     queue: Mutex<Queue>,
@@ -141,34 +135,31 @@ pub(crate) struct AuditLog {
 struct Queue {
     lines: VecDeque<Line>,
     bytes: usize,
-    /// Dropped behind `lines`.
+    /// Lines dropped after `lines`.
     missing: u64,
-    /// No more lines come, and what waits is to be written.
+    /// Tells the writer to flush and exit.
     ended: bool,
-    /// It is written.
+    /// Set when the writer has finished.
     over: bool,
 }
 
 impl AuditLog {
-    /// `reads`: of them, too.
     pub(crate) fn new(reads: bool) -> Arc<AuditLog> {
         Arc::new(AuditLog { reads, queue: Mutex::default(), filled: Condvar::new() })
     }
 
-    /// Whether reads are told of that were answered.
     pub(crate) fn takes_reads(&self) -> bool {
         self.reads
     }
 
-    /// Whether the end of such a call is told of, if it is no transaction that only reads.
+    /// Returns whether to log a completed call. The caller filters out read-only transactions.
     pub(super) fn wants(&self, method: &Method, status: &Status) -> bool {
         self.reads || changes(method.id) || is_refusal(status)
     }
 
-    /// Never waits for the disk.
     pub(super) fn add(&self, line: Line) {
         let mut queue = self.lock();
-        // Behind a gap nothing is taken before the writer has told of it: so it stands where it belongs.
+        // After a drop, keep dropping until the writer takes the queue, so that the gap marker is in the right place.
         if queue.missing > 0 || queue.bytes + line.bytes() > QUEUE_BYTES_MAX {
             queue.missing += 1;
             drop(queue);
@@ -183,7 +174,7 @@ impl AuditLog {
         }
     }
 
-    /// Has a thread write the lines until [`AuditLog::end`].
+    /// Starts the writer thread, which runs until [`AuditLog::end`].
     pub(crate) fn start(self: &Arc<Self>, file: LogFile) -> std::io::Result<()> {
         let log = Arc::clone(self);
         let mut writer = Writer { file, text: String::new(), lines: 0, missing: 0, is_torn: false };
@@ -200,7 +191,7 @@ impl AuditLog {
         thread::Builder::new().name("audit-log".into()).spawn(write).map(drop)
     }
 
-    /// What waits, and how much is missing behind it; `None` at the end.
+    /// Waits for lines. Returns them and the number dropped after them, or `None` at shutdown.
     fn take(&self) -> Option<(VecDeque<Line>, u64)> {
         let mut queue = self.lock();
         while queue.lines.is_empty() {
@@ -210,14 +201,13 @@ impl AuditLog {
             queue = self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
         if !queue.ended {
-            // One wake-up for many lines.
             queue = self.filled.wait_timeout(queue, GATHER).unwrap_or_else(PoisonError::into_inner).0;
         }
         queue.bytes = 0;
         Some((std::mem::take(&mut queue.lines), std::mem::take(&mut queue.missing)))
     }
 
-    /// Ends the thread behind what waits. Whoever waits for this is not held up for long by a disk that stands still.
+    /// Flushes the queue and stops the writer, waiting at most [`SHUTDOWN_TIMEOUT`].
     pub(crate) fn end(&self) {
         let mut queue = self.lock();
         queue.ended = true;
@@ -239,15 +229,14 @@ impl AuditLog {
     }
 }
 
-/// Lines on their way into the file.
 struct Writer {
     file: LogFile,
     text: String,
-    /// In `text`.
+    /// Lines in `text`.
     lines: u64,
-    /// Before `text`; the file does not tell of them yet.
+    /// Dropped lines before `text` that have no marker yet.
     missing: u64,
-    /// What was written last may have stopped within a line.
+    /// Whether the last write failed and may have left a partial line.
     is_torn: bool,
 }
 
@@ -260,7 +249,7 @@ impl Writer {
         }
     }
 
-    /// Writes what there is, behind a line about what is missing before it.
+    /// Writes the buffered lines, preceded by a gap marker if any were dropped.
     fn write(&mut self) {
         if self.missing > 0 {
             let now = rfc3339(Duration::from_millis(clock::unix_ms()));
@@ -288,13 +277,12 @@ impl Writer {
     }
 }
 
-/// Whoever calls may not do that, or is not who they say.
 fn is_refusal(status: &Status) -> bool {
     const REFUSALS: [Code; 2] = [Code::PermissionDenied, Code::Unauthenticated];
     REFUSALS.iter().any(|code| *code as u32 == status.code)
 }
 
-/// Whether a call changes something, logs somebody in, or takes a copy of everything.
+/// Returns whether a method changes state, logs a user in or takes a snapshot.
 fn changes(method: MethodId) -> bool {
     use MethodId as M;
     match method {
@@ -330,7 +318,7 @@ fn changes(method: MethodId) -> bool {
         | M::Campaign
         | M::Proclaim
         | M::Resign => true,
-        // A lease that is renewed stays what it is.
+        // Renewing a lease does not count as a change.
         M::LeaseKeepAlive | M::LeaseTimeToLive | M::LeaseLeases => false,
         M::Range | M::RangeStream | M::Watch | M::Leader | M::Observe => false,
         M::MemberList | M::Status | M::Hash | M::HashKv | M::AuthStatus => false,

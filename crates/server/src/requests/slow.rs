@@ -1,8 +1,8 @@
-//! Slow requests in the program's log: who asked for what, and what took the time.
+//! Logs slow requests with their caller and a breakdown of their latency.
 //!
-//! Texts and fields are etcd's, for whatever reads them, with more fields behind them. What took the time is what this
-//! member did meanwhile: a sync of its log, an apply or a long read holds up everybody who waits then. The rest is the
-//! way to other members and back, their disks, and waiting for a processor.
+//! Messages and fields match etcd's, followed by extra fields. The breakdown shows what this member was doing while the
+//! request was in flight: syncing the log, applying entries or running a long read. The remainder is the network, other
+//! members' disks and waiting for a CPU.
 
 use std::cell::Cell;
 use std::fmt::Write as _;
@@ -17,34 +17,29 @@ use crate::log::{self, quote, rfc3339};
 use crate::metrics::code_name;
 use crate::seam::Status;
 
-/// Lines that one front thread writes in a second. What it leaves out it counts.
+/// Per frontend thread. Suppressed requests are counted.
 const LINES_PER_SECOND: u32 = 10;
-/// Keys that one line names.
+/// Keys per log line.
 const KEYS_MAX: usize = 8;
-/// Bytes of each.
 const KEY_BYTES_MAX: usize = 256;
 
-/// What this member does that others wait for.
+/// Work that delays concurrent requests.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Doing {
-    /// Its log is written and synced.
     Sync,
-    /// Committed entries are applied.
     Apply,
-    /// A long answer is worked out.
     Read,
 }
 
 const DOINGS: [(Doing, &str); 3] =
     [(Doing::Sync, "write and sync the log"), (Doing::Apply, "apply entries"), (Doing::Read, "read the store")];
 
-/// What took so long at least is remembered, so often.
 const REMEMBERED_FROM: Duration = Duration::from_millis(5);
 const REMEMBERED_MAX: usize = 128;
 
 static PAST: Mutex<Past> = Mutex::new(Past { all: Vec::new(), next: 0 });
 
-/// The last things that took long: when they ended, and what they took.
+/// A ring buffer of slow activities, with their end times and durations.
 struct Past {
     all: Vec<(Doing, Instant, Duration)>,
     next: usize,
@@ -60,7 +55,7 @@ impl Past {
         self.next = (self.next + 1) % REMEMBERED_MAX;
     }
 
-    /// How much of a span of time each was done.
+    /// Returns how long each activity overlapped the interval.
     fn during(&self, began: Instant, ended: Instant) -> [Duration; DOINGS.len()] {
         DOINGS.map(|(doing, _)| {
             let of_it = self.all.iter().filter(|(other, ..)| *other == doing);
@@ -73,14 +68,14 @@ impl Past {
     }
 }
 
-/// Something has just been done.
+/// Records an activity that has just finished.
 pub(crate) fn done(doing: Doing, took: Duration) {
     if took >= REMEMBERED_FROM {
         PAST.lock().unwrap_or_else(PoisonError::into_inner).add(doing, Instant::now(), took);
     }
 }
 
-/// What counts as slow, and how much one front thread has told lately.
+/// The thresholds and rate limit of one frontend thread.
 pub(crate) struct Slow {
     /// `--warning-apply-duration`.
     apply: Duration,
@@ -100,7 +95,7 @@ impl Slow {
         took > self.apply.min(self.unary)
     }
 
-    /// Whether one more line may be written, and how many requests were left out before it.
+    /// Returns the number of requests suppressed since the last line, or `None` to suppress this one.
     fn may_tell(&self) -> Option<u32> {
         let second = clock::now_ms() / 1_000;
         if self.second.replace(second) != second {
@@ -114,7 +109,6 @@ impl Slow {
         Some(self.left_out.take())
     }
 
-    /// A request that took so long has just ended.
     pub(super) fn tell(
         &self,
         method: &Method,
@@ -177,7 +171,6 @@ impl Slow {
     }
 }
 
-/// What took the time, by name.
 struct Phases<'a>(&'a [(&'a str, Duration)]);
 
 impl log::Field for Phases<'_> {
@@ -192,7 +185,7 @@ impl log::Field for Phases<'_> {
     }
 }
 
-/// etcd's word before a request that only reads.
+/// Returns etcd's prefix for read-only requests.
 fn prefix(method: &Method, asked: &Asked) -> &'static str {
     match method.id {
         MethodId::Range => "read-only range ",
@@ -201,12 +194,12 @@ fn prefix(method: &Method, asked: &Asked) -> &'static str {
     }
 }
 
-/// A key, or the beginning of a long one.
+/// Escapes and truncates a key.
 fn shown(key: &[u8]) -> impl std::fmt::Display {
     key[..key.len().min(KEY_BYTES_MAX)].escape_ascii()
 }
 
-/// A request as etcd writes it into its log, about.
+/// Formats a request approximately as etcd does.
 fn text(asked: &Asked) -> String {
     let mut text = String::new();
     for keys in asked.keys.iter().take(KEYS_MAX) {
@@ -238,7 +231,7 @@ mod tests {
         past.add(Doing::Sync, now - ms(50), ms(10));
         assert_eq!(past.during(now - ms(100), now + ms(10)), [ms(10), ms(100), ms(0)]);
         assert_eq!(past.during(now, now + ms(10)), [ms(0); 3]);
-        // The oldest go.
+        // The oldest entries are evicted.
         (0..REMEMBERED_MAX).for_each(|_| past.add(Doing::Read, now, ms(1)));
         assert_eq!((past.all.len(), past.during(now - ms(100), now)), (REMEMBERED_MAX, [ms(0), ms(0), ms(100)]));
     }

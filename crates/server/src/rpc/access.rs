@@ -1,4 +1,9 @@
-//! The node as services see it, reached over its handle.
+//! Implements [`NodeAccess`], the services' only interface to the node and the process.
+//!
+//! These methods run on a frontend thread and must not wait for the disk or the network. `send` is where a request
+//! leaves the services: it queues the event and may step the node on the calling thread (see `node_thread/handle.rs`).
+//! Either way, the reply arrives later through the frontend's mailbox, so the services are never reentered. Blocking
+//! work runs on other threads and replies the same way.
 
 use std::sync::Arc;
 use std::time::Duration;

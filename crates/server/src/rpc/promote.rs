@@ -1,9 +1,7 @@
-//! Promotions (C-6) where nothing may wait for them: made by the leader for another member, or asked of the leader over
-//! its peer URLs (P-11).
+//! Forwards learner promotions to the leader, and handles forwarded ones (C-6, P-11).
 //!
-//! Only the leader knows how much of its log a learner has, so a member that is asked and does not lead hands the
-//! request on, and again to the next leader, until it is answered or its time is up. What was handed on is not handed on
-//! again.
+//! Only the leader knows whether a learner has caught up. Another member forwards the request to the leader's peer
+//! URLs, retrying across leader changes until it times out. A request is never forwarded a second hop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,20 +21,19 @@ use crate::node_thread::NodeHandle;
 use crate::remote;
 use crate::seam::{Made, Status};
 
-/// Promotions handed on at a time at most, one thread each; clients have no reason for more.
+/// Each forwarded promotion uses a thread.
 const UNDER_WAY_MAX: usize = 16;
-/// Between two tries.
 const RETRY: Duration = Duration::from_millis(50);
 
 static UNDER_WAY: AtomicUsize = AtomicUsize::new(0);
 
-/// What etcd's members say of a promotion, and look for in what they are told.
+/// Error texts that etcd members match on.
 pub(crate) mod words {
     pub(crate) const MEMBER_NOT_FOUND: &str = "membership: ID not found";
     pub(crate) const MEMBER_NOT_LEARNER: &str = "membership: can only promote a learner member";
 }
 
-/// Promotes a member if this one leads. Blocks.
+/// Promotes a member if this one is the leader. Blocks.
 pub(crate) fn promote_as_leader(
     node: &NodeHandle,
     settings: &Settings,
@@ -64,7 +61,7 @@ pub(crate) fn promote_as_leader(
     asked
 }
 
-/// Hands a promotion to the leader, on a thread of its own; `done` gets the response without its header.
+/// Forwards a promotion on a new thread. `done` receives the response without its header.
 pub(crate) fn promote_at_leader(
     node: NodeHandle,
     timeout: Duration,
@@ -115,7 +112,7 @@ fn ask_leaders(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Mem
     }
 }
 
-/// What an answer says of the promotion; `None` if another may say more.
+/// Returns the outcome of a promotion, or `None` if it should be retried.
 fn ended(status: u16, body: &[u8]) -> Option<Result<Vec<Member>, Status>> {
     let says = |words: &str| body.windows(words.len()).any(|window| window == words.as_bytes());
     match status {
@@ -131,7 +128,7 @@ fn ended(status: u16, body: &[u8]) -> Option<Result<Vec<Member>, Status>> {
 mod tests {
     use super::*;
 
-    /// P-11: as etcd's leader answers.
+    /// P-11: the responses of an etcd leader.
     #[test]
     fn answers_of_a_leader() {
         let members = br#"[{"id":1,"peerURLs":["http://a:1"],"name":"a"}]"#;

@@ -1,32 +1,26 @@
-//! Which versions the group decides on, as functions of what its members say (V-1, V-4; etcd `version.Monitor`).
+//! Computes the next cluster version and feature level from the members' responses (V-1, V-4; etcd's
+//! `version.Monitor`).
 
 use cetera_services::CLUSTER_VERSION_MIN;
 use cetera_state::version::Version;
 
-/// What the leader knows when it decides.
 #[derive(Clone, Debug)]
 pub(super) struct Known<'a> {
-    /// The cluster's version, if one is decided.
     pub(super) cluster: Option<Version>,
-    /// Server version of every member; `None` of one that did not answer.
+    /// Each member's server version, or `None` if it did not respond.
     pub(super) servers: &'a [Option<Version>],
-    /// Where a downgrade under way goes.
+    /// The target of a downgrade in progress.
     pub(super) downgrade: Option<Version>,
 }
 
-/// A downgrade that leads nowhere: `target` is not one minor version below `from`.
+/// A downgrade whose `target` is not one minor version below `from`.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) struct InvalidTarget {
-    /// The version it would start from.
     pub(super) from: Version,
-    /// Where it should go.
     pub(super) target: Version,
 }
 
-/// The next cluster version; `None` leaves it as it is.
-///
-/// # Errors
-/// The downgrade under way goes nowhere.
+/// Returns the next cluster version, or `None` to keep the current one.
 pub(super) fn cluster_version(known: &Known<'_>) -> Result<Option<Version>, InvalidTarget> {
     let lowest = known.servers.iter().copied().collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min());
     let Some(cluster) = known.cluster else {
@@ -47,8 +41,8 @@ pub(super) fn cluster_version(known: &Known<'_>) -> Result<Option<Version>, Inva
     Ok(rises.then_some(lowest))
 }
 
-/// The level of our own features that the group may rise to: no more than every member knows, `None` from a member
-/// meaning that it is no Cetera or did not answer; and no more than is wanted. `None` leaves it as it is.
+/// Returns the highest level up to `wanted` that all members support, if it is above `present`. A `None` in `known_by`
+/// is an etcd member or one that did not respond.
 pub(super) fn feature_level(present: u64, wanted: u64, known_by: &[Option<u64>]) -> Option<u64> {
     let all = known_by.iter().copied().collect::<Option<Vec<_>>>()?.into_iter().min()?;
     Some(all.min(wanted)).filter(|level| *level > present)
@@ -74,18 +68,18 @@ mod tests {
     #[test]
     fn the_cluster_version_is_the_lowest_servers() {
         for (cluster, servers, downgrade, next) in [
-            // Nothing decided: the lowest, or the minimum while somebody is not heard.
+            // Undecided: use the lowest version, or the minimum if a member did not respond.
             ("", &["3.7.1", "3.7.0"][..], "", "3.7.0"),
             ("", &["3.7.1", "3.6.4"], "", "3.6.0"),
             ("", &["3.7.1", ""], "", "3.0.0"),
-            // It rises when all are heard, and never falls by itself.
+            // The version rises once all have responded, and never falls by itself.
             ("3.0.0", &["3.7.1", "3.7.1"], "", "3.7.0"),
             ("3.0.0", &["3.7.1", ""], "", ""),
             ("3.6.0", &["3.7.1", "3.6.9"], "", ""),
             ("3.7.0", &["3.7.1"], "", ""),
             ("3.7.0", &["3.7.1", "3.6.0"], "", ""),
             ("3.7.0", &["4.0.0"], "", ""),
-            // A downgrade, once; while somebody is not heard it waits.
+            // A downgrade happens once, after all have responded.
             ("3.7.0", &["3.7.1", "3.7.0"], "3.6.0", "3.6.0"),
             ("3.7.0", &["3.7.1", ""], "3.6.0", ""),
             ("3.6.0", &["3.7.1", "3.6.0"], "3.6.0", ""),
@@ -111,7 +105,7 @@ mod tests {
             (0, 2, &[Some(1), Some(2)], Some(1)),
             (0, 0, &[Some(1)], None),
             (1, 1, &[Some(1)], None),
-            // An etcd, or one that is not heard, would stop at the entry.
+            // An etcd member or an unreachable one might stop at the entry.
             (0, 1, &[Some(1), None], None),
             (0, 1, &[Some(0), Some(1)], None),
             (0, 1, &[], None),

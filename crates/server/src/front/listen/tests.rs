@@ -21,7 +21,7 @@ use crate::requests::Watched;
 use crate::seam::{Inbound, Mail, Outbound, Services, Status};
 use crate::tls;
 
-/// Answers the path.
+/// Responds with the request path.
 struct Pages;
 
 impl HttpService for Pages {
@@ -31,7 +31,6 @@ impl HttpService for Pages {
     }
 }
 
-/// Answers each message with itself.
 struct Echo;
 
 impl Services for Echo {
@@ -66,7 +65,7 @@ fn serve(bound: Vec<Bound>) -> Fronts {
     Fronts::start(Fronts::inboxes(options.threads), &options, bound, tenants).expect("threads")
 }
 
-/// A server's certificate that was made in `dir`, and what a client needs to trust it.
+/// Generates a certificate in `dir`. Returns the server's TLS settings and those of a client that trusts it.
 fn pair(dir: &std::path::Path, protocols: &'static [&'static str]) -> (Tls, Tls) {
     let generated = Generated { dir: dir.to_owned(), hosts: vec!["localhost".to_owned()], years: 1 };
     let server = Settings { generated: Some(generated), protocols: &["http/1.1", "h2"], ..Settings::default() };
@@ -99,7 +98,7 @@ fn paths_are_listened_on_and_go_with_their_listener() {
     assert!(get(&mut client.connect_blocking("localhost", stream).expect("trusted")).ends_with("/there"));
     fronts.stop(Duration::ZERO);
     assert!(!path.exists() && !secure.exists());
-    // What an earlier process left is replaced, and nothing else.
+    // A stale socket is replaced, but other files are not.
     drop(std::os::unix::net::UnixListener::bind(&path).expect("free"));
     drop(bind("unix", &path).expect("a socket that nobody serves"));
     std::fs::write(&path, "mine").expect("written");
@@ -139,7 +138,7 @@ fn pages_and_grpc_over_tls() {
     fronts.stop(Duration::ZERO);
 }
 
-/// Counts what would be system calls.
+/// Counts writes.
 struct Counted<T>(T, Rc<Cell<usize>>);
 
 impl<T: AsyncRead + Unpin> AsyncRead for Counted<T> {
@@ -153,7 +152,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Counted<T> {
         self.poll_write_vectored(cx, &[io::IoSlice::new(bytes)])
     }
 
-    /// A socket takes all slices at once, where a pipe in memory takes one.
+    /// Writes all slices at once, like a socket. An in-memory pipe would take only one.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

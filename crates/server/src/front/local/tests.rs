@@ -1,4 +1,4 @@
-//! Local calls to the real services, over a real node on a disk in memory.
+//! Tests local calls against the real services and a node on an in-memory disk.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -26,13 +26,11 @@ use crate::requests::Watched;
 use crate::rpc::watch::WatchService;
 use crate::rpc::{RequestIds, RpcServices, Settings};
 
-/// Nothing here takes as long unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
 const TIMEOUT_MS: u64 = 10_000;
-/// Where request ids begin.
 const FIRST_ID: u64 = 7 << 48;
 
-/// Runs the test when it is asked for anything: on a front thread, beside the services.
+/// Runs the tests on a frontend thread when any HTTP request arrives.
 struct Tests;
 
 impl HttpService for Tests {
@@ -46,7 +44,6 @@ impl HttpService for Tests {
     }
 }
 
-/// A unary call as a client without metadata makes it.
 async fn unary<T: Message + Default>(front: &Rc<Front>, method: MethodId, request: impl Message) -> T {
     let (method, request) = (method.method(), request.encode_to_vec().into());
     let answer = front.call_local(method, CallMetadata::default(), request, TIMEOUT_MS).await;
@@ -68,7 +65,7 @@ async fn watch(front: &Rc<Front>) {
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     call.send(create.encode_to_vec().into()).await.expect("open");
     assert!(receive::<WatchResponse>(&call).await.created);
-    // More than may wait: services go on once it is read.
+    // Exceed the budget: the services resume once the events are read.
     const PUTS: usize = 40;
     for n in 0..PUTS {
         put(front, vec![n as u8; 100_000]).await;
@@ -100,7 +97,7 @@ async fn keep_alive(front: &Rc<Front>) {
     assert!(call.send(Bytes::new()).await.is_err(), "it has ended");
 }
 
-/// What a client is refused, a local caller is refused too.
+/// Local calls pass the same checks as client calls.
 async fn refusals(front: &Rc<Front>) {
     let range: Bytes = RangeRequest { key: "k".into(), ..Default::default() }.encode_to_vec().into();
     let no_text = CallMetadata { client_api_version: Some(Bytes::from_static(b"\xff")), ..Default::default() };
@@ -113,7 +110,7 @@ async fn refusals(front: &Rc<Front>) {
     assert_eq!(refused.expect_err("too long").message, "grpc: received message larger than max (2097153 vs. 2097152)");
 }
 
-/// Clients are served once the cluster has a version.
+/// Requests are rejected until the cluster has a version.
 fn set_version(handle: &NodeHandle) {
     let version = cetera_proto::membershippb::ClusterVersionSetRequest { ver: "3.7.0".to_string() };
     let request = InternalRaftRequest {

@@ -1,32 +1,32 @@
-//! Frames that no ordinary client sends. What a server keeps of them has an end, and the other clients are served.
+//! Tests that abnormal HTTP/2 frames use bounded memory and do not affect other clients.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00";
-/// Kinds of frames.
+/// Frame types.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const CONTINUATION: u8 = 9;
-/// Flags of frames.
+/// Frame flags.
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// A frame of the first stream.
+/// Builds a frame on stream 1.
 fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
     let len = (payload.len() as u32).to_be_bytes();
     [&len[1..], &[kind, flags, 0, 0, 0, 1], payload].concat()
 }
 
-/// CVE-2026-33186: a path without its slash led to a call, past the rules that were written for the path with it.
+/// CVE-2026-33186: a path without its leading slash reached the method but bypassed path-based rules.
 #[test]
 fn a_path_without_its_slash_is_no_call() {
     let server = start(1);
     client(async {
         for (path, is_call) in [(PUT, true), (&PUT[1..], false)] {
-            // POST over http, then the path, the authority and the content type as they are.
+            // POST and http, then the path, authority and content type as literals.
             let path = [&[0x83, 0x86, 4, path.len() as u8], path.as_bytes()].concat();
             let block = [&path, &b"\x01\x01x\x0f\x10\x10application/grpc"[..]].concat();
             let mut stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
@@ -52,20 +52,20 @@ fn a_path_without_its_slash_is_no_call() {
     server.fronts.stop(Duration::from_secs(5));
 }
 
-/// CVE-2023-45288: the headers of a request go on and on.
+/// CVE-2023-45288: endless request headers.
 #[test]
 fn headers_that_never_end_end_the_connection() {
     const TAKEN_MAX: usize = 32 << 20;
     let server = start(1);
     client(async {
-        // One header, `a: b`, or as many as a frame has room for.
+        // One `a: b` header per frame, or as many as fit.
         for headers in [1, 3_000] {
             let block = b"\x00\x01a\x01b".repeat(headers);
             let stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
             let (mut answers, mut requests) = stream.into_split();
             let ended = tokio::task::spawn_local(async move {
                 let mut answer = Vec::new();
-                // The rest of the flood may have been on its way: then the end is a reset.
+                // If frames were still in flight, the connection ends with a reset.
                 let _ = answers.read_to_end(&mut answer).await;
             });
             requests.write_all(&[PREFACE, &frame(HEADERS, 0, &block)].concat()).await.expect("open");
@@ -84,7 +84,7 @@ fn headers_that_never_end_end_the_connection() {
     server.fronts.stop(Duration::from_secs(5));
 }
 
-/// CVE-2023-44487, GHSA-hrxh-6v49-42gf: calls are reset as soon as they are begun, so that they never count as open.
+/// CVE-2023-44487, GHSA-hrxh-6v49-42gf: streams that are reset immediately never count as open.
 #[test]
 fn calls_that_are_reset_at_once_are_let_go() {
     const CALLS: u32 = 20_000;

@@ -1,4 +1,4 @@
-//! The messages that a request's body holds.
+//! Parses the messages in a gateway request body as they arrive.
 
 use bytes::Bytes;
 use cetera_gateway::{Call, Status, Values};
@@ -7,10 +7,9 @@ use hyper::body::Incoming;
 
 use crate::front::message::code;
 
-/// Of a body that nobody needs any more, so much is read: the rest ends the connection.
+/// Limit on discarded body bytes. A longer body closes the connection.
 const DRAINED_BYTES_MAX: usize = 16 << 20;
 
-/// Messages as they come in.
 pub(super) struct Requests {
     call: Call,
     body: Incoming,
@@ -19,12 +18,12 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// Of this body, with values of at most `value_max` bytes.
+    /// `value_max` limits the size of each JSON value.
     pub(super) fn new(call: Call, body: Incoming, value_max: usize) -> Requests {
         Requests { call, body, values: Values::new(value_max), ended: false }
     }
 
-    /// The next message; None after the last.
+    /// Returns the next message, or `None` after the last.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let value = loop {
             if let Some(value) = self.values.next()? {
@@ -35,7 +34,7 @@ impl Requests {
             }
             match self.body.frame().await {
                 Some(Ok(frame)) => self.values.push(frame.into_data().unwrap_or_default()),
-                // The client is gone.
+                // The client has disconnected.
                 Some(Err(error)) => return Err(Status::new(code::CANCELED, error.to_string())),
                 None => {
                     self.ended = true;
@@ -46,7 +45,7 @@ impl Requests {
         value.map(|value| self.call.request(&value).map(Bytes::from)).transpose()
     }
 
-    /// Reads on to the end, and keeps nothing.
+    /// Discards the rest of the body.
     pub(super) async fn drain(&mut self) {
         let mut bytes = 0;
         while !self.ended && bytes < DRAINED_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! The answers of a stream, a line each (J-5).
+//! Streams gateway responses as one JSON object per line (J-5).
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -16,22 +16,19 @@ use super::{http_status, json};
 use crate::front::http1::{Body, full};
 use crate::front::local::LocalCall;
 
-/// A body that goes on while the call does. Each line is an HTTP chunk of its own: there are clients, APISIX among them, that
-/// read one object out of each.
+/// A streaming body. Each line is its own HTTP chunk, because clients such as APISIX parse one object per chunk.
 struct Lines {
     opened: Rc<LocalCall>,
     call: Call,
-    /// Hands requests on while the client sends some.
+    /// Forwards requests until the client stops sending.
     requests: Option<Pin<Box<dyn Future<Output = ()>>>>,
-    /// What was ready when the answer began.
+    /// The line that was read before the headers were sent.
     first: Option<Bytes>,
-    /// Whether the call answered anything.
     answered: bool,
-    /// How it ended.
     ended: Option<Result<(), Status>>,
 }
 
-/// Answers once the call does: until then, it may still end with a status of its own.
+/// Waits for the first response before sending headers, because an early error determines the HTTP status.
 pub(super) async fn respond(
     opened: LocalCall,
     call: Call,
@@ -49,7 +46,7 @@ pub(super) async fn respond(
     }
 }
 
-/// Gives the call its requests. One that is wrong is the last: what the call does already, it goes on doing.
+/// Stops at the first invalid request, but lets the call continue.
 async fn hand_on(opened: Rc<LocalCall>, first: Option<Bytes>, mut requests: Option<Requests>) {
     let mut next = first;
     while let Some(message) = next {
@@ -65,7 +62,6 @@ async fn hand_on(opened: Rc<LocalCall>, first: Option<Bytes>, mut requests: Opti
 }
 
 impl Lines {
-    /// The next line; None at the end.
     fn poll_line(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if self.ended.is_some() {
             return Poll::Ready(None);

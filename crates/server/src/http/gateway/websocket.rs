@@ -1,9 +1,8 @@
-//! The gateway's calls over WebSocket, for pages in a browser: in no other way can these send more to a call that has begun
-//! (H-9).
+//! Serves the gateway over WebSocket, the only way for a browser to stream requests (H-9).
 //!
-//! What a client sends is what would stand in a request's body, and each answer is what would be a line there. Neither side
-//! gets ahead of the other: a message is read when the call has taken the one before it, and a call answers no more than
-//! its budget while the client does not read.
+//! Messages have the same format as HTTP request bodies and response lines. Both directions have backpressure: a
+//! message is read only after the call has accepted the previous one, and the call pauses while the client does not
+//! read.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -29,18 +28,15 @@ use crate::front::http1::{Body, Sender, full};
 use crate::front::local::LocalCall;
 use crate::http::Page;
 
-/// The sub-protocol that a token comes behind: a page can set no header.
+/// The subprotocol that precedes a token. Browsers cannot set WebSocket headers.
 const BEARER: &str = "Bearer";
-/// How long a client may take to say that it has seen the end.
 const GOODBYE: Duration = Duration::from_secs(1);
 
-/// Whether a request asks for it.
 pub(in crate::http) fn is_asked(request: &Request<Incoming>) -> bool {
     request.headers().get(UPGRADE).is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
-/// Answers such a request, and begins the call once the connection speaks WebSocket. `allowed` is whether pages of its origin
-/// may see answers (H-11).
+/// Accepts the upgrade and then starts the call. `allowed` says whether CORS permits the origin (H-11).
 pub(in crate::http) fn respond(front: Rc<Front>, mut request: Request<Incoming>, allowed: bool) -> Response<Body> {
     if !allowed {
         return Page::text(StatusCode::FORBIDDEN, "Forbidden\n").respond();
@@ -66,7 +62,7 @@ pub(in crate::http) fn respond(front: Rc<Front>, mut request: Request<Incoming>,
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::task::spawn_local(async move {
         let Ok(io) = upgraded.await else { return };
-        // A thread that stops waits for the end of this one, too.
+        // Make a graceful shutdown wait for this connection.
         let _guard = std::future::poll_fn(|cx| Poll::Ready(front.enter_connection(cx.waker()))).await;
         let value_max = value_max(&front);
         let config = WebSocketConfig::default().max_message_size(Some(value_max)).max_frame_size(Some(value_max));
@@ -77,14 +73,13 @@ pub(in crate::http) fn respond(front: Rc<Front>, mut request: Request<Incoming>,
     response
 }
 
-/// `Bearer, TOKEN`, with or without the space.
+/// Parses `Bearer, TOKEN`, with or without the space.
 fn token_of(headers: &HeaderMap) -> Option<Bytes> {
     let offered = headers.get(SEC_WEBSOCKET_PROTOCOL)?.to_str().ok()?;
     let token = offered.strip_prefix(BEARER)?.trim_start().strip_prefix(',')?;
     Some(token.trim().to_owned().into())
 }
 
-/// Goes on until the call or the client ends it.
 async fn talk<S>(opened: LocalCall, call: Call, socket: S, values: Values)
 where
     S: Stream<Item = Result<Message, Gone>> + Sink<Message, Error = Gone>,
@@ -105,7 +100,7 @@ where
         End::Failed(status) => sink.feed(text(status.line())).await,
     };
     if said.is_ok() && sink.send(Message::Close(None)).await.is_ok() {
-        // Who closes a connection before the client has read all that was sent may take it away.
+        // Wait for the client's close frame. Closing earlier could discard data that it has not read.
         let _ = tokio::time::timeout(GOODBYE, async { while let Some(Ok(_)) = source.next().await {} }).await;
     }
 }
@@ -113,14 +108,12 @@ where
 type Gone = tokio_tungstenite::tungstenite::Error;
 
 enum End {
-    /// The client has left.
     Left,
-    /// The call has ended well.
     Done,
     Failed(Status),
 }
 
-/// Gives the call what the client sends, until the client leaves or sends what cannot be read.
+/// Forwards requests until the client disconnects or sends an invalid one.
 async fn hear(
     opened: &LocalCall,
     call: Call,
@@ -133,7 +126,7 @@ async fn hear(
         if !takes_more {
             continue;
         }
-        // A number ends where something else begins.
+        // The newline terminates a trailing JSON number.
         values.push([&message.into_data()[..], b"\n"].concat().into());
         loop {
             let request = match values.next().and_then(|value| value.map(|value| call.request(&value)).transpose()) {
@@ -141,7 +134,7 @@ async fn hear(
                 Ok(None) => break,
                 Err(status) => return End::Failed(status),
             };
-            // How a call has ended is told by who reads its answers.
+            // `send_responses` reports the call's status.
             takes_more = opened.send(request.into()).await.is_ok() && call.method().kind == Kind::Bidi;
             if !takes_more {
                 opened.half_close();
@@ -152,7 +145,6 @@ async fn hear(
     End::Left
 }
 
-/// Tells the client each answer, until there are no more.
 async fn tell(opened: &LocalCall, call: Call, sink: &mut (impl Sink<Message, Error = Gone> + Unpin)) -> End {
     while let Some(answer) = opened.next().await {
         let mut line = Vec::new();

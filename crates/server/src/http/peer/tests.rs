@@ -1,4 +1,4 @@
-//! The endpoints over a whole member that stands alone, on a disk in memory. Answers are those that a real etcd gave.
+//! Tests the peer endpoints of a single member on an in-memory disk, against responses from real etcd.
 
 use std::path::Path;
 
@@ -13,7 +13,6 @@ use crate::clock;
 use crate::node_thread::{self, NodeShell, NodeThreads};
 use crate::rpc::RequestIds;
 
-/// Nothing here takes as long unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
 const MEMBER: u64 = 7;
 const CLUSTER: u64 = 0x48276a8f75b6a87;
@@ -25,7 +24,7 @@ struct TestMember {
     _data_dir: DataDir,
 }
 
-/// What came back, as far as etcd's members look at it.
+/// The parts of a response that etcd members inspect.
 #[derive(Debug, Eq, PartialEq)]
 struct Got {
     status: u16,
@@ -40,7 +39,7 @@ impl Got {
 }
 
 impl TestMember {
-    /// A leader.
+    /// Starts a member and waits until it leads.
     fn start() -> TestMember {
         let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
         let founder = Member {

@@ -1,4 +1,4 @@
-//! A peer that is nothing but sockets and threads that read them.
+//! Implements a fake peer from plain sockets and threads.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use cetera_proto::raftpb::MessageType;
 use super::PATIENCE;
 use crate::peer::frame::{Encoder, Splitter};
 
-/// Accepts everybody and keeps what they say.
+/// Accepts all connections and records their messages.
 pub(super) struct Fake {
     heard: Arc<(Mutex<Heard>, Condvar)>,
 }
@@ -20,7 +20,7 @@ pub(super) struct Fake {
 struct Heard {
     connections: usize,
     messages: Vec<PeerMessage>,
-    /// Connections that nobody reads yet.
+    /// Connections that are not being read yet.
     unread: Vec<TcpStream>,
 }
 
@@ -29,7 +29,7 @@ impl Fake {
         Self::start(listener, true)
     }
 
-    /// Welcomes them, and reads nothing.
+    /// Accepts connections but does not read from them.
     pub(super) fn listen_only(listener: TcpListener) -> Fake {
         Self::start(listener, false)
     }
@@ -60,7 +60,7 @@ impl Fake {
         fake
     }
 
-    /// A connection to `address` that was welcomed.
+    /// Connects to `address` and completes the upgrade.
     pub(super) fn dial(&self, hello: &str, address: SocketAddr) -> TcpStream {
         let mut stream = TcpStream::connect(address).expect("listening");
         stream.write_all(hello.as_bytes()).expect("written");
@@ -90,7 +90,7 @@ impl Fake {
         self.wait("messages", |heard| (heard.messages.len() >= count).then_some(()));
     }
 
-    /// Waits for a message of this kind and forgets all that came.
+    /// Waits for a message of this kind, then clears all messages.
     pub(super) fn wait_for(&self, kind: MessageType) {
         self.wait("message", |heard| {
             let found = heard.messages.iter().any(|message| is(message, kind));
@@ -98,7 +98,7 @@ impl Fake {
         });
     }
 
-    /// Begins to read, until a message of `kind`, which comes on another connection, and then what comes at once.
+    /// Starts reading. Returns all messages once one of `kind` has arrived and the connections are idle.
     pub(super) fn read_what_there_is(&self, kind: MessageType) -> Vec<PeerMessage> {
         let unread = std::mem::take(&mut self.heard.0.lock().expect("no panic").unread);
         for stream in unread {
@@ -106,7 +106,7 @@ impl Fake {
             std::thread::spawn(move || read(stream, &heard));
         }
         self.wait("message", |heard| heard.messages.iter().any(|message| is(message, kind)).then_some(()));
-        // Quiet for a while: everything that was kept has come.
+        // A quiet period means that the sender's queue has drained.
         let mut count = 0;
         loop {
             let heard = self.heard.0.lock().expect("no panic");
@@ -152,7 +152,7 @@ pub(super) fn write(stream: &mut TcpStream, messages: &[PeerMessage]) {
     stream.write_all(&frames(messages)).expect("written");
 }
 
-/// A request or an answer: its head, and of a body what its length says.
+/// Reads an HTTP message: its head and `Content-Length` bytes of body.
 pub(super) fn head(stream: &mut TcpStream) -> String {
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     let mut text = Vec::new();

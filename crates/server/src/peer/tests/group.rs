@@ -1,4 +1,4 @@
-//! Members of one group in one process: node threads, disks in memory, sockets on the loopback.
+//! Runs a cluster in one process, with in-memory disks and loopback sockets.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -31,11 +31,10 @@ use crate::socket::Listener;
 
 const CLUSTER_ID: u64 = 0x4d;
 
-/// How patient members are with their leader.
 #[derive(Copy, Clone)]
 pub(super) enum Timing {
     Quick,
-    /// No election by time-out within a test.
+    /// The election timeout never expires during a test.
     Slow,
 }
 
@@ -53,16 +52,16 @@ pub(super) struct Group {
     members: Vec<Option<Running>>,
     timing: Timing,
     tls: Option<Tls>,
-    /// Logs keep next to nothing for members that lag.
+    /// Retain almost no log for lagging members.
     forgetful: bool,
     lives: u64,
 }
 
-/// Keys that one request deletes from which on it counts as long.
+/// The number of deleted keys at which a step counts as slow.
 pub(super) const LONG_DELETIONS: u64 = 3;
 
 impl Group {
-    /// All of `count` members, of which one that stops for long needs a snapshot.
+    /// Starts a cluster in which a lagging member soon needs a snapshot.
     pub(super) fn forgetful(count: usize) -> Group {
         let mut group = Self { forgetful: true, ..Self::bound(count, Timing::Quick) };
         for at in 0..count {
@@ -71,7 +70,6 @@ impl Group {
         group
     }
 
-    /// All of `count` members.
     pub(super) fn start(count: usize, timing: Timing) -> Group {
         Self::start_with(count, timing, None)
     }
@@ -84,7 +82,7 @@ impl Group {
         group
     }
 
-    /// Only the first of `count`.
+    /// Starts only the first of `count` members.
     pub(super) fn alone(count: usize, timing: Timing) -> Group {
         let mut group = Self::bound(count, timing);
         group.restart(0);
@@ -106,7 +104,7 @@ impl Group {
         }
     }
 
-    /// Starts a member that does not run, from what its disk holds.
+    /// Starts a stopped member from its disk.
     pub(super) fn restart(&mut self, at: usize) {
         self.lives += 1;
         let id = at as u64 + 1;
@@ -191,7 +189,7 @@ impl Group {
         self.members[at] = Some(Running { handle, threads, peers, _data_dir: opened.data_dir });
     }
 
-    /// Names in a member's data directory.
+    /// Lists a member's data directory.
     pub(super) fn names(&self, at: usize) -> Vec<String> {
         self.disks[at].list(Path::new("/data/member")).expect("it was started once")
     }
@@ -212,17 +210,17 @@ impl Group {
         self.addresses[at]
     }
 
-    /// The place of a member that does not run.
+    /// Returns the listener of a stopped member.
     pub(super) fn listener(&self, at: usize) -> TcpListener {
         self.listeners[at].try_clone().expect("a descriptor")
     }
 
-    /// Nobody listens any more where a member that does not run had its place.
+    /// Closes the port of a stopped member.
     pub(super) fn abandon(&mut self, at: usize) {
         self.listeners[at] = TcpListener::bind("127.0.0.1:0").expect("a free port");
     }
 
-    /// The leader that all who run agree on.
+    /// Waits until all running members agree on a leader.
     pub(super) fn leader(&self) -> usize {
         wait_for("leader", || {
             let told: Vec<u64> = self.members.iter().flatten().map(|member| member.handle.published().leader).collect();
@@ -232,20 +230,18 @@ impl Group {
         })
     }
 
-    /// Puts a key through a member.
     pub(super) fn put(&mut self, at: usize, key: &str) {
         let put = pb::PutRequest { key: key.to_owned().into(), value: "x".into(), ..Default::default() };
         self.write(at, &pb::InternalRaftRequest { put: Some(put.into()), ..Default::default() });
     }
 
-    /// Deletes the keys from `key` to `end` through a member.
     pub(super) fn delete(&mut self, at: usize, key: &str, end: &str) {
         let range =
             pb::DeleteRangeRequest { key: key.to_owned().into(), range_end: end.to_owned().into(), prev_kv: false };
         self.write(at, &pb::InternalRaftRequest { delete_range: Some(range.into()), ..Default::default() });
     }
 
-    /// Has a request carried out, and again while there is no leader.
+    /// Proposes a request, retrying until it is applied.
     fn write(&mut self, at: usize, request: &pb::InternalRaftRequest) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -261,7 +257,7 @@ impl Group {
         }
     }
 
-    /// The introduction of the other member `from` to the first.
+    /// Returns the upgrade request from member `from` to the first member.
     pub(super) fn hello(&self, from: u64) -> String {
         self.hello_of(from, Kind::Other)
     }
