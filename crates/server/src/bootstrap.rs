@@ -68,11 +68,11 @@ impl Machine {
         Machine {
             vfs,
             cores: std::thread::available_parallelism().map_or(1, usize::from),
-            wal_segment_bytes: number("CETERA_TEST_WAL_SEGMENT_BYTES")
+            wal_segment_bytes: test_override("CETERA_TEST_WAL_SEGMENT_BYTES")
                 .unwrap_or_else(|| WalOptions::default().segment_bytes),
-            log_segment_bytes: number("CETERA_TEST_LOG_SEGMENT_BYTES")
+            log_segment_bytes: test_override("CETERA_TEST_LOG_SEGMENT_BYTES")
                 .unwrap_or_else(|| RevLogOptions::default().segment_bytes),
-            checkpoint_log_bytes: number("CETERA_TEST_CHECKPOINT_BYTES"),
+            checkpoint_log_bytes: test_override("CETERA_TEST_CHECKPOINT_BYTES"),
         }
     }
 }
@@ -138,7 +138,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     let text = |error: recovery::StartError| error.to_string();
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {
         Some(opened) => {
-            discover::ignored(config);
+            discover::warn_if_ignored(config);
             (opened, Vec::new())
         }
         None => {
@@ -148,7 +148,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
             (recovery::open(vfs, &dir, start).map_err(text)?, first.remotes)
         }
     };
-    tell(&opened.report, &dir);
+    log_recovery(&opened.report, &dir);
     let (member_id, cluster_id) = opened.ids;
     log::info!(
         "starting local member",
@@ -175,7 +175,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         sync: !config.unsafe_no_fsync,
         stay_awake: config.stay_awake,
         reserve_bytes: machine.log_segment_bytes + 2 * machine.wal_segment_bytes,
-        answerers: machine.cores,
+        response_threads: machine.cores,
         logins: Arc::new(Logins::new(LoginOptions {
             tokens: token_keys::tokens(&config.tokens)?,
             token_ttl_ms: config.token_ttl.as_millis().try_into().unwrap_or(u64::MAX),
@@ -206,7 +206,7 @@ fn secret() -> Result<[u8; 32], String> {
 }
 
 /// The identity of a member with an empty data directory.
-struct First {
+struct FirstStart {
     founders: Vec<Member>,
     member_id: u64,
     cluster_id: u64,
@@ -214,18 +214,18 @@ struct First {
 }
 
 /// Bootstraps or joins a cluster according to the flags, after checking with the other members.
-fn first_start(config: &Config) -> Result<First, String> {
+fn first_start(config: &Config) -> Result<FirstStart, String> {
     let mut resolve = urls::resolver();
     let map = match &config.discovery {
         Discovery::Flag => urls::read_map(&config.initial_cluster),
-        Discovery::Names { domain, suffix } => discover::by_names(config, domain, suffix, &mut resolve),
-        Discovery::Registry(options) => discover::by_registry(config, options),
+        Discovery::Names { domain, suffix } => discover::from_dns(config, domain, suffix, &mut resolve),
+        Discovery::Registry(options) => discover::from_registry(config, options),
     };
     let map = map.map_err(|error| format!("error setting up initial cluster: {error}"))?;
     if config.join_existing {
         let (existing, member_id) = join::join(config, &map, &mut resolve)?;
         let remotes = existing.members.into_iter().filter(|member| member.id != member_id).collect();
-        return Ok(First { founders: Vec::new(), member_id, cluster_id: existing.cluster_id, remotes });
+        return Ok(FirstStart { founders: Vec::new(), member_id, cluster_id: existing.cluster_id, remotes });
     }
     let founding = found::founding(config, &map, &mut resolve)?;
     let Founding { mut members, member_id, cluster_id } = founding;
@@ -236,23 +236,23 @@ fn first_start(config: &Config) -> Result<First, String> {
     }
     let has_token = config.has_token();
     Inquiry::new(member_id, cluster_id, &members, has_token).ask_first()?;
-    Ok(First { founders: members, member_id, cluster_id, remotes: Vec::new() })
+    Ok(FirstStart { founders: members, member_id, cluster_id, remotes: Vec::new() })
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn test_override(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
 /// Returns the feature level to request at startup. Only tests override the default.
 pub fn feature_level_wanted() -> u64 {
-    number("CETERA_TEST_FEATURE_LEVEL").unwrap_or(versions::FEATURE_LEVEL_WANTED)
+    test_override("CETERA_TEST_FEATURE_LEVEL").unwrap_or(versions::FEATURE_LEVEL_WANTED)
 }
 
 fn first_request_id(member_id: u64, unix_ms: u64) -> u64 {
     (member_id << 48) | FRONT_REQUEST_BIT | ((unix_ms & 0x7f_ffff_ffff) << 8)
 }
 
-fn tell(report: &Report, dir: &std::path::Path) {
+fn log_recovery(report: &Report, dir: &std::path::Path) {
     if let Some(torn) = &report.torn {
         log::warning!(
             "cut a torn tail off the write-ahead log",

@@ -12,20 +12,20 @@ use cetera_proto::etcdserverpb as pb;
 
 use crate::config::Retention;
 use crate::log;
-use crate::proposer::{Failed, Proposer};
+use crate::proposer::{ProposeError, Proposer};
 
 /// The longest period between time-based compactions.
 const HOUR: Duration = Duration::from_secs(60 * 60);
-const BY_REVISIONS_EVERY: Duration = Duration::from_secs(5 * 60);
+const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// etcd's `retryDivisor`.
-const LOOKS: u32 = 10;
+const CHECKS_PER_PERIOD: u32 = 10;
 
 /// Decides when to compact and to which revision. Times are relative to its creation.
 struct Plan {
     retention: Retention,
     /// The revision at each recent check, oldest first.
-    noted: VecDeque<i64>,
-    done: i64,
+    revisions: VecDeque<i64>,
+    last_compacted: i64,
     /// The earliest time of the next time-based compaction.
     next: Duration,
 }
@@ -36,24 +36,24 @@ impl Plan {
             Retention::Time(time) => time,
             Retention::Revisions(_) => Duration::ZERO,
         };
-        Plan { retention, noted: VecDeque::new(), done: 0, next }
+        Plan { retention, revisions: VecDeque::new(), last_compacted: 0, next }
     }
 
-    fn every(&self) -> Duration {
+    fn interval(&self) -> Duration {
         match self.retention {
-            Retention::Time(time) => time.min(HOUR) / LOOKS,
-            Retention::Revisions(_) => BY_REVISIONS_EVERY,
+            Retention::Time(time) => time.min(HOUR) / CHECKS_PER_PERIOD,
+            Retention::Revisions(_) => REVISION_INTERVAL,
         }
     }
 
     /// Records the revision at the start of an interval.
-    fn note(&mut self, revision: i64) {
+    fn record(&mut self, revision: i64) {
         if let Retention::Time(time) = self.retention {
-            self.noted.push_back(revision);
+            self.revisions.push_back(revision);
             // Keep the oldest sample as old as the retention period.
-            let kept = time.as_nanos() / self.every().as_nanos().max(1) + 1;
-            while self.noted.len() as u128 > kept {
-                self.noted.pop_front();
+            let retained = time.as_nanos() / self.interval().as_nanos().max(1) + 1;
+            while self.revisions.len() as u128 > retained {
+                self.revisions.pop_front();
             }
         }
     }
@@ -62,14 +62,14 @@ impl Plan {
     fn due(&self, now: Duration, revision: i64) -> Option<i64> {
         let target = match self.retention {
             Retention::Time(_) if now < self.next => return None,
-            Retention::Time(_) => *self.noted.front()?,
-            Retention::Revisions(kept) => revision - kept,
+            Retention::Time(_) => *self.revisions.front()?,
+            Retention::Revisions(retained) => revision - retained,
         };
-        (target > 0 && target != self.done).then_some(target)
+        (target > 0 && target != self.last_compacted).then_some(target)
     }
 
     fn compacted(&mut self, now: Duration, revision: i64) {
-        self.done = revision;
+        self.last_compacted = revision;
         if let Retention::Time(time) = self.retention {
             self.next = now + time.min(HOUR);
         }
@@ -83,10 +83,10 @@ pub(crate) fn start(proposer: Proposer, retention: Retention) -> io::Result<Join
 
 fn run(proposer: &Proposer, retention: Retention) {
     let (mut plan, start) = (Plan::new(retention), Instant::now());
-    let by = if matches!(retention, Retention::Time(_)) { "periodic" } else { "revision" };
+    let mode = if matches!(retention, Retention::Time(_)) { "periodic" } else { "revision" };
     loop {
-        plan.note(proposer.node.published().view.revision());
-        proposer.node.wait_for_end(plan.every());
+        plan.record(proposer.node.published().view.revision());
+        proposer.node.wait_for_end(plan.interval());
         if proposer.node.has_ended() {
             return;
         }
@@ -96,23 +96,23 @@ fn run(proposer: &Proposer, retention: Retention) {
         }
         let Some(revision) = plan.due(start.elapsed(), published.view.revision()) else { continue };
         // A client may have compacted further already.
-        if revision <= published.view.compacted() || compact(proposer, by, revision) {
+        if revision <= published.view.compacted() || compact(proposer, mode, revision) {
             plan.compacted(start.elapsed(), revision);
         }
     }
 }
 
-fn compact(proposer: &Proposer, by: &str, revision: i64) -> bool {
-    log::info!(&format!("starting auto {by} compaction"), "revision" = revision);
+fn compact(proposer: &Proposer, mode: &str, revision: i64) -> bool {
+    log::info!(&format!("starting auto {mode} compaction"), "revision" = revision);
     let (start, request) = (Instant::now(), pb::CompactionRequest { revision, physical: false });
     match proposer.propose(pb::InternalRaftRequest { compaction: Some(request.into()), ..Default::default() }) {
         Ok(()) => {
-            log::info!(&format!("completed auto {by} compaction"), "revision" = revision, "took" = start.elapsed());
+            log::info!(&format!("completed auto {mode} compaction"), "revision" = revision, "took" = start.elapsed());
             true
         }
-        Err(Failed::Stopped) => false,
-        Err(Failed::Now(error)) => {
-            log::warning!(&format!("failed auto {by} compaction"), "revision" = revision, "error" = error);
+        Err(ProposeError::Stopped) => false,
+        Err(ProposeError::Failed(error)) => {
+            log::warning!(&format!("failed auto {mode} compaction"), "revision" = revision, "error" = error);
             false
         }
     }
@@ -125,13 +125,13 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     /// Simulates one revision per minute. Returns the minute and revision of each compaction.
-    fn live(retention: Retention, minutes: u32) -> Vec<(u32, i64)> {
+    fn simulate(retention: Retention, minutes: u32) -> Vec<(u32, i64)> {
         let mut plan = Plan::new(retention);
         let (mut compactions, mut now) = (Vec::new(), Duration::ZERO);
         let revision = |now: Duration| 1 + (now.as_secs() / 60) as i64;
         while now < MINUTE * minutes {
-            plan.note(revision(now));
-            now += plan.every();
+            plan.record(revision(now));
+            now += plan.interval();
             if let Some(target) = plan.due(now, revision(now)) {
                 plan.compacted(now, target);
                 compactions.push(((now.as_secs() / 60) as u32, target));
@@ -143,18 +143,18 @@ mod tests {
     #[test]
     fn by_time_what_is_older_goes_once_an_hour() {
         // Checks run every six minutes, so up to six extra minutes are retained.
-        let hour = live(Retention::Time(HOUR), 190);
+        let hour = simulate(Retention::Time(HOUR), 190);
         assert_eq!(hour, [(60, 1), (120, 55), (180, 115)]);
-        let three = live(Retention::Time(HOUR * 3), 310);
+        let three = simulate(Retention::Time(HOUR * 3), 310);
         assert_eq!(three, [(180, 1), (240, 55), (300, 115)]);
-        let ten = live(Retention::Time(MINUTE * 10), 35);
+        let ten = simulate(Retention::Time(MINUTE * 10), 35);
         assert_eq!(ten, [(10, 1), (20, 10), (30, 20)]);
     }
 
     #[test]
     fn by_revisions_the_newest_stay() {
-        assert_eq!(live(Retention::Revisions(7), 20), [(10, 4), (15, 9), (20, 14)]);
-        assert_eq!(live(Retention::Revisions(1_000), 60), []);
+        assert_eq!(simulate(Retention::Revisions(7), 20), [(10, 4), (15, 9), (20, 14)]);
+        assert_eq!(simulate(Retention::Revisions(1_000), 60), []);
     }
 
     #[test]

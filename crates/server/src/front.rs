@@ -41,8 +41,8 @@ pub use cetera_services::memory;
 
 use self::call::{Call, Calls, Sent};
 use self::message::{PREFIX_BYTES, code, prefix};
-use crate::metrics::FrontCounters;
-use crate::requests::Watched;
+use crate::metrics::FrontendCounters;
+use crate::requests::RequestObserver;
 use crate::seam::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
 
 /// Shorter slices are copied into a shared buffer; longer ones are sent without copying.
@@ -52,18 +52,18 @@ const ARENA_BYTES: usize = 64 << 10;
 const SWEEP_MS: u64 = 1_000;
 
 /// The calls and queues of one frontend thread, shared by its tasks.
-pub(crate) struct Front {
+pub(crate) struct Frontend {
     inner: RefCell<Inner>,
     pub(crate) max_message_bytes: usize,
     /// Queued response bytes of streaming calls.
     pub(crate) queued: Rc<Cell<usize>>,
     /// Queued response bytes of unary calls. Unbounded, because they are already in memory and end their calls.
-    pub(crate) answers: Rc<Cell<usize>>,
+    pub(crate) unary_queued: Rc<Cell<usize>>,
     /// Request bytes left unread until their clients read pending responses.
     pub(crate) unread: Cell<usize>,
     spare: buffered::Spare,
-    pub(crate) counters: Arc<FrontCounters>,
-    watched: Watched,
+    pub(crate) counters: Arc<FrontendCounters>,
+    observer: RequestObserver,
 }
 
 struct Inner {
@@ -94,8 +94,12 @@ impl Inner {
     }
 }
 
-impl Front {
-    pub(crate) fn new(max_message_bytes: usize, counters: Arc<FrontCounters>, watched: Watched) -> Rc<Front> {
+impl Frontend {
+    pub(crate) fn new(
+        max_message_bytes: usize,
+        counters: Arc<FrontendCounters>,
+        observer: RequestObserver,
+    ) -> Rc<Frontend> {
         let inner = Inner {
             queue: Vec::new(),
             calls: Calls::default(),
@@ -109,15 +113,15 @@ impl Front {
             batches: 0,
             now: None,
         };
-        Rc::new(Front {
+        Rc::new(Frontend {
             inner: RefCell::new(inner),
             max_message_bytes,
             queued: Rc::default(),
-            answers: Rc::default(),
+            unary_queued: Rc::default(),
             unread: Cell::default(),
             spare: buffered::Spare::default(),
             counters,
-            watched,
+            observer,
         })
     }
 
@@ -126,10 +130,10 @@ impl Front {
         let inner = &mut *self.inner.borrow_mut();
         let method = call.method;
         self.counters.started(method);
-        call.began = Some(*inner.now.get_or_insert_with(Instant::now));
-        call.note = self.watched.note(method, &metadata);
-        if let (Some(note), Some(body)) = (&mut call.note, &message) {
-            self.watched.request(method, note, body);
+        call.started_at = Some(*inner.now.get_or_insert_with(Instant::now));
+        call.record = self.observer.begin(method, &metadata);
+        if let (Some(record), Some(body)) = (&mut call.record, &message) {
+            self.observer.request(method, record, body);
         }
         inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
         let call = inner.calls.insert(call);
@@ -146,8 +150,8 @@ impl Front {
         let inner = &mut *self.inner.borrow_mut();
         if let Some(open) = inner.calls.get(call) {
             self.counters.received(open.method, body.len());
-            if let Some(note) = &mut open.note {
-                self.watched.request(open.method, note, &body);
+            if let Some(record) = &mut open.record {
+                self.observer.request(open.method, record, &body);
             }
         }
         inner.push(Inbound::Message { call, body });
@@ -171,7 +175,7 @@ impl Front {
     }
 
     /// Ends a call with an error and cancels it in the services.
-    pub(crate) fn refuse(&self, call: CallId, status: Status) {
+    pub(crate) fn reject(&self, call: CallId, status: Status) {
         self.end(call, status.code, |open| open.abort(status));
     }
 
@@ -188,20 +192,20 @@ impl Front {
 
     /// Records a completed call in the metrics and request logs.
     fn handled(&self, call: &mut Call, status: &Status, now: Instant) {
-        let took = call.took(now);
+        let took = call.elapsed(now);
         self.counters.handled(call.method, status.code, took);
-        if let Some(note) = call.note.take() {
-            self.watched.ended(call.method, note, status, took);
+        if let Some(record) = call.record.take() {
+            self.observer.ended(call.method, record, status, took);
         }
     }
 
     /// Wakes `task` on shutdown, unless the guard has been dropped.
-    pub(crate) fn enter_connection(self: &Rc<Self>, task: &Waker) -> ConnectionGuard {
+    pub(crate) fn register_connection(self: &Rc<Self>, task: &Waker) -> ConnectionGuard {
         let inner = &mut *self.inner.borrow_mut();
         let number = inner.next_connection;
         inner.next_connection += 1;
         inner.connections.insert(number, task.clone());
-        ConnectionGuard { front: Rc::clone(self), number }
+        ConnectionGuard { frontend: Rc::clone(self), number }
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -232,13 +236,13 @@ impl Front {
             inner.next_sweep_ms = now_ms + SWEEP_MS;
         }
         let mut cx = Context::from_waker(Waker::noop());
-        let mut gone = Vec::new();
+        let mut ended = Vec::new();
         inner.earliest_deadline_ms = u64::MAX;
         for (id, call) in inner.calls.iter_mut() {
             if call.deadline_ms <= now_ms {
-                gone.push((id, true));
+                ended.push((id, true));
             } else if sweep && call.companion.is_none() && call.poll_reset(&mut cx).is_ready() {
-                gone.push((id, false));
+                ended.push((id, false));
             } else {
                 inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
                 // Let the companion of a blocked call recount its unread request bytes.
@@ -247,13 +251,13 @@ impl Front {
                 }
             }
         }
-        for (id, late) in gone {
+        for (id, expired) in ended {
             let mut call = inner.calls.remove(id).expect("it was found open above");
             if call.is_finished() {
                 continue;
             }
-            let code = if late { code::DEADLINE_EXCEEDED } else { code::CANCELED };
-            if late {
+            let code = if expired { code::DEADLINE_EXCEEDED } else { code::CANCELED };
+            if expired {
                 call.abort(deadline_passed());
             }
             self.handled(&mut call, &Status { code, message: String::new() }, Instant::now());
@@ -269,7 +273,7 @@ impl Front {
             inner.calls.iter_mut().filter(|(_, call)| ends(call)).map(|(id, _)| id).collect()
         };
         for id in ids {
-            self.refuse(id, Status { code: code::UNAVAILABLE, message: "etcdserver: server stopped".to_string() });
+            self.reject(id, Status { code: code::UNAVAILABLE, message: "etcdserver: server stopped".to_string() });
         }
     }
 
@@ -307,10 +311,10 @@ impl Front {
             }
             match outbound {
                 Outbound::Message { slices, .. } => {
-                    if self.watched.reads_answers()
-                        && let Some(note) = inner.calls.get(call).and_then(|open| open.note.as_mut())
+                    if self.observer.inspects_responses()
+                        && let Some(record) = inner.calls.get(call).and_then(|open| open.record.as_mut())
                     {
-                        note.answer(&slices);
+                        record.on_response(&slices);
                     }
                     gathered.messages += 1;
                     gathered.bytes += inner.gather(slices, &mut gathered.pieces);
@@ -325,9 +329,9 @@ impl Front {
                 }
                 Outbound::Refused { key, range_end, status, .. } => {
                     if let Some(open) = inner.calls.get(call)
-                        && let Some(note) = &open.note
+                        && let Some(record) = &open.record
                     {
-                        self.watched.refused(open.method, note, (key, range_end), &status);
+                        self.observer.on_watch_rejected(open.method, record, (key, range_end), &status);
                     }
                 }
                 Outbound::Finish { status, .. } => {
@@ -348,8 +352,8 @@ impl Front {
         for call in backlog.over {
             services.full(call);
         }
-        for call in backlog.unattended {
-            http2::attend(self, call);
+        for call in backlog.need_companion {
+            http2::spawn_companion(self, call);
         }
     }
 }
@@ -367,7 +371,7 @@ struct Gathered {
 struct Backlog {
     /// Calls for which the services must pause.
     over: Vec<CallId>,
-    unattended: Vec<CallId>,
+    need_companion: Vec<CallId>,
 }
 
 impl Inner {
@@ -397,24 +401,24 @@ impl Inner {
         }
     }
 
-    fn flush(&mut self, front: &Front, call: CallId, gathered: &mut Gathered, backlog: &mut Backlog) {
+    fn flush(&mut self, frontend: &Frontend, call: CallId, gathered: &mut Gathered, backlog: &mut Backlog) {
         self.seal(&mut gathered.pieces);
         let (messages, bytes) = (std::mem::take(&mut gathered.messages), std::mem::take(&mut gathered.bytes));
         let Some(open) = self.calls.get(call) else {
             gathered.pieces.clear();
             return;
         };
-        front.counters.sent(open.method, messages, bytes);
+        frontend.counters.sent(open.method, messages, bytes);
         let sent = open.send(gathered.pieces.drain(..));
         if open.wants_companion() {
-            open.is_attended = true;
-            backlog.unattended.push(call);
+            open.has_companion = true;
+            backlog.need_companion.push(call);
         }
         match sent {
             Sent::Open => {}
             Sent::OverBudget => backlog.over.push(call),
             Sent::Gone => {
-                front.handled(open, &Status { code: code::CANCELED, message: String::new() }, Instant::now());
+                frontend.handled(open, &Status { code: code::CANCELED, message: String::new() }, Instant::now());
                 self.calls.remove(call);
                 self.push(Inbound::Cancel { call });
             }
@@ -428,13 +432,13 @@ fn deadline_passed() -> Status {
 }
 
 pub(crate) struct ConnectionGuard {
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     number: u64,
 }
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        let mut inner = self.front.inner.borrow_mut();
+        let mut inner = self.frontend.inner.borrow_mut();
         inner.connections.remove(&self.number);
         // The pump may be waiting for the last connection to close.
         if let (true, Some(pump)) = (inner.stopping, &inner.pump) {
@@ -445,8 +449,8 @@ impl Drop for ConnectionGuard {
 
 /// Exposes private items to fuzz targets.
 #[cfg(feature = "fuzz")]
-pub(crate) mod insides {
-    pub(crate) use super::Front;
+pub(crate) mod internals {
+    pub(crate) use super::Frontend;
     pub(crate) use super::http1::serve as serve_http1;
     pub(crate) use super::http2::{Http2Options, serve as serve_http2};
     pub(crate) use super::message::{Assembler, percent_encode, timeout_ms};

@@ -14,11 +14,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;
 
-use crate::front::http1::{Sender, Serving};
-use crate::front::insides::{self, Assembler, Front, Http2Options, Protocol, Scanner, peek};
+use crate::front::http1::{ClientInfo, Serving};
+use crate::front::internals::{self, Assembler, Frontend, Http2Options, Protocol, Scanner, peek};
 use crate::http::Endpoints;
-use crate::metrics::FrontCounters;
-use crate::requests::Watched;
+use crate::metrics::FrontendCounters;
+use crate::requests::RequestObserver;
 use crate::seam::{Mail, Outbound, PeerIdentity, Services, Status};
 
 /// Consecutive empty turns after which a connection is idle.
@@ -28,9 +28,9 @@ const TURNS_MAX: u32 = 100_000;
 
 #[derive(Default)]
 struct Client {
-    to_say: VecDeque<Bytes>,
+    input: VecDeque<Bytes>,
     gone: bool,
-    heard: Vec<u8>,
+    output: Vec<u8>,
     reader: Option<Waker>,
 }
 
@@ -39,11 +39,11 @@ struct Io(Arc<Mutex<Client>>);
 impl AsyncRead for Io {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let client = &mut *self.0.lock().expect("no panic before");
-        if let Some(front) = client.to_say.front_mut() {
-            let piece = front.split_to(front.len().min(buf.remaining()));
+        if let Some(frontend) = client.input.front_mut() {
+            let piece = frontend.split_to(frontend.len().min(buf.remaining()));
             buf.put_slice(&piece);
-            if front.is_empty() {
-                client.to_say.pop_front();
+            if frontend.is_empty() {
+                client.input.pop_front();
             }
             return Poll::Ready(Ok(()));
         }
@@ -54,7 +54,7 @@ impl AsyncRead for Io {
 
 impl AsyncWrite for Io {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.0.lock().expect("no panic before").heard.extend_from_slice(bytes);
+        self.0.lock().expect("no panic before").output.extend_from_slice(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -68,9 +68,9 @@ impl AsyncWrite for Io {
 }
 
 thread_local! {
-    static RUNTIME: (Runtime, Arc<FrontCounters>) = (
+    static RUNTIME: (Runtime, Arc<FrontendCounters>) = (
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime"),
-        FrontCounters::register(),
+        FrontendCounters::register(),
     );
 }
 
@@ -88,8 +88,8 @@ pub fn connection(
 ) -> Vec<u8> {
     let client = Arc::new(Mutex::new(Client::default()));
     RUNTIME.with(|(runtime, counters)| {
-        let front = Front::new(64 << 10, Arc::clone(counters), Watched::default());
-        let mut pump = Pump { front: Rc::clone(&front), services, settle };
+        let frontend = Frontend::new(64 << 10, Arc::clone(counters), RequestObserver::default());
+        let mut pump = Pump { frontend: Rc::clone(&frontend), services, settle };
         let http = Endpoints {
             published: Arc::new(move || Arc::clone(&published)),
             quota_bytes: None,
@@ -99,7 +99,7 @@ pub fn connection(
             access: Arc::default(),
             gateway: true,
             console: cetera_console::Mode::ReadOnly,
-            certificates: false,
+            client_cert_auth: false,
         };
         let io = Io(Arc::clone(&client));
         LocalSet::new().block_on(runtime, async {
@@ -112,32 +112,32 @@ pub fn connection(
                 };
                 let peer = Arc::new(PeerIdentity { address: "fuzz".to_string(), common_name: None });
                 match peek(io).await {
-                    Ok((Protocol::Http2, io)) => insides::serve_http2(io, peer, front, options).await,
+                    Ok((Protocol::Http2, io)) => internals::serve_http2(io, peer, frontend, options).await,
                     Ok((Protocol::Http1, io)) => {
-                        let sender = Sender { peer, is_secure: false };
-                        insides::serve_http1(io, sender, front, serving, Rc::new(http)).await;
+                        let client_info = ClientInfo { peer, is_secure: false };
+                        internals::serve_http1(io, client_info, frontend, serving, Rc::new(http)).await;
                     }
                     Err(_) => {}
                 }
             });
             for piece in pieces {
-                say(&client, |client| client.to_say.push_back(piece));
-                pump.rest().await;
+                update(&client, |client| client.input.push_back(piece));
+                pump.run_until_idle().await;
             }
-            say(&client, |client| client.gone = true);
-            pump.rest().await;
+            update(&client, |client| client.gone = true);
+            pump.run_until_idle().await;
             // Calls in flight may keep the connection open.
-            pump.front.end_calls(true);
-            pump.rest().await;
+            pump.frontend.end_calls(true);
+            pump.run_until_idle().await;
             assert!(serving.is_finished(), "a connection outlives its client");
         });
     });
-    std::mem::take(&mut client.lock().expect("no panic before").heard)
+    std::mem::take(&mut client.lock().expect("no panic before").output)
 }
 
-fn say(client: &Mutex<Client>, what: impl FnOnce(&mut Client)) {
+fn update(client: &Mutex<Client>, change: impl FnOnce(&mut Client)) {
     let mut client = client.lock().expect("no panic before");
-    what(&mut client);
+    change(&mut client);
     if let Some(reader) = client.reader.take() {
         reader.wake();
     }
@@ -145,13 +145,13 @@ fn say(client: &Mutex<Client>, what: impl FnOnce(&mut Client)) {
 
 /// A manually driven version of the frontend's pump.
 struct Pump<S, F> {
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     services: S,
     settle: F,
 }
 
 impl<S: Services, F: FnMut() -> Vec<Mail>> Pump<S, F> {
-    async fn rest(&mut self) {
+    async fn run_until_idle(&mut self) {
         let mut quiet = 0;
         for _ in 0..TURNS_MAX {
             tokio::task::yield_now().await;
@@ -165,7 +165,7 @@ impl<S: Services, F: FnMut() -> Vec<Mail>> Pump<S, F> {
 
     fn turn(&mut self) -> bool {
         let (mut batch, mut out) = (Vec::new(), Vec::new());
-        let mut busy = self.front.poll_input(&mut batch, &Context::from_waker(Waker::noop()));
+        let mut busy = self.frontend.poll_input(&mut batch, &Context::from_waker(Waker::noop()));
         if busy {
             self.services.handle(&mut batch, &mut out);
             self.deliver(&mut out);
@@ -186,7 +186,7 @@ impl<S: Services, F: FnMut() -> Vec<Mail>> Pump<S, F> {
 
     fn deliver(&mut self, out: &mut Vec<Outbound>) {
         if !out.is_empty() {
-            self.front.deliver(out, &mut self.services);
+            self.frontend.deliver(out, &mut self.services);
         }
     }
 }
@@ -205,17 +205,17 @@ pub fn messages(max: usize, encoding: Option<&str>, chunks: &[Bytes]) -> (Vec<By
 
 /// Counts the pings in a client's bytes.
 pub fn pings(chunks: &[Bytes]) -> u32 {
-    let mut scanner = Scanner::of_client();
+    let mut scanner = Scanner::for_client();
     chunks.iter().for_each(|chunk| scanner.scan(chunk));
     scanner.take()
 }
 
 /// Parses `grpc-timeout` into milliseconds.
 pub fn timeout_ms(value: &[u8]) -> Option<u64> {
-    insides::timeout_ms(value)
+    internals::timeout_ms(value)
 }
 
 /// Encodes text for `grpc-message`.
 pub fn percent_encode(text: &str) -> String {
-    insides::percent_encode(text)
+    internals::percent_encode(text)
 }

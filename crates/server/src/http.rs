@@ -23,8 +23,8 @@ use hyper::body::Incoming;
 
 use self::gateway::websocket;
 use crate::config::Told;
-use crate::front::Front;
-use crate::front::http1::{Answer, Body, HttpService, Sender, Serving, full};
+use crate::front::Frontend;
+use crate::front::http1::{Body, ClientInfo, HttpFuture, HttpService, Serving, full};
 use crate::log::quote;
 use crate::metrics;
 use crate::versions;
@@ -48,7 +48,7 @@ pub(crate) struct Endpoints {
     pub(crate) gateway: bool,
     /// `--console`.
     pub(crate) console: Mode,
-    pub(crate) certificates: bool,
+    pub(crate) client_cert_auth: bool,
 }
 
 /// A complete response to a simple request.
@@ -95,15 +95,15 @@ impl Page {
 }
 
 impl HttpService for Endpoints {
-    fn respond(&self, front: Rc<Front>, serving: Serving, request: Request<Incoming>) -> Answer {
+    fn respond(&self, frontend: Rc<Frontend>, serving: Serving, request: Request<Incoming>) -> HttpFuture {
         if serving == Serving::Metrics {
-            return self.page(front, serving, &request);
+            return self.page(frontend, serving, &request);
         }
         let host = request.headers().get(HOST).map_or(&b""[..], HeaderValue::as_bytes);
         let host = String::from_utf8_lossy(host);
         // The host list prevents DNS rebinding. TLS does not need it, because the certificate would not match.
-        let sender = request.extensions().get::<Sender>();
-        if !sender.is_some_and(|sender| sender.is_secure) && !self.access.allows_host(&host) {
+        let client_info = request.extensions().get::<ClientInfo>();
+        if !client_info.is_some_and(|client_info| client_info.is_secure) && !self.access.allows_host(&host) {
             let page = Page::text(StatusCode::MISDIRECTED_REQUEST, misdirected(&host));
             return Box::pin(std::future::ready(page.respond()));
         }
@@ -111,30 +111,34 @@ impl HttpService for Endpoints {
             return Box::pin(std::future::ready(page));
         }
         let route = gateway::find(&request).filter(|_| self.gateway);
-        if route.is_some() && self.certificates && sender.is_some_and(Sender::is_named) && self.users_are_on() {
-            let page = Page::text(StatusCode::BAD_REQUEST, gateway::NAMED);
+        if route.is_some()
+            && self.client_cert_auth
+            && client_info.is_some_and(ClientInfo::has_common_name)
+            && self.is_auth_enabled()
+        {
+            let page = Page::text(StatusCode::BAD_REQUEST, gateway::COMMON_NAME_ERROR);
             return Box::pin(std::future::ready(page.respond()));
         }
         let origin = request.headers().get(ORIGIN).map(|origin| origin.to_str().unwrap_or(""));
-        let is_refused = self.console == Mode::ReadWrite
+        let is_forbidden = self.console == Mode::ReadWrite
             && is_foreign(origin, &host)
             && !origin.is_some_and(|origin| self.access.names_origin(origin));
         let origin = self.access.allowed_origin(origin).and_then(|origin| HeaderValue::from_str(origin).ok());
-        let answer: Answer = if request.method() == Method::OPTIONS {
+        let future: HttpFuture = if request.method() == Method::OPTIONS {
             Box::pin(std::future::ready(Response::new(full(Bytes::new()))))
-        } else if is_refused && (route.is_some() || self.gateway && websocket::is_asked(&request)) {
+        } else if is_forbidden && (route.is_some() || self.gateway && websocket::is_upgrade(&request)) {
             let page = Page::text(StatusCode::FORBIDDEN, "pages of this origin may not call: name it in --cors\n");
             Box::pin(std::future::ready(page.respond()))
-        } else if self.gateway && websocket::is_asked(&request) {
+        } else if self.gateway && websocket::is_upgrade(&request) {
             // Browsers do not apply CORS to WebSockets, so the server enforces the origin list.
-            Box::pin(std::future::ready(websocket::respond(front, request, origin.is_some())))
+            Box::pin(std::future::ready(websocket::respond(frontend, request, origin.is_some())))
         } else if let Some(route) = route {
-            Box::pin(gateway::respond(front, route, request))
+            Box::pin(gateway::respond(frontend, route, request))
         } else {
-            self.page(front, serving, &request)
+            self.page(frontend, serving, &request)
         };
         Box::pin(async move {
-            let mut response = answer.await;
+            let mut response = future.await;
             if let Some(origin) = origin {
                 allow_origin(&mut response, origin);
             }
@@ -154,17 +158,17 @@ fn allow_origin(response: &mut Response<Body>, origin: HeaderValue) {
 }
 
 impl Endpoints {
-    fn users_are_on(&self) -> bool {
+    fn is_auth_enabled(&self) -> bool {
         (self.published)().auth.is_enabled()
     }
 
-    fn page(&self, front: Rc<Front>, serving: Serving, request: &Request<Incoming>) -> Answer {
+    fn page(&self, frontend: Rc<Frontend>, serving: Serving, request: &Request<Incoming>) -> HttpFuture {
         let page = route(request.method(), request.uri().path(), request.uri().query().unwrap_or(""), serving);
         let published = Arc::clone(&self.published);
         let immediate = match page {
             Route::Health(check) => {
                 let timeout_ms = self.request_timeout_ms;
-                return Box::pin(async move { check.run(&front, &published, timeout_ms).await.respond() });
+                return Box::pin(async move { check.run(&frontend, &published, timeout_ms).await.respond() });
             }
             Route::Version => version(&published()),
             Route::Metrics => {

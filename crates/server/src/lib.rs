@@ -7,7 +7,6 @@
 
 pub mod bootstrap;
 pub mod compaction;
-mod ending;
 #[cfg(feature = "fault-hooks")]
 pub mod faults;
 pub mod front;
@@ -23,13 +22,14 @@ pub mod proposer;
 pub(crate) mod requests;
 pub mod rpc;
 pub mod seam;
+mod shutdown;
 mod token_keys;
 pub mod versions;
 
 pub use cetera_config::{self as config, flags};
 pub use cetera_log as log;
 pub use cetera_net::{clock, open_files, tls};
-use cetera_net::{patience, socket};
+use cetera_net::{grace, socket};
 pub use cetera_peer::inquiry;
 use cetera_peer::remote;
 

@@ -13,12 +13,12 @@ use std::time::{Duration, Instant};
 use crate::bootstrap::{self, FastForward, Machine, Running};
 use crate::compaction;
 use crate::config::Config;
-use crate::ending;
 use crate::front::http1::Serving;
-use crate::front::thread::{Bound, Fronts};
+use crate::front::thread::{Bound, Frontends};
 use crate::log;
 use crate::peer::{Peers, PeersHandle};
 use crate::requests::audit::AuditLog;
+use crate::shutdown;
 use crate::versions;
 
 /// Poll interval while waiting for peers at startup.
@@ -41,11 +41,11 @@ pub struct Member {
     running: Running,
     peers: Option<Peers>,
     peers_handle: PeersHandle,
-    fronts: Option<Fronts>,
+    frontends: Option<Frontends>,
     /// Client listeners. Connections wait in their backlogs until the member is ready.
     clients: Vec<Bound>,
     /// Threads that exit with the node.
-    followers: Vec<JoinHandle<()>>,
+    background: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
 }
 
@@ -54,7 +54,7 @@ impl Member {
     ///
     /// # Errors
     /// Returns a one-line description of the failure. Nothing is left running.
-    pub fn start(config: Config, machine: &Machine, happens: mpsc::Sender<Happening>) -> Result<Member, String> {
+    pub fn start(config: Config, machine: &Machine, events: mpsc::Sender<Happening>) -> Result<Member, String> {
         let client_tls = parts::client_tls(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
         let peer_listeners = parts::bind_peers(&config)?;
@@ -64,9 +64,9 @@ impl Member {
         let running = bootstrap::start(&config, machine, handle.clone())?;
         let settings = parts::settings(&config, &running);
         // Serve the metrics port even while the member waits for its cluster.
-        let (at_once, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
-        let (peers, fronts, followers) = (None, None, Vec::new());
-        let mut member = Member { config, running, peers, peers_handle: handle, fronts, clients, followers, audit };
+        let (metrics_listeners, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
+        let (peers, frontends, background) = (None, None, Vec::new());
+        let mut member = Member { config, running, peers, peers_handle: handle, frontends, clients, background, audit };
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
@@ -76,27 +76,28 @@ impl Member {
             parts::start_peers(&member.config, &member.running, Arc::clone(&settings), handle, peer_listeners, tls);
         member.peers = Some(peers?);
         let audit = member.audit.clone();
-        let fronts = parts::start_fronts(&member.config, &member.running, settings, at_once, machine.cores, audit);
-        member.fronts = Some(fronts?);
-        member.follow(happens)?;
+        let frontends =
+            parts::start_frontends(&member.config, &member.running, settings, metrics_listeners, machine.cores, audit);
+        member.frontends = Some(frontends?);
+        member.start_background(events)?;
         Ok(member)
     }
 
     /// Starts the threads for version monitoring, auto-compaction and publishing, which may wait indefinitely.
-    fn follow(&mut self, happens: mpsc::Sender<Happening>) -> Result<(), String> {
+    fn start_background(&mut self, events: mpsc::Sender<Happening>) -> Result<(), String> {
         let proposer = self.running.proposer(&self.config);
         let monitor = versions::monitor(proposer.clone(), bootstrap::feature_level_wanted());
-        self.followers.push(monitor.map_err(|error| error.to_string())?);
+        self.background.push(monitor.map_err(|error| error.to_string())?);
         if let Some(retention) = self.config.auto_compaction {
             let compaction = compaction::start(proposer.clone(), retention);
-            self.followers.push(compaction.map_err(|error| error.to_string())?);
+            self.background.push(compaction.map_err(|error| error.to_string())?);
         }
         let config = self.config.clone();
         let publish = move || {
-            let _ = happens.send(Happening::Published(bootstrap::publish(&proposer, &config)));
+            let _ = events.send(Happening::Published(bootstrap::publish(&proposer, &config)));
         };
         let thread = thread::Builder::new().name("publish".into()).spawn(publish);
-        self.followers.push(thread.map_err(|error| error.to_string())?);
+        self.background.push(thread.map_err(|error| error.to_string())?);
         Ok(())
     }
 
@@ -107,19 +108,19 @@ impl Member {
     /// Returns the reason why this member must not participate in its cluster.
     pub fn serve(
         &mut self,
-        happenings: &mpsc::Receiver<Happening>,
+        events: &mpsc::Receiver<Happening>,
         mut ready: impl FnMut(),
     ) -> Result<Option<i32>, String> {
         let mut removed: Option<Instant> = None;
         let mut fast_forward = FastForward::new(&self.config);
         loop {
-            let poll = if fast_forward.is_over() { NODE_POLL } else { START_POLL };
-            match happenings.recv_timeout(poll) {
+            let poll = if fast_forward.is_done() { NODE_POLL } else { START_POLL };
+            match events.recv_timeout(poll) {
                 Ok(Happening::Stop(number)) => return Ok(Some(number)),
                 Ok(Happening::Published(Ok(()))) => {
                     self.open();
                     ready();
-                    self.tell_clients();
+                    self.log_client_urls();
                 }
                 // Publishing fails only if the node has stopped, and `stop` reports why.
                 Ok(Happening::Published(Err(_))) | Err(_) => {}
@@ -132,10 +133,10 @@ impl Member {
             if node.has_ended() {
                 return Ok(None);
             }
-            if let Some(why) = peers.refused() {
-                return Err(why);
+            if let Some(reason) = peers.refused() {
+                return Err(reason);
             }
-            fast_forward.look(node, |member| peers.connected_since_ms(member).is_some());
+            fast_forward.poll(node, |member| peers.connected_since_ms(member).is_some());
             if node.published().removed || peers.is_removed() {
                 let since = match removed {
                     Some(since) => since,
@@ -144,13 +145,13 @@ impl Member {
                             "the member was removed from its cluster; it goes on until those that remain know"
                         );
                         let since = *removed.insert(Instant::now());
-                        self.send_clients_away();
+                        self.stop_serving_clients();
                         since
                     }
                 };
                 let timeout = Duration::from_millis(self.config.election_ms);
-                if ending::may_leave(since.elapsed(), self.peers_handle.is_let_go(), timeout) {
-                    ending::say_removed(self.peers_handle.is_removed_by_force());
+                if shutdown::may_exit(since.elapsed(), self.peers_handle.is_let_go(), timeout) {
+                    shutdown::log_removed(self.peers_handle.is_removed_by_force());
                     return Ok(None);
                 }
             }
@@ -164,32 +165,32 @@ impl Member {
     }
 
     fn listen(&mut self) {
-        if let Some(fronts) = self.fronts.as_ref().filter(|_| !self.clients.is_empty()) {
-            fronts.listen(std::mem::take(&mut self.clients));
+        if let Some(frontends) = self.frontends.as_ref().filter(|_| !self.clients.is_empty()) {
+            frontends.listen(std::mem::take(&mut self.clients));
         }
     }
 
     /// Closes the client ports of a removed member so that clients fail over immediately. Unary calls in flight finish
     /// first, because one of them may be the removal.
-    fn send_clients_away(&mut self) {
+    fn stop_serving_clients(&mut self) {
         self.clients.clear();
-        let Some(fronts) = self.fronts.take() else { return };
-        let patience = Duration::from_millis(self.config.request_timeout_ms());
+        let Some(frontends) = self.frontends.take() else { return };
+        let grace = Duration::from_millis(self.config.request_timeout_ms());
         let stop = move || {
-            fronts.stop(patience);
+            frontends.stop(grace);
             log::info!("stopped serving client requests");
         };
         match thread::Builder::new().name("parting".into()).spawn(stop) {
-            Ok(thread) => self.followers.push(thread),
+            Ok(thread) => self.background.push(thread),
             // The process is about to exit anyway.
             Err(error) => log::error!("cannot send clients away", "error" = log::Shown(error)),
         }
     }
 
-    fn tell_clients(&self) {
+    fn log_client_urls(&self) {
         // The terminal banner already shows the URLs, and loopback listeners need no warning.
-        let is_told = self.config.log_format == log::Format::Terminal;
-        for url in self.config.listen_client.iter().filter(|url| !(is_told && url.is_loopback())) {
+        let has_banner = self.config.log_format == log::Format::Terminal;
+        for url in self.config.listen_client.iter().filter(|url| !(has_banner && url.is_loopback())) {
             let traffic = if self.config.listen_client_http.is_empty() { "grpc+http" } else { "grpc" };
             let address = if url.is_unix() { url.host.clone() } else { url.authority() };
             if url.is_secure() {
@@ -207,7 +208,9 @@ impl Member {
     /// Transfers leadership if this member leads and another voter is connected.
     pub fn hand_over(&self) {
         if !self.running.handle.has_ended() {
-            ending::hand_over(&self.running.handle, |member| self.running.handle.connected_since_ms(member));
+            shutdown::transfer_leadership(&self.running.handle, |member| {
+                self.running.handle.connected_since_ms(member)
+            });
         }
     }
 
@@ -216,19 +219,19 @@ impl Member {
     ///
     /// # Errors
     /// Returns the node's fatal error, if any.
-    pub fn stop(&mut self, patience: Duration) -> Result<(), String> {
+    pub fn stop(&mut self, grace: Duration) -> Result<(), String> {
         let Config { name, data_dir, .. } = &self.config;
         log::info!("closing etcd server", "name" = name, "data-dir" = log::Shown(data_dir.display()));
         // A stopped node cannot complete the calls in flight.
-        let result = self.end(if self.running.handle.has_ended() { Duration::ZERO } else { patience });
+        let result = self.end(if self.running.handle.has_ended() { Duration::ZERO } else { grace });
         let Config { name, data_dir, .. } = &self.config;
         log::info!("closed etcd server", "name" = name, "data-dir" = log::Shown(data_dir.display()));
         result
     }
 
-    fn end(&mut self, patience: Duration) -> Result<(), String> {
-        if let Some(fronts) = self.fronts.take() {
-            fronts.stop(patience);
+    fn end(&mut self, grace: Duration) -> Result<(), String> {
+        if let Some(frontends) = self.frontends.take() {
+            frontends.stop(grace);
         }
         if let Some(audit) = self.audit.take() {
             audit.end();
@@ -246,7 +249,7 @@ impl Drop for Member {
     fn drop(&mut self) {
         // Callers that need the error use `stop`.
         let _ = self.end(Duration::ZERO);
-        for thread in self.followers.drain(..) {
+        for thread in self.background.drain(..) {
             let _ = thread.join();
         }
         self.running.threads.join_helpers();

@@ -6,11 +6,11 @@ pub(crate) mod clients;
 mod durations;
 pub(crate) mod front;
 pub(crate) mod hour;
-mod kept;
+pub(crate) mod latency;
 mod probes;
 pub(crate) mod process;
 mod server;
-pub(crate) mod took;
+mod watch_lease;
 
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
@@ -25,7 +25,7 @@ use cetera_node::tally::Tally;
 use cetera_services::status::Error;
 use cetera_services::{ClientCalls, Counts, WatchCounts};
 
-pub use front::FrontCounters;
+pub use front::FrontendCounters;
 pub(crate) use front::code_name;
 
 use crate::clock;
@@ -46,8 +46,8 @@ pub struct Metrics {
     deletes: AtomicU64,
     txns: AtomicU64,
     put_bytes: AtomicU64,
-    watches: kept::Watches,
-    leases: kept::Leases,
+    watches: watch_lease::Watches,
+    leases: watch_lease::Leases,
     applies: applies::Applies,
     probes: probes::Probes,
     reads_unconfirmed: AtomicU64,
@@ -68,7 +68,7 @@ pub struct Metrics {
 }
 
 /// Keeps the first published compaction revision from counting as a new compaction.
-const NOT_YET: i64 = i64::MIN;
+const NOT_PUBLISHED: i64 = i64::MIN;
 /// Approximate size of the rendered text.
 const TEXT_BYTES: usize = 192 << 10;
 const DISK_BUCKETS: usize = 14;
@@ -86,13 +86,13 @@ impl Metrics {
             deletes: AtomicU64::new(0),
             txns: AtomicU64::new(0),
             put_bytes: AtomicU64::new(0),
-            watches: kept::Watches::new(),
-            leases: kept::Leases::new(),
+            watches: watch_lease::Watches::new(),
+            leases: watch_lease::Leases::new(),
             applies: applies::Applies::new(),
             probes: probes::Probes::new(),
             reads_unconfirmed: AtomicU64::new(0),
             reads_late: AtomicU64::new(0),
-            compacted: AtomicI64::new(NOT_YET),
+            compacted: AtomicI64::new(NOT_PUBLISHED),
             compacted_at: AtomicU64::new(0),
             wal_bytes: AtomicU64::new(0),
             audit_missing: AtomicU64::new(0),
@@ -116,7 +116,7 @@ impl Metrics {
         }
         let compacted = published.view.compacted();
         let compacted_before = self.compacted.swap(compacted, Ordering::Relaxed);
-        if compacted_before != NOT_YET && compacted_before != compacted {
+        if compacted_before != NOT_PUBLISHED && compacted_before != compacted {
             self.compacted_at.store(clock::unix_ms() / 1_000, Ordering::Relaxed);
         }
     }
@@ -140,8 +140,8 @@ impl Metrics {
         self.audit_missing.fetch_add(lines, Ordering::Relaxed);
     }
 
-    pub(crate) fn probed(&self, page: &'static str, check: &'static str, is_good: bool) {
-        self.probes.add(page, check, is_good);
+    pub(crate) fn probed(&self, page: &'static str, check: &'static str, is_success: bool) {
+        self.probes.add(page, check, is_success);
     }
 
     /// Records applied changes.
@@ -172,7 +172,7 @@ impl Metrics {
         }
         add(&self.reads_unconfirmed, counts.unconfirmed);
         add(&self.reads_late, counts.unconfirmed_late);
-        self.applies.ranged(counts.ranged, counts.ranging);
+        self.applies.add_ranges(counts.ranged, counts.ranging);
         if counts.watches != WatchCounts::default() {
             self.watches.add(&counts.watches);
         }

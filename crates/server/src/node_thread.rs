@@ -76,7 +76,7 @@ impl NodeThreads {
 
     /// Stops and joins the helper threads. The node thread must have exited.
     pub fn join_helpers(&mut self) {
-        self.handle.forget_node();
+        self.handle.release_node();
         self.log.end();
         for thread in self.helpers.drain(..) {
             let _ = thread.join();
@@ -112,7 +112,7 @@ pub struct NodeShell {
     /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create files.
     pub reserve_bytes: u64,
     /// Number of threads that build large responses.
-    pub answerers: usize,
+    pub response_threads: usize,
     /// Authentication tokens and cached passwords.
     pub logins: Arc<Logins>,
 }
@@ -122,7 +122,7 @@ pub struct NodeShell {
 /// # Errors
 /// Fails if a thread cannot be spawned.
 pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeThreads)> {
-    let (work, workers) = work::queues(shell.answerers);
+    let (work, workers) = work::queues(shell.response_threads);
     let handle = NodeHandle::new(node.published(), work, shell.peers.clone(), shell.logins);
     let (jobs, job_queue) = mpsc::channel();
     let log = Arc::new(Log::new(shell.wal, shell.sync, jobs.clone()));
@@ -136,7 +136,7 @@ pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeT
         peers: shell.peers,
         vfs: shell.vfs,
         checkpoints: shell.checkpoints,
-        boxes: Vec::new(),
+        mailboxes: Vec::new(),
     };
     let options = Options {
         tick: Duration::from_millis(shell.tick_ms),
@@ -166,29 +166,29 @@ impl NodeThreads {
         workers.spawn(&self.handle, &mut self.helpers)?;
         let (vfs, checkpoints) = (Arc::clone(&process.vfs), process.checkpoints.clone());
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
-        self.help("cetera-jobs", move || do_jobs(&jobs, &vfs, &checkpoints, &handle, &log))?;
+        self.spawn_helper("cetera-jobs", move || run_jobs(&jobs, &vfs, &checkpoints, &handle, &log))?;
         let (vfs, checkpoints) = (Arc::clone(&process.vfs), process.checkpoints.clone());
         let handle = self.handle.clone();
-        self.help("cetera-reads", move || {
+        self.spawn_helper("cetera-reads", move || {
             for job in reads {
                 handle.send(Event::Job(job.run(&vfs, &checkpoints)));
             }
         })?;
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
-        self.help("cetera-log", move || log.run(&handle, Awake::new(stay_awake)))?;
+        self.spawn_helper("cetera-log", move || log.run(&handle, Awake::new(stay_awake)))?;
         let handle = self.handle.clone();
         self.node =
             Some(thread::Builder::new().name("cetera-node".into()).spawn(move || handle.run(stepper, process))?);
         Ok(())
     }
 
-    fn help(&mut self, name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
+    fn spawn_helper(&mut self, name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
         self.helpers.push(thread::Builder::new().name(name.into()).spawn(work)?);
         Ok(())
     }
 }
 
-fn do_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Path, handle: &NodeHandle, log: &Log) {
+fn run_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Path, handle: &NodeHandle, log: &Log) {
     for job in jobs {
         match job {
             ShellJob::Node(job) => {
@@ -197,7 +197,7 @@ fn do_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &Pa
                 handle.send(Event::Job(done));
             }
             ShellJob::Release(index) => log.release(index),
-            ShellJob::Prepare(job) => log.install(job.run(|| log.let_disk_rest())),
+            ShellJob::Prepare(job) => log.install(job.run(|| log.throttle_prepare())),
             ShellJob::End => return,
         }
     }

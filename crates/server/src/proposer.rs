@@ -25,11 +25,11 @@ pub struct Proposer {
 
 /// The reason why a proposal failed.
 #[derive(Debug, Eq, PartialEq)]
-pub enum Failed {
+pub enum ProposeError {
     /// The node has stopped.
     Stopped,
     /// The proposal was rejected or timed out. It may still be applied.
-    Now(String),
+    Failed(String),
 }
 
 impl Proposer {
@@ -37,18 +37,19 @@ impl Proposer {
     ///
     /// # Errors
     /// See [`ProposeError`].
-    pub fn propose(&self, mut request: pb::InternalRaftRequest) -> Result<(), Failed> {
+    pub fn propose(&self, mut request: pb::InternalRaftRequest) -> Result<(), ProposeError> {
         let id = self.ids.next_id();
         request.header = Some(system_header(id));
         let bytes = request.encode_to_vec();
-        let reply =
-            self.node.ask(|ticket| Event::Propose(vec![Proposal { ticket, id, request: bytes.into() }]), self.timeout);
+        let reply = self
+            .node
+            .request(|ticket| Event::Propose(vec![Proposal { ticket, id, request: bytes.into() }]), self.timeout);
         match reply {
             Some(Reply::Applied(Ok(_))) => Ok(()),
-            _ if self.node.has_ended() => Err(Failed::Stopped),
-            Some(Reply::Applied(Err(error))) => Err(Failed::Now(error.to_string())),
-            Some(Reply::Refused(refusal)) => Err(Failed::Now(Error::from(refusal).row().1.to_owned())),
-            Some(_) | None => Err(Failed::Now(Error::Timeout.row().1.to_owned())),
+            _ if self.node.has_ended() => Err(ProposeError::Stopped),
+            Some(Reply::Applied(Err(error))) => Err(ProposeError::Failed(error.to_string())),
+            Some(Reply::Refused(rejection)) => Err(ProposeError::Failed(Error::from(rejection).row().1.to_owned())),
+            Some(_) | None => Err(ProposeError::Failed(Error::Timeout.row().1.to_owned())),
         }
     }
 }

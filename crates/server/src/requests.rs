@@ -23,22 +23,22 @@ use self::slow::Slow;
 use crate::seam::{CallMetadata, PeerIdentity, Status};
 
 /// Resolves a token or a certificate's common name to a user. Returns `None` if there is none or auth is disabled.
-pub(crate) type Users = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
+pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
 
 /// The request logs of one frontend thread. The default logs nothing.
-pub(crate) struct Watched {
-    pub(crate) users: Users,
+pub(crate) struct RequestObserver {
+    pub(crate) users: UserLookup,
     pub(crate) slow: Option<Slow>,
     pub(crate) audit: Option<Arc<AuditLog>>,
 }
 
-impl Default for Watched {
+impl Default for RequestObserver {
     fn default() -> Self {
-        Watched { users: Box::new(|_, _| None), slow: None, audit: None }
+        RequestObserver { users: Box::new(|_, _| None), slow: None, audit: None }
     }
 }
 
-pub(crate) struct Note {
+pub(crate) struct RequestRecord {
     peer: Option<Arc<PeerIdentity>>,
     /// Set only if the audit log is enabled.
     user: Option<Arc<str>>,
@@ -50,7 +50,7 @@ pub(crate) struct Note {
     succeeded: bool,
 }
 
-impl Note {
+impl RequestRecord {
     fn asked(&mut self, method: &Method) -> Asked {
         self.request.take().map_or_else(Asked::default, |request| asked::asked(method, request.into()))
     }
@@ -60,16 +60,16 @@ impl Note {
     }
 }
 
-impl Watched {
+impl RequestObserver {
     /// Returns `None` if the call can never be logged.
-    pub(crate) fn note(&self, method: &'static Method, metadata: &CallMetadata) -> Option<Box<Note>> {
+    pub(crate) fn begin(&self, method: &'static Method, metadata: &CallMetadata) -> Option<Box<RequestRecord>> {
         let may_be_slow = self.slow.is_some() && !method.is_open_ended();
         if metadata.is_own || (self.audit.is_none() && !may_be_slow) {
             return None;
         }
         let (peer, token) = (metadata.peer.clone(), metadata.token.clone());
         let user = self.audit.as_ref().and_then(|_| self.user(&peer, &token));
-        Some(Box::new(Note { peer, user, token, request: None, revision: 0, succeeded: false }))
+        Some(Box::new(RequestRecord { peer, user, token, request: None, revision: 0, succeeded: false }))
     }
 
     fn user(&self, peer: &Option<Arc<PeerIdentity>>, token: &Option<Bytes>) -> Option<Arc<str>> {
@@ -77,55 +77,67 @@ impl Watched {
         (self.users)(token.as_deref(), common_name)
     }
 
-    pub(crate) fn request(&self, method: &'static Method, note: &mut Note, body: &Bytes) {
+    pub(crate) fn request(&self, method: &'static Method, record: &mut RequestRecord, body: &Bytes) {
         if method.id == MethodId::Watch {
-            if let Some(audit) = self.audit.as_ref().filter(|audit| audit.takes_reads()) {
+            if let Some(audit) = self.audit.as_ref().filter(|audit| audit.logs_reads()) {
                 // Copy the body, so that a queued line does not keep the read buffer alive.
                 let asked = asked::asked(method, Bytes::copy_from_slice(body));
                 if !asked.keys.is_empty() {
-                    audit.add(Line::new(method, note, asked, None));
+                    audit.add(Line::new(method, record, asked, None));
                 }
             }
-        } else if note.request.is_none() {
-            note.request = Some(asked::kept(method, body));
+        } else if record.request.is_none() {
+            record.request = Some(asked::kept(method, body));
         }
     }
 
     /// Logs a rejected watcher. Its stream stays open.
-    pub(crate) fn refused(&self, method: &'static Method, note: &Note, keys: (Bytes, Bytes), status: &Status) {
+    pub(crate) fn on_watch_rejected(
+        &self,
+        method: &'static Method,
+        record: &RequestRecord,
+        keys: (Bytes, Bytes),
+        status: &Status,
+    ) {
         if let Some(audit) = &self.audit {
             let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
             let asked = Asked::default().keys("read", copy(&keys.0), copy(&keys.1));
-            audit.add(Line::new(method, note, asked, Some(status)));
+            audit.add(Line::new(method, record, asked, Some(status)));
         }
     }
 
-    pub(crate) fn reads_answers(&self) -> bool {
+    pub(crate) fn inspects_responses(&self) -> bool {
         self.audit.is_some()
     }
 
-    pub(crate) fn ended(&self, method: &'static Method, mut note: Box<Note>, status: &Status, took: Duration) {
-        let slow = self.slow.as_ref().filter(|slow| !method.is_open_ended() && slow.is(took));
+    pub(crate) fn ended(
+        &self,
+        method: &'static Method,
+        mut record: Box<RequestRecord>,
+        status: &Status,
+        took: Duration,
+    ) {
+        let slow = self.slow.as_ref().filter(|slow| !method.is_open_ended() && slow.exceeds(took));
         let audit = self.audit.as_ref().filter(|audit| audit.wants(method, status));
         if slow.is_none() && audit.is_none() {
             return;
         }
-        let asked = note.asked(method);
+        let asked = record.asked(method);
         if let Some(slow) = slow {
-            let user = note.user.clone().or_else(|| self.user(&note.peer, &note.token));
-            slow.tell(method, (note.address(), user.as_deref()), &asked, status, took);
+            let user = record.user.clone().or_else(|| self.user(&record.peer, &record.token));
+            slow.report(method, (record.address(), user.as_deref()), &asked, status, took);
         }
         if let Some(audit) = audit
-            && (audit.takes_reads() || status.code != 0 || !(method.id == MethodId::Txn && asked.only_reads()))
+            && (audit.logs_reads() || status.code != 0 || !(method.id == MethodId::Txn && asked.only_reads()))
         {
-            audit.add(Line::new(method, &note, asked, Some(status)));
+            audit.add(Line::new(method, &record, asked, Some(status)));
         }
     }
 }
 
-impl Note {
+impl RequestRecord {
     /// Extracts the revision and a transaction's `succeeded` flag from the first response.
-    pub(crate) fn answer(&mut self, slices: &[Bytes]) {
+    pub(crate) fn on_response(&mut self, slices: &[Bytes]) {
         if self.revision != 0 {
             return;
         }
@@ -140,11 +152,11 @@ impl Note {
 }
 
 /// Parses `ResponseHeader.revision`, and whether the field after the header is `true`.
-fn header(answer: &[u8]) -> Option<(i64, bool)> {
+fn header(response: &[u8]) -> Option<(i64, bool)> {
     const HEADER: u8 = 0x0a;
     const REVISION: u64 = 3 << 3;
     const SUCCEEDED: [u8; 2] = [2 << 3, 1];
-    let [HEADER, len, rest @ ..] = answer else { return None };
+    let [HEADER, len, rest @ ..] = response else { return None };
     let (mut fields, rest) = rest.split_at_checked(usize::from(*len))?;
     let mut revision = 0;
     while !fields.is_empty() {

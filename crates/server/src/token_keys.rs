@@ -15,8 +15,8 @@ use cetera_tls::pem;
 
 pub(crate) struct TokenKeys {
     /// `None` if this member only verifies tokens.
-    signs: Option<Signing>,
-    checks: Checking,
+    signing_key: Option<Signing>,
+    verifying_key: Verifying,
 }
 
 enum Signing {
@@ -26,7 +26,7 @@ enum Signing {
     EdDsa(Box<Ed25519KeyPair>),
 }
 
-enum Checking {
+enum Verifying {
     Hmac(hmac::Key),
     Public(Box<ParsedPublicKey>),
 }
@@ -76,25 +76,29 @@ impl TokenKeys {
         if let Family::Hmac(algorithm) = family {
             let file = private_key.as_deref().ok_or("jwt with an HMAC method needs priv-key")?;
             let key = hmac::Key::new(algorithm, &secret(file)?);
-            return Ok(TokenKeys { signs: Some(Signing::Hmac(key.clone())), checks: Checking::Hmac(key) });
+            return Ok(TokenKeys {
+                signing_key: Some(Signing::Hmac(key.clone())),
+                verifying_key: Verifying::Hmac(key),
+            });
         }
         let verification = match &family {
             Family::Rsa(_, verification) | Family::Ecdsa(_, verification) => *verification,
             _ => &signature::ED25519,
         };
-        let parse = |der: &[u8]| ParsedPublicKey::new(verification, der).map_err(|error| wrong(*sign_method, &error));
-        let signs = private_key.as_deref().map(|file| signing(&family, file, *sign_method)).transpose()?;
-        let given = public_key
+        let parse =
+            |der: &[u8]| ParsedPublicKey::new(verification, der).map_err(|error| key_error(*sign_method, &error));
+        let signing_key = private_key.as_deref().map(|file| signing(&family, file, *sign_method)).transpose()?;
+        let configured = public_key
             .as_deref()
-            .map(|file| parse(&block(file, "PUBLIC KEY")?).map_err(|why| format!("{file}: {why}")));
-        let public = match (given.transpose()?, &signs) {
-            (Some(given), _) => given,
+            .map(|file| parse(&block(file, "PUBLIC KEY")?).map_err(|reason| format!("{file}: {reason}")));
+        let public = match (configured.transpose()?, &signing_key) {
+            (Some(configured), _) => configured,
             (None, Some(Signing::Rsa(pair, _))) => parse(pair.public_key().as_ref())?,
             (None, Some(Signing::Ecdsa(pair))) => parse(pair.public_key().as_ref())?,
             (None, Some(Signing::EdDsa(pair))) => parse(pair.public_key().as_ref())?,
             (None, _) => return Err("jwt needs priv-key to sign, or pub-key to only check tokens".to_owned()),
         };
-        let keys = TokenKeys { signs, checks: Checking::Public(Box::new(public)) };
+        let keys = TokenKeys { signing_key, verifying_key: Verifying::Public(Box::new(public)) };
         match keys.sign(b"one pair") {
             Some(signature) if !keys.is_good(b"one pair", &signature) => {
                 Err("the public key of jwt does not belong to its private key".to_owned())
@@ -107,7 +111,7 @@ impl TokenKeys {
 impl Signer for TokenKeys {
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
-        match self.signs.as_ref()? {
+        match self.signing_key.as_ref()? {
             Signing::Hmac(key) => Some(hmac::sign(key, text).as_ref().to_vec()),
             Signing::Rsa(pair, encoding) => {
                 let mut signature = vec![0; pair.public_modulus_len()];
@@ -120,9 +124,9 @@ impl Signer for TokenKeys {
     }
 
     fn is_good(&self, text: &[u8], signature: &[u8]) -> bool {
-        match &self.checks {
-            Checking::Hmac(key) => hmac::verify(key, text, signature).is_ok(),
-            Checking::Public(key) => key.verify_sig(text, signature).is_ok(),
+        match &self.verifying_key {
+            Verifying::Hmac(key) => hmac::verify(key, text, signature).is_ok(),
+            Verifying::Public(key) => key.verify_sig(text, signature).is_ok(),
         }
     }
 }
@@ -154,16 +158,16 @@ fn signing(family: &Family, file: &str, method: SignMethod) -> Result<Signing, S
             Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der).map(|pair| Signing::EdDsa(Box::new(pair)))
         }
     };
-    pair.map_err(|error| format!("{file}: {}", wrong(method, &error)))
+    pair.map_err(|error| format!("{file}: {}", key_error(method, &error)))
 }
 
-fn wrong(method: SignMethod, error: &KeyRejected) -> String {
+fn key_error(method: SignMethod, error: &KeyRejected) -> String {
     format!("this is no key for {}: {error}", method.name())
 }
 
 /// Returns the contents of the first PEM block whose label ends with `label`.
 fn block(file: &str, label: &str) -> Result<Vec<u8>, String> {
-    let blocks = pem::blocks(&pem::read(file.as_ref())?).map_err(|why| format!("{file}: {why}"))?;
+    let blocks = pem::blocks(&pem::read(file.as_ref())?).map_err(|reason| format!("{file}: {reason}"))?;
     match blocks.iter().find(|block| block.label.ends_with(label)) {
         Some(block) if block.encrypted => {
             Err(format!("{file}: the key is encrypted; tokens need one without a password"))
@@ -250,14 +254,14 @@ mod tests {
         let files = Files(tempfile::tempdir().expect("a directory"));
         for (name, method) in SignMethod::ALL {
             let (private, public) = files.pair(name, method);
-            let signs = load(method, Some(&private), None).expect(name);
-            let signature = signs.sign(b"text").expect(name);
-            assert!(signs.is_good(b"text", &signature) && !signs.is_good(b"next", &signature), "{name}");
+            let signing_key = load(method, Some(&private), None).expect(name);
+            let signature = signing_key.sign(b"text").expect(name);
+            assert!(signing_key.is_good(b"text", &signature) && !signing_key.is_good(b"next", &signature), "{name}");
             if method.is_hmac() {
                 continue;
             }
-            let checks = load(method, None, Some(&public)).expect(name);
-            assert!(checks.is_good(b"text", &signature) && checks.sign(b"text").is_none(), "{name}");
+            let verifying_key = load(method, None, Some(&public)).expect(name);
+            assert!(verifying_key.is_good(b"text", &signature) && verifying_key.sign(b"text").is_none(), "{name}");
             load(method, Some(&private), Some(&public)).expect("one pair");
             let (_, other) = files.pair("other", method);
             let error = load(method, Some(&private), Some(&other)).err().expect(name);
@@ -285,7 +289,7 @@ mod tests {
         let cut = files.file("cut", &std::fs::read(&private).expect("a file")[..100]);
         let certificate = files.pem("certificate", "CERTIFICATE", b"x");
         let missing = "/nowhere/key".to_owned();
-        for (private, public, why) in [
+        for (private, public, reason) in [
             (Some(&missing), None, "/nowhere/key: No such file"),
             (Some(&stranger), None, "no key for ES256"),
             (Some(&public), None, "there is no PRIVATE KEY"),
@@ -293,8 +297,8 @@ mod tests {
             (None, Some(&certificate), "openssl x509 -pubkey"),
             (None, Some(&private), "there is no PUBLIC KEY"),
         ] {
-            let error = load(SignMethod::Es256, private, public).err().expect(why);
-            assert!(error.contains(why), "{error}");
+            let error = load(SignMethod::Es256, private, public).err().expect(reason);
+            assert!(error.contains(reason), "{error}");
         }
     }
 }

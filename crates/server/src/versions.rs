@@ -16,17 +16,17 @@ use cetera_services::storage_version;
 use cetera_state::member::Member;
 use cetera_state::version::{KNOWN_FEATURE_LEVEL, Version};
 
-use self::decide::Known;
+use self::decide::Inputs;
 use crate::config::VERSION;
 use crate::log;
-use crate::proposer::{Failed, Proposer};
+use crate::proposer::{ProposeError, Proposer};
 use crate::remote::{self, Versions};
 
 /// etcd's `monitorVersionInterval`.
-const DECIDE_EVERY: Duration = Duration::from_secs(4);
+const DECIDE_INTERVAL: Duration = Duration::from_secs(4);
 /// Interval between checks of the published state.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The feature level requested at startup. It is 0 because a higher level prevents etcd members from joining; features
 /// raise the level on first use instead.
 pub const FEATURE_LEVEL_WANTED: u64 = 0;
@@ -63,23 +63,23 @@ impl Monitor {
         let mut decided = (0, Instant::now());
         while !self.proposer.node.has_ended() {
             let published = self.proposer.node.published();
-            self.look(&published);
+            self.log_change(&published);
             let (term, due) = decided;
             // A new leader decides immediately.
             if published.leader == published.member_id && (published.term != term || Instant::now() >= due) {
                 self.decide(&published);
-                decided = (published.term, Instant::now() + DECIDE_EVERY);
+                decided = (published.term, Instant::now() + DECIDE_INTERVAL);
             }
             if published.cluster_version.is_empty() {
                 // Clients wait for the first decision.
-                self.proposer.node.wait_for_change(LOOK_EVERY);
+                self.proposer.node.wait_for_change(POLL_INTERVAL);
             } else {
-                self.proposer.node.wait_for_end(LOOK_EVERY);
+                self.proposer.node.wait_for_end(POLL_INTERVAL);
             }
         }
     }
 
-    fn look(&mut self, published: &Published) {
+    fn log_change(&mut self, published: &Published) {
         if self.seen == published.cluster_version {
             return;
         }
@@ -117,14 +117,14 @@ impl Monitor {
             return;
         }
         let others: Vec<&Member> = published.members.iter().filter(|member| member.id != published.member_id).collect();
-        let answers = ask(&others);
+        let responses = fetch_versions(&others);
         let mut servers = vec![Some(Version::SERVER)];
         let mut levels = vec![Some(KNOWN_FEATURE_LEVEL)];
-        for (member, answer) in others.iter().zip(&answers) {
-            servers.push(answer.as_ref().and_then(|versions| server_version(member.id, versions)));
-            levels.push(answer.as_ref().and_then(|versions| versions.feature_level));
+        for (member, response) in others.iter().zip(&responses) {
+            servers.push(response.as_ref().and_then(|versions| server_version(member.id, versions)));
+            levels.push(response.as_ref().and_then(|versions| versions.feature_level));
         }
-        match decide::cluster_version(&Known { cluster, servers: &servers, downgrade }) {
+        match decide::cluster_version(&Inputs { cluster, servers: &servers, downgrade }) {
             Ok(Some(next)) => self.set_cluster_version(cluster, next),
             Ok(None) => {}
             Err(invalid) => log::error!(
@@ -135,10 +135,10 @@ impl Monitor {
         }
         if let Some(level) = decide::feature_level(published.feature_level, self.wanted, &levels) {
             let request = pb::FeatureLevelSetRequest { level };
-            let done = self
+            let result = self
                 .proposer
                 .propose(pb::InternalRaftRequest { feature_level_set: Some(request), ..Default::default() });
-            tell(&done, "feature level", &level.to_string());
+            log_update(&result, "feature level", &level.to_string());
         }
     }
 
@@ -151,44 +151,44 @@ impl Monitor {
             }
         }
         let request = membershippb::ClusterVersionSetRequest { ver: text };
-        let done = self
+        let result = self
             .proposer
             .propose(pb::InternalRaftRequest { cluster_version_set: Some(request.into()), ..Default::default() });
-        tell(&done, "cluster version", &to);
+        log_update(&result, "cluster version", &to);
     }
 }
 
-fn tell(done: &Result<(), Failed>, what: &str, version: &str) {
-    match done {
+fn log_update(result: &Result<(), ProposeError>, what: &str, version: &str) {
+    match result {
         Ok(()) => log::info!(&format!("{what} is updated"), "cluster-version" = version),
-        Err(Failed::Stopped) => {}
-        Err(Failed::Now(error)) => log::warning!(&format!("failed to update {what}"), "error" = error),
+        Err(ProposeError::Stopped) => {}
+        Err(ProposeError::Failed(error)) => log::warning!(&format!("failed to update {what}"), "error" = error),
     }
 }
 
 /// Returns whether all members support a feature level. Blocks until they respond or time out.
-pub(crate) fn all_know(published: &Published, level: u64) -> bool {
+pub(crate) fn all_support(published: &Published, level: u64) -> bool {
     let others: Vec<&Member> = published.members.iter().filter(|member| member.id != published.member_id).collect();
-    let answers = ask(&others);
-    let knows = |versions: &Option<Versions>| {
+    let responses = fetch_versions(&others);
+    let supports = |versions: &Option<Versions>| {
         versions.as_ref().and_then(|versions| versions.feature_level).is_some_and(|known| known >= level)
     };
-    for (member, _) in others.iter().zip(&answers).filter(|(_, answer)| !knows(answer)) {
+    for (member, _) in others.iter().zip(&responses).filter(|(_, response)| !supports(response)) {
         log::warning!(
             "what was asked for needs all members, and one does not answer or does not know it",
             "remote-member-id" = log::Hex(member.id),
             "feature-level" = level,
         );
     }
-    level <= KNOWN_FEATURE_LEVEL && answers.iter().all(knows)
+    level <= KNOWN_FEATURE_LEVEL && responses.iter().all(supports)
 }
 
 /// Queries all members in parallel.
-fn ask(members: &[&Member]) -> Vec<Option<Versions>> {
+fn fetch_versions(members: &[&Member]) -> Vec<Option<Versions>> {
     std::thread::scope(|scope| {
-        let asked: Vec<_> =
-            members.iter().map(|member| scope.spawn(|| remote::version_of(member, ANSWER_TIMEOUT))).collect();
-        asked.into_iter().map(|asked| asked.join().ok().flatten()).collect()
+        let queries: Vec<_> =
+            members.iter().map(|member| scope.spawn(|| remote::version_of(member, REQUEST_TIMEOUT))).collect();
+        queries.into_iter().map(|queries| queries.join().ok().flatten()).collect()
     })
 }
 

@@ -11,16 +11,16 @@ use super::urls::{self, Resolve, UrlsMap};
 use crate::config::{Config, Discovery, Url};
 use crate::log;
 
-pub(super) fn ignored(config: &Config) {
+pub(super) fn warn_if_ignored(config: &Config) {
     if let Discovery::Registry(_) = config.discovery {
         log::warning!("discovery token is ignored since cluster already initialized; valid logs are found");
     }
 }
 
 /// Returns the members in the SRV records. This member gets its configured name; the others are named by address.
-pub(super) fn by_names(config: &Config, domain: &str, suffix: &str, resolve: Resolve<'_>) -> Result<UrlsMap, String> {
-    let found = ask(async { Names::of_system()?.find(Service::Members, domain, suffix).await })?;
-    let map = named(config, &found, resolve)?;
+pub(super) fn from_dns(config: &Config, domain: &str, suffix: &str, resolve: Resolve<'_>) -> Result<UrlsMap, String> {
+    let found = block_on(async { Names::of_system()?.find(Service::Members, domain, suffix).await })?;
+    let map = name_targets(config, &found, resolve)?;
     log::info!("got bootstrap from DNS for etcd-server", "discovery-srv" = domain, "nodes" = urls::show_map(&map));
     if config.peer_tls.ca.is_empty() && found.iter().any(|target| target.is_secure) {
         // Without a cluster CA, an attacker who forges a DNS response could also present a valid certificate.
@@ -32,7 +32,7 @@ pub(super) fn by_names(config: &Config, domain: &str, suffix: &str, resolve: Res
 }
 
 /// Names each target. If an address has records for both schemes, uses the scheme of this member's own URLs.
-fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<UrlsMap, String> {
+fn name_targets(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<UrlsMap, String> {
     let mut own = HashMap::new();
     for url in &config.advertise_peer {
         let url = Url::parse(url)?;
@@ -46,7 +46,7 @@ fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<Urls
             Err(error) => log::warning!("left out a member without an address", "node" = target.url(), "error" = error),
         }
     }
-    let twice = |address: &str| addresses.iter().filter(|(other, _)| other == address).count() > 1;
+    let is_duplicate = |address: &str| addresses.iter().filter(|(other, _)| other == address).count() > 1;
     let mut pairs = Vec::new();
     for (address, target) in &addresses {
         let name = match own.get(address) {
@@ -58,7 +58,7 @@ fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<Urls
                 );
                 continue;
             }
-            None if twice(address) && target.is_secure != is_secure => continue,
+            None if is_duplicate(address) && target.is_secure != is_secure => continue,
             None => target.address(),
         };
         pairs.push(format!("{name}={}", target.url()));
@@ -71,14 +71,14 @@ fn named(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Result<Urls
 }
 
 /// Registers this member with the discovery service and returns the full member list. Errors match etcd's.
-pub(super) fn by_registry(config: &Config, options: &Options) -> Result<UrlsMap, String> {
+pub(super) fn from_registry(config: &Config, options: &Options) -> Result<UrlsMap, String> {
     if config.join_existing {
         return Err("discovery URL should not be set when joining existing initial cluster".to_owned());
     }
     let own: UrlsMap = vec![(config.name.clone(), config.advertise_peer.clone())];
     let id = found::members(&own, &options.token)?[0].id;
     log::info!("Bootstrapping cluster using v3 discovery.", "discovery-endpoints" = options.endpoints);
-    let joined = ask(token::join(options, id, &urls::show_map(&own), &say));
+    let joined = block_on(token::join(options, id, &urls::show_map(&own), &log_notice));
     let cluster = joined.map_err(|error| format!("failed to join discovery cluster ({error})"))?;
     log::info!("discovery joined cluster successfully", "cluster" = cluster);
     let map = urls::read_map(&cluster).map_err(|_| "discovery: invalid peer URL".to_owned())?;
@@ -88,7 +88,7 @@ pub(super) fn by_registry(config: &Config, options: &Options) -> Result<UrlsMap,
     }
 }
 
-fn say(notice: &Notice<'_>) {
+fn log_notice(notice: &Notice<'_>) {
     match notice {
         Notice::Failed { error, pause } => {
             log::warning!("retry connecting to discovery service", "error" = *error, "backoff" = *pause);
@@ -109,11 +109,11 @@ fn say(notice: &Notice<'_>) {
 }
 
 /// Runs `future` on a temporary runtime, abandoning any DNS lookups still in flight afterwards.
-fn ask<T>(question: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+fn block_on<T>(future: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
-    let answer = runtime.block_on(question);
+    let result = runtime.block_on(future);
     runtime.shutdown_background();
-    answer
+    result
 }
 
 #[cfg(test)]
@@ -126,31 +126,31 @@ mod tests {
         Target { is_secure: url.is_secure(), host: url.host, port: url.port, priority: 0, weight: 0 }
     }
 
-    fn told(own: &str, records: &[&str]) -> Result<String, String> {
+    fn discover(own: &str, records: &[&str]) -> Result<String, String> {
         let config = config(&["--name=m", "--discovery-srv=x", &format!("--initial-advertise-peer-urls={own}")]);
         let found: Vec<Target> = records.iter().map(|url| target(url)).collect();
         let mut resolve = |host: &str, port: u16| match host {
             "gone" => Err("no such host".to_owned()),
             host => Ok(format!("{}:{port}", host.replace("alias", "a"))),
         };
-        named(&config, &found, &mut resolve).map(|map| urls::show_map(&map))
+        name_targets(&config, &found, &mut resolve).map(|map| urls::show_map(&map))
     }
 
     #[test]
     fn a_member_finds_itself_by_its_address() {
         let three = ["http://a:1", "http://b:1", "http://c:1"];
-        assert_eq!(told("http://alias:1", &three).as_deref(), Ok("b:1=http://b:1,c:1=http://c:1,m=http://a:1"));
-        assert_eq!(told("http://b:1", &["http://gone:1", "http://b:1"]).as_deref(), Ok("m=http://b:1"));
+        assert_eq!(discover("http://alias:1", &three).as_deref(), Ok("b:1=http://b:1,c:1=http://c:1,m=http://a:1"));
+        assert_eq!(discover("http://b:1", &["http://gone:1", "http://b:1"]).as_deref(), Ok("m=http://b:1"));
         let missing = Err("cannot find local etcd member \"m\" in SRV records".to_owned());
-        assert_eq!(told("http://d:1", &three), missing);
-        assert_eq!(told("https://a:1", &three), missing);
+        assert_eq!(discover("http://d:1", &three), missing);
+        assert_eq!(discover("https://a:1", &three), missing);
     }
 
     /// The domain has SRV records for both schemes.
     #[test]
     fn a_port_speaks_in_one_way() {
         let both = ["https://a:1", "https://b:1", "http://a:1", "http://b:1"];
-        assert_eq!(told("https://a:1", &both).as_deref(), Ok("b:1=https://b:1,m=https://a:1"));
-        assert_eq!(told("http://a:1", &both).as_deref(), Ok("b:1=http://b:1,m=http://a:1"));
+        assert_eq!(discover("https://a:1", &both).as_deref(), Ok("b:1=https://b:1,m=https://a:1"));
+        assert_eq!(discover("http://a:1", &both).as_deref(), Ok("b:1=http://b:1,m=http://a:1"));
     }
 }

@@ -34,12 +34,12 @@ impl FastForward {
     }
 
     /// Returns whether polling can stop.
-    pub fn is_over(&self) -> bool {
+    pub fn is_done(&self) -> bool {
         self.until.is_none()
     }
 
     /// Checks the connections once. Like etcd, requires two connected peers.
-    pub fn look(&mut self, node: &NodeHandle, is_connected: impl Fn(u64) -> bool) {
+    pub fn poll(&mut self, node: &NodeHandle, is_connected: impl Fn(u64) -> bool) {
         let Some(until) = self.until else { return };
         let published = node.published();
         let own = published.member_id;

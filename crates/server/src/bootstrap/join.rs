@@ -35,9 +35,9 @@ pub(super) struct Existing {
 pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Result<(Existing, u64), String> {
     own_urls(&config.name, map)?;
     no_duplicates(map)?;
-    let (existing, member_id) = ask_members(&peer_urls(map, &config.name), &mut |existing| {
+    let (existing, member_id) = fetch_members(&peer_urls(map, &config.name), &mut |existing| {
         find_self(&config.name, map, existing, resolve)
-            .map_err(|error| format!("error validating peerURLs {}: {error}", show(existing)))
+            .map_err(|error| format!("error validating peerURLs {}: {error}", format_cluster(existing)))
     })?;
     let others = existing.members.iter().filter(|member| member.id != member_id);
     // Skip members that are also joining: they accept connections but do not respond yet.
@@ -54,7 +54,7 @@ pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Resu
     if learners > config.max_learners {
         return Err("membership: too many learner members in cluster".to_owned());
     }
-    not_started(&existing, member_id)?;
+    check_not_started(&existing, member_id)?;
     Ok((existing, member_id))
 }
 
@@ -67,16 +67,16 @@ pub(super) fn peer_urls(map: &UrlsMap, name: &str) -> Vec<String> {
 }
 
 /// Uses the first response that lists this member. A lagging peer may not know about it yet.
-fn ask_members(
+fn fetch_members(
     urls: &[String],
     find: &mut dyn FnMut(&Existing) -> Result<u64, String>,
 ) -> Result<(Existing, u64), String> {
-    const NO_ANSWER: &str =
+    const NO_RESPONSE: &str =
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs";
     let mut not_found = None;
     // Query in parallel, because a peer that is also joining accepts connections but does not respond.
-    for ((), url, answer) in remote::members_of_all(urls.iter().map(|url| ((), url.clone())), MEMBERS_TIMEOUT) {
-        match answer {
+    for ((), url, response) in remote::members_of_all(urls.iter().map(|url| ((), url.clone())), MEMBERS_TIMEOUT) {
+        match response {
             Ok((cluster_id, mut members)) => {
                 members.sort_by_key(|member| member.id);
                 let existing = Existing { cluster_id, members };
@@ -91,7 +91,7 @@ fn ask_members(
             }
         }
     }
-    Err(not_found.unwrap_or_else(|| NO_ANSWER.to_owned()))
+    Err(not_found.unwrap_or_else(|| NO_RESPONSE.to_owned()))
 }
 
 /// Matches the configured members to the cluster's by URL, and returns this member's ID.
@@ -168,7 +168,7 @@ fn is_compatible(versions: &[(u64, Option<Versions>)], downgrade: bool) -> bool 
 
 /// Rejects a member that has run before. It lost its votes and acknowledged entries with its data directory, but the
 /// others still rely on them. etcd lets it join, and one of the members then crashes.
-fn not_started(existing: &Existing, member_id: u64) -> Result<(), String> {
+fn check_not_started(existing: &Existing, member_id: u64) -> Result<(), String> {
     let own = existing.members.iter().find(|member| member.id == member_id);
     match own.is_some_and(|own| !own.client_urls.is_empty()) {
         true => Err(already_bootstrapped(member_id)),
@@ -177,7 +177,7 @@ fn not_started(existing: &Existing, member_id: u64) -> Result<(), String> {
 }
 
 /// Formats a cluster as etcd does.
-fn show(existing: &Existing) -> String {
+fn format_cluster(existing: &Existing) -> String {
     let members: Vec<String> = existing
         .members
         .iter()
@@ -214,9 +214,9 @@ mod tests {
     #[test]
     fn a_member_finds_itself_by_its_urls() {
         let map = urls::read_map("a=http://h:1,b=http://h:2").expect("valid");
-        let there = existing(&[(7, "http://h:2"), (9, "http://h:1")]);
-        assert_eq!(find_self("a", &map, &there, &mut resolve), Ok(9));
-        assert_eq!(find_self("b", &map, &there, &mut resolve), Ok(7));
+        let cluster = existing(&[(7, "http://h:2"), (9, "http://h:1")]);
+        assert_eq!(find_self("a", &map, &cluster, &mut resolve), Ok(9));
+        assert_eq!(find_self("b", &map, &cluster, &mut resolve), Ok(7));
         let more = existing(&[(7, "http://h:2"), (8, "http://h:3"), (9, "http://h:1")]);
         assert_eq!(find_self("a", &map, &more, &mut resolve), Err("member count is unequal".to_owned()));
         let other = existing(&[(7, "http://h:2"), (9, "http://h:3")]);
@@ -227,7 +227,7 @@ mod tests {
                 .to_owned())
         );
         assert_eq!(
-            show(&existing(&[(7, "http://h:2")])),
+            format_cluster(&existing(&[(7, "http://h:2")])),
             "{ClusterID:c Members:[&{ID:7 RaftAttributes:{PeerURLs:[http://h:2] IsLearner:false} \
              Attributes:{Name: ClientURLs:[]}}] RemovedMemberIDs:[]}"
         );
@@ -258,9 +258,11 @@ mod tests {
 
     #[test]
     fn a_member_that_ran_before_does_not_join_without_its_data() {
-        let mut there = existing(&[(7, "http://h:2"), (9, "http://h:1")]);
-        there.members[0].client_urls = vec!["http://h:3".to_owned()];
-        assert!(not_started(&there, 9).is_ok());
-        assert!(not_started(&there, 7).expect_err("it ran").starts_with("member 7 has already been bootstrapped"));
+        let mut cluster = existing(&[(7, "http://h:2"), (9, "http://h:1")]);
+        cluster.members[0].client_urls = vec!["http://h:3".to_owned()];
+        assert!(check_not_started(&cluster, 9).is_ok());
+        assert!(
+            check_not_started(&cluster, 7).expect_err("it ran").starts_with("member 7 has already been bootstrapped")
+        );
     }
 }

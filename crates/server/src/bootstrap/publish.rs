@@ -10,7 +10,7 @@ use cetera_proto::{etcdserverpb as pb, membershippb};
 
 use crate::config::{self, Config};
 use crate::log;
-use crate::proposer::{Failed, Proposer};
+use crate::proposer::{ProposeError, Proposer};
 
 /// Publishes this member and waits for a cluster version, without which all requests are rejected. A sole member sets
 /// the version itself. Retries indefinitely.
@@ -27,7 +27,7 @@ pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
             client_urls: config.advertise_client.clone(),
         }),
     };
-    until_done(proposer, || pb::InternalRaftRequest {
+    propose_until_applied(proposer, || pb::InternalRaftRequest {
         cluster_member_attr_set: Some(attributes.clone().into()),
         ..Default::default()
     })?;
@@ -40,14 +40,14 @@ pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
     let published = proposer.node.published();
     if published.cluster_version.is_empty() && published.members.len() == 1 {
         let version = membershippb::ClusterVersionSetRequest { ver: config::STORAGE_VERSION.to_owned() };
-        until_done(proposer, || pb::InternalRaftRequest {
+        propose_until_applied(proposer, || pb::InternalRaftRequest {
             cluster_version_set: Some(version.clone().into()),
             ..Default::default()
         })?;
     }
     while proposer.node.published().cluster_version.is_empty() {
         if proposer.node.has_ended() {
-            return Err(ENDED.to_owned());
+            return Err(STOPPED.to_owned());
         }
         proposer.node.wait_for_change(RETRY);
     }
@@ -55,21 +55,21 @@ pub fn publish(proposer: &Proposer, config: &Config) -> Result<(), String> {
 }
 
 /// Retries with a new request ID each time. The request must be idempotent, because a failed attempt may still apply.
-fn until_done(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest) -> Result<(), String> {
-    let mut said = None;
+fn propose_until_applied(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest) -> Result<(), String> {
+    let mut last_error = None;
     loop {
         match proposer.propose(request()) {
             Ok(()) => return Ok(()),
-            Err(Failed::Stopped) => return Err(ENDED.to_owned()),
-            Err(Failed::Now(error)) => {
+            Err(ProposeError::Stopped) => return Err(STOPPED.to_owned()),
+            Err(ProposeError::Failed(error)) => {
                 // Log each error once: a fenced member rejects proposals until it is repaired.
-                if said.as_ref() != Some(&error) {
+                if last_error.as_ref() != Some(&error) {
                     log::warning!(
                         "failed to publish local member to cluster through raft",
                         "publish-timeout" = proposer.timeout,
                         "error" = error,
                     );
-                    said = Some(error);
+                    last_error = Some(error);
                 }
                 thread::sleep(RETRY);
             }
@@ -77,5 +77,5 @@ fn until_done(proposer: &Proposer, request: impl Fn() -> pb::InternalRaftRequest
     }
 }
 
-const ENDED: &str = "the node has ended";
+const STOPPED: &str = "the node has ended";
 const RETRY: Duration = Duration::from_millis(100);

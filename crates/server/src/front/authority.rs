@@ -48,22 +48,22 @@ enum Stage {
     Preface,
     /// Waiting for the first request.
     First,
-    Mends,
-    Passes,
+    Rewriting,
+    PassThrough,
 }
 
 #[derive(Debug)]
-pub(crate) struct Mender {
+pub(crate) struct AuthorityFixer {
     stage: Stage,
     /// An incomplete frame.
     partial: Vec<u8>,
     /// Frames ready to be read.
-    whole: Bytes,
+    complete: Bytes,
 }
 
-impl Mender {
+impl AuthorityFixer {
     pub(crate) fn new() -> Self {
-        Mender { stage: Stage::Preface, partial: Vec::new(), whole: Bytes::new() }
+        AuthorityFixer { stage: Stage::Preface, partial: Vec::new(), complete: Bytes::new() }
     }
 
     /// Reads from `io`, buffering whole frames while they may need rewriting.
@@ -74,14 +74,14 @@ impl Mender {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         loop {
-            if !self.whole.is_empty() {
-                let len = self.whole.len().min(buf.remaining());
-                buf.put_slice(&self.whole.split_to(len));
+            if !self.complete.is_empty() {
+                let len = self.complete.len().min(buf.remaining());
+                buf.put_slice(&self.complete.split_to(len));
                 return Poll::Ready(Ok(()));
             }
             let before = buf.filled().len();
             ready!(Pin::new(&mut *io).poll_read(cx, buf))?;
-            if self.stage == Stage::Passes {
+            if self.stage == Stage::PassThrough {
                 return Poll::Ready(Ok(()));
             }
             self.push(&buf.filled()[before..]);
@@ -93,22 +93,22 @@ impl Mender {
     fn push(&mut self, bytes: &[u8]) {
         self.partial.extend_from_slice(bytes);
         if bytes.is_empty() {
-            self.stage = Stage::Passes;
+            self.stage = Stage::PassThrough;
         }
         let mut end = 0;
-        while self.stage != Stage::Passes
+        while self.stage != Stage::PassThrough
             && let Some(len) = self.next_len(end)
             && let Some(next) = self.partial.get_mut(end..end + len)
         {
             end += len;
             self.stage = self.stage.after(next);
         }
-        if self.stage == Stage::Passes {
+        if self.stage == Stage::PassThrough {
             end = self.partial.len();
         }
         if end > 0 {
             let rest = self.partial.split_off(end);
-            self.whole = std::mem::replace(&mut self.partial, rest).into();
+            self.complete = std::mem::replace(&mut self.partial, rest).into();
         }
     }
 
@@ -121,7 +121,7 @@ impl Mender {
         let len = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if len > FRAME_BYTES_MAX {
             // `h2` will close the connection, so do not buffer the frame.
-            self.stage = Stage::Passes;
+            self.stage = Stage::PassThrough;
             return None;
         }
         Some(HEADER_BYTES + len)
@@ -141,12 +141,12 @@ impl Stage {
         let start = HEADER_BYTES + usize::from(padded) + 5 * usize::from(priority);
         let block = frame.get_mut(start..).unwrap_or_default();
         match find(block) {
-            Some((len, value)) if self == Stage::Mends || is_malformed(block[len], &block[value.clone()]) => {
+            Some((len, value)) if self == Stage::Rewriting || is_malformed(block[len], &block[value.clone()]) => {
                 block[len] &= !HUFFMAN;
                 block[value].fill(b'x');
-                Stage::Mends
+                Stage::Rewriting
             }
-            _ if self == Stage::First => Stage::Passes,
+            _ if self == Stage::First => Stage::PassThrough,
             _ => self,
         }
     }
@@ -201,15 +201,15 @@ fn string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 fn is_malformed(len: u8, value: &[u8]) -> bool {
-    let text = if len & HUFFMAN == 0 { Some(value.to_vec()) } else { unpack(value) };
+    let text = if len & HUFFMAN == 0 { Some(value.to_vec()) } else { huffman_decode(value) };
     text.is_none_or(|text| Authority::try_from(text).is_err())
 }
 
 /// Returns `None` if the text has characters outside [`CODES`].
-fn unpack(packed: &[u8]) -> Option<Vec<u8>> {
-    let mut text = Vec::with_capacity(packed.len() * 8 / 5);
+fn huffman_decode(encoded: &[u8]) -> Option<Vec<u8>> {
+    let mut text = Vec::with_capacity(encoded.len() * 8 / 5);
     let (mut code, mut bits) = (0, 0);
-    for bit in packed.iter().flat_map(|byte| (0..8).rev().map(move |shift| byte >> shift & 1)) {
+    for bit in encoded.iter().flat_map(|byte| (0..8).rev().map(move |shift| byte >> shift & 1)) {
         code = code << 1 | usize::from(bit);
         bits += 1;
         let (len, first, chars) = CODES.iter().find(|(len, ..)| *len >= bits)?;
@@ -232,7 +232,7 @@ mod tests {
     /// The start of a grpc-go request: method, scheme and the path `/a`.
     const START: &[u8] = b"\x83\x86\x04\x02/a";
     /// `#initially=[http://127.0.0.1:42001]`, as clientv3 3.5.0 sent it.
-    const PACKED: &[u8] =
+    const ENCODED: &[u8] =
         b"\x41\x9c\xff\xa3Td\x98tQ\xea\x0f\xfd\xce\x94\xd7q\x86\x02'W\x02\xe0\\7\x1a\x10\x00\x1f\xfe\x7f";
 
     /// A HEADERS frame that is a complete request.
@@ -247,7 +247,7 @@ mod tests {
 
     /// Feeds `stream` through the fixer in chunks of `size`.
     async fn read(stream: &[u8], size: usize) -> Vec<u8> {
-        let mut mender = Mender::new();
+        let mut fixer = AuthorityFixer::new();
         let (mut client, mut io) = tokio::io::duplex(size);
         let write = async {
             client.write_all(stream).await.expect("open");
@@ -258,7 +258,7 @@ mod tests {
             loop {
                 let mut buf = [0; 50];
                 let mut buf = ReadBuf::new(&mut buf);
-                std::future::poll_fn(|cx| mender.poll_read(&mut io, cx, &mut buf)).await.expect("open");
+                std::future::poll_fn(|cx| fixer.poll_read(&mut io, cx, &mut buf)).await.expect("open");
                 if buf.filled().is_empty() {
                     return all;
                 }
@@ -272,8 +272,8 @@ mod tests {
     async fn served(stream: &[u8]) -> Vec<Option<String>> {
         let (mut client, io) = tokio::io::duplex(1 << 20);
         client.write_all(&read(stream, 7).await).await.expect("open");
-        let (mut answers, _open) = tokio::io::split(client);
-        tokio::spawn(async move { answers.read_to_end(&mut Vec::new()).await });
+        let (mut responses, _open) = tokio::io::split(client);
+        tokio::spawn(async move { responses.read_to_end(&mut Vec::new()).await });
         let mut connection = h2::server::handshake(io).await.expect("HTTP/2");
         let mut found = Vec::new();
         while let Ok(Some(Ok((request, _)))) =
@@ -289,7 +289,7 @@ mod tests {
         let stream = [
             &PREFACE[..],
             b"\0\0\0\x04\0\0\0\0\0",
-            &request(1, 0, &[START, PACKED]),
+            &request(1, 0, &[START, ENCODED]),
             // The same value, as a reference to the dynamic table.
             &request(3, 0, &[START, b"\xbe"]),
             &request(5, PADDED | PRIORITY, &[b"\x02\0\0\0\0\0", START, &literal("/run/a"), b"\0\0"]),
@@ -297,10 +297,10 @@ mod tests {
         .concat();
         let hosts = ["x".repeat(28), "x".repeat(28), "x".repeat(6)].map(Some);
         assert_eq!(served(&stream).await, hosts);
-        let whole = read(&stream, stream.len()).await;
-        assert_eq!(whole.len(), stream.len());
+        let complete = read(&stream, stream.len()).await;
+        assert_eq!(complete.len(), stream.len());
         for size in [1, 2, 9, 30, 60] {
-            assert_eq!(read(&stream, size).await, whole, "pieces of {size}");
+            assert_eq!(read(&stream, size).await, complete, "pieces of {size}");
         }
     }
 
@@ -316,9 +316,9 @@ mod tests {
             assert_eq!(served(&stream).await, [Some("x".repeat(value.len()))], "{value}");
         }
         // An oversized frame is not buffered.
-        let mut mender = Mender::new();
-        mender.push(&[&PREFACE[..], b"\0\x40\x01\x01\x04\0\0\0\x01..."].concat());
-        assert_eq!((mender.whole.len(), mender.partial.len()), (PREFACE_BYTES + HEADER_BYTES + 3, 0));
+        let mut fixer = AuthorityFixer::new();
+        fixer.push(&[&PREFACE[..], b"\0\x40\x01\x01\x04\0\0\0\x01..."].concat());
+        assert_eq!((fixer.complete.len(), fixer.partial.len()), (PREFACE_BYTES + HEADER_BYTES + 3, 0));
     }
 
     #[test]
@@ -333,7 +333,7 @@ mod tests {
             block[0] = [0x41, block[0]][usize::from(block[1] & 1)];
             let mut frame = request(1, random(), &[&block]);
             let after = Stage::First.after(&mut frame);
-            assert!(after == Stage::Mends || frame[HEADER_BYTES..] == block);
+            assert!(after == Stage::Rewriting || frame[HEADER_BYTES..] == block);
         }
     }
 
@@ -345,6 +345,6 @@ mod tests {
             assert_eq!(next, first);
             (next, last) = (next + chars.len(), bits);
         }
-        assert_eq!(unpack(&PACKED[2..]).as_deref(), Some(&b"#initially=[http://127.0.0.1:42001]"[..]));
+        assert_eq!(huffman_decode(&ENCODED[2..]).as_deref(), Some(&b"#initially=[http://127.0.0.1:42001]"[..]));
     }
 }

@@ -13,13 +13,13 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::authority::Mender;
+use super::authority::AuthorityFixer;
 use super::pings::Scanner;
 
 const GATHERED_BYTES_MAX: usize = 256 << 10;
 const TURN_BYTES_MAX: usize = 1 << 20;
 /// A larger buffer becomes the thread's [`Spare`] once it is empty.
-const KEPT_BYTES_MAX: usize = 16 << 10;
+const RETAINED_BYTES_MAX: usize = 16 << 10;
 /// The largest write from `h2`: a default-size frame and its header.
 const FRAME_BYTES_MAX: usize = (16 << 10) + 9;
 
@@ -39,10 +39,10 @@ struct Inner<T> {
     sent: usize,
     sent_in_turn: usize,
     spare: Spare,
-    mender: Mender,
-    heard: bool,
+    fixer: AuthorityFixer,
+    has_read: bool,
     received: Scanner,
-    answered: Scanner,
+    sent_frames: Scanner,
 }
 
 pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
@@ -52,10 +52,10 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
         sent: 0,
         sent_in_turn: 0,
         spare,
-        mender: Mender::new(),
-        heard: false,
-        received: Scanner::of_client(),
-        answered: Scanner::of_server(),
+        fixer: AuthorityFixer::new(),
+        has_read: false,
+        received: Scanner::for_client(),
+        sent_frames: Scanner::for_server(),
     }));
     (Gathered(Rc::clone(&inner)), Buffered(inner))
 }
@@ -80,13 +80,13 @@ impl<T: AsyncWrite + Unpin> Gathered<T> {
     }
 
     /// Returns whether any bytes arrived since the last call.
-    pub(crate) fn take_heard(&self) -> bool {
-        std::mem::take(&mut self.0.borrow_mut().heard)
+    pub(crate) fn take_has_read(&self) -> bool {
+        std::mem::take(&mut self.0.borrow_mut().has_read)
     }
 
     /// Returns the number of DATA and HEADERS frames written since the last call.
-    pub(crate) fn take_answered(&self) -> u32 {
-        self.0.borrow_mut().answered.take()
+    pub(crate) fn take_sent_frames(&self) -> u32 {
+        self.0.borrow_mut().sent_frames.take()
     }
 }
 
@@ -116,7 +116,7 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
         }
         self.sent = 0;
         self.out.clear();
-        if self.out.capacity() > KEPT_BYTES_MAX {
+        if self.out.capacity() > RETAINED_BYTES_MAX {
             self.spare.set(std::mem::take(&mut self.out));
         }
         // TLS may still have buffered data.
@@ -125,7 +125,7 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
 
     /// Switches to a full-size buffer in one step once the output is large.
     fn grow(&mut self, more: usize) {
-        if self.out.len() + more > KEPT_BYTES_MAX && self.out.capacity() < GATHERED_BYTES_MAX {
+        if self.out.len() + more > RETAINED_BYTES_MAX && self.out.capacity() < GATHERED_BYTES_MAX {
             let mut large = self.spare.take();
             large.reserve_exact(GATHERED_BYTES_MAX + FRAME_BYTES_MAX);
             large.extend_from_slice(&self.out);
@@ -133,7 +133,7 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
         }
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.out.len() - self.sent < GATHERED_BYTES_MAX { Poll::Ready(Ok(())) } else { self.poll_send(cx) }
     }
 }
@@ -142,8 +142,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for Buffered<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let inner = &mut *self.0.borrow_mut();
         let before = buf.filled().len();
-        let read = inner.mender.poll_read(&mut inner.io, cx, buf);
-        inner.heard |= buf.filled().len() > before;
+        let read = inner.fixer.poll_read(&mut inner.io, cx, buf);
+        inner.has_read |= buf.filled().len() > before;
         inner.received.scan(&buf.filled()[before..]);
         read
     }
@@ -152,8 +152,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for Buffered<T> {
 impl<T: AsyncWrite + Unpin> AsyncWrite for Buffered<T> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let mut inner = self.0.borrow_mut();
-        ready!(inner.poll_room(cx))?;
-        inner.answered.scan(buf);
+        ready!(inner.poll_capacity(cx))?;
+        inner.sent_frames.scan(buf);
         inner.grow(buf.len());
         inner.out.extend_from_slice(buf);
         Poll::Ready(Ok(buf.len()))
@@ -165,11 +165,11 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Buffered<T> {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut inner = self.0.borrow_mut();
-        ready!(inner.poll_room(cx))?;
+        ready!(inner.poll_capacity(cx))?;
         let before = inner.out.len();
         inner.grow(bufs.iter().map(|buf| buf.len()).sum());
         for buf in bufs {
-            inner.answered.scan(buf);
+            inner.sent_frames.scan(buf);
             inner.out.extend_from_slice(buf);
         }
         Poll::Ready(Ok(inner.out.len() - before))
@@ -227,8 +227,8 @@ mod tests {
             while Pin::new(&mut protocol).poll_write(&mut cx, &[7; 5_000]).is_ready() {}
             assert!(gathered.poll_send(&mut cx).is_pending());
             let sent = gathered.0.borrow().sent_in_turn;
-            let most = TURN_BYTES_MAX + GATHERED_BYTES_MAX + 5_000;
-            assert!((TURN_BYTES_MAX..most).contains(&sent), "{sent} bytes in turn {turn}");
+            let max = TURN_BYTES_MAX + GATHERED_BYTES_MAX + 5_000;
+            assert!((TURN_BYTES_MAX..max).contains(&sent), "{sent} bytes in turn {turn}");
         }
     }
 

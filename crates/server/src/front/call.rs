@@ -16,7 +16,7 @@ use http::{HeaderMap, Response, StatusCode};
 use super::local::LocalSink;
 use super::message::percent_encode;
 use super::pings::Load;
-use crate::requests::Note;
+use crate::requests::RequestRecord;
 use crate::seam::{CallId, STREAM_BUDGET_BYTES, Status};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -35,12 +35,12 @@ pub(crate) struct Call {
     pub(crate) method: &'static Method,
     /// On the monotonic clock. `u64::MAX` means no deadline.
     pub(crate) deadline_ms: u64,
-    pub(crate) began: Option<Instant>,
-    pub(crate) note: Option<Box<Note>>,
+    pub(crate) started_at: Option<Instant>,
+    pub(crate) record: Option<Box<RequestRecord>>,
     /// The companion task, woken when output is queued or the call is removed.
     pub(crate) companion: Option<Waker>,
     /// Set even if the companion has not been polled yet.
-    pub(crate) is_attended: bool,
+    pub(crate) has_companion: bool,
     sink: Sink,
     queue: Queue,
     /// Whether the services have been told to pause.
@@ -61,12 +61,12 @@ struct Queue {
     pieces: VecDeque<Bytes>,
     bytes: usize,
     /// The total of this thread's queues of the same kind, unary or streaming.
-    of_thread: Rc<Cell<usize>>,
+    thread_total: Rc<Cell<usize>>,
 }
 
 impl Queue {
-    fn new(of_thread: Rc<Cell<usize>>) -> Self {
-        Queue { pieces: VecDeque::new(), bytes: 0, of_thread }
+    fn new(thread_total: Rc<Cell<usize>>) -> Self {
+        Queue { pieces: VecDeque::new(), bytes: 0, thread_total }
     }
 
     fn is_empty(&self) -> bool {
@@ -75,34 +75,34 @@ impl Queue {
 
     fn push(&mut self, piece: Bytes) {
         self.bytes += piece.len();
-        self.of_thread.set(self.of_thread.get() + piece.len());
+        self.thread_total.set(self.thread_total.get() + piece.len());
         self.pieces.push_back(compact(piece));
     }
 
     /// Takes up to `max` bytes from the first piece.
-    fn take(&mut self, most: usize) -> Bytes {
+    fn take(&mut self, max: usize) -> Bytes {
         let first = self.pieces.front_mut().expect("the caller looked");
-        let taken = first.split_to(most.min(first.len()));
+        let taken = first.split_to(max.min(first.len()));
         if first.is_empty() {
             self.pieces.pop_front();
         }
-        self.forget(taken.len());
+        self.release(taken.len());
         taken
     }
 
-    fn forget(&mut self, bytes: usize) {
+    fn release(&mut self, bytes: usize) {
         self.bytes -= bytes;
-        self.of_thread.set(self.of_thread.get() - bytes);
+        self.thread_total.set(self.thread_total.get() - bytes);
     }
 
     fn clear(&mut self) {
         self.pieces.clear();
-        self.forget(self.bytes);
+        self.release(self.bytes);
     }
 
     /// Returns how many bytes may be queued before the services must pause.
     fn budget(&self) -> usize {
-        STREAM_BUDGET_BYTES.min(THREAD_QUEUED_BYTES.saturating_sub(self.of_thread.get()) / CALL_SHARE)
+        STREAM_BUDGET_BYTES.min(THREAD_QUEUED_BYTES.saturating_sub(self.thread_total.get()) / CALL_SHARE)
     }
 }
 
@@ -153,18 +153,18 @@ impl Call {
         Call::new(method, deadline_ms, Sink::Local(sink), Rc::default())
     }
 
-    pub(crate) fn took(&self, now: Instant) -> Duration {
-        self.began.map_or(Duration::ZERO, |began| now.saturating_duration_since(began))
+    pub(crate) fn elapsed(&self, now: Instant) -> Duration {
+        self.started_at.map_or(Duration::ZERO, |started_at| now.saturating_duration_since(started_at))
     }
 
     fn new(method: &'static Method, deadline_ms: u64, sink: Sink, queued: Rc<Cell<usize>>) -> Self {
         Call {
             method,
             deadline_ms,
-            began: None,
-            note: None,
+            started_at: None,
+            record: None,
             companion: None,
-            is_attended: false,
+            has_companion: false,
             sink,
             queue: Queue::new(queued),
             over_budget: false,
@@ -178,7 +178,7 @@ impl Call {
         let stream = match &mut self.sink {
             Sink::Local(sink) => {
                 let is_over = sink.push(data);
-                return self.over(is_over);
+                return self.update_backpressure(is_over);
             }
             Sink::Http2 { stream: Some(stream), load, .. } => {
                 load.0.sent.set(true);
@@ -191,11 +191,11 @@ impl Call {
         };
         // A small unary response may wait inside `h2` for flow control, which avoids spawning a task.
         let is_unary = self.method.kind == Kind::Unary;
-        let mut at_once = 0;
+        let mut batch_bytes = 0;
         for piece in data {
-            at_once += piece.len();
-            let passes = self.queue.is_empty() && at_once <= CONNECTION_SHARE_BYTES;
-            if passes && (is_unary || has_room(stream, piece.len())) {
+            batch_bytes += piece.len();
+            let is_direct = self.queue.is_empty() && batch_bytes <= CONNECTION_SHARE_BYTES;
+            if is_direct && (is_unary || has_capacity(stream, piece.len())) {
                 if stream.send_data(piece, false).is_err() {
                     return Sent::Gone;
                 }
@@ -209,11 +209,11 @@ impl Call {
             companion.wake();
         }
         // A unary call has no further output to pause.
-        self.over(!is_unary && self.queue.bytes > self.queue.budget())
+        self.update_backpressure(!is_unary && self.queue.bytes > self.queue.budget())
     }
 
     /// Returns [`Sent::OverBudget`] only on the transition, so that the services are told once.
-    fn over(&mut self, is_over: bool) -> Sent {
+    fn update_backpressure(&mut self, is_over: bool) -> Sent {
         if is_over && !self.over_budget {
             self.over_budget = true;
             return Sent::OverBudget;
@@ -222,7 +222,7 @@ impl Call {
     }
 
     pub(crate) fn wants_companion(&self) -> bool {
-        !self.is_attended && !self.queue.is_empty()
+        !self.has_companion && !self.queue.is_empty()
     }
 
     /// Ends the call after its queued output is sent.
@@ -254,8 +254,8 @@ impl Call {
     /// Sends queued output as flow control allows. Returns `Ready` once the queue is empty.
     pub(crate) fn poll_queue(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Sink::Http2 { stream: Some(stream), .. } = &mut self.sink else { return Poll::Ready(Sent::Open) };
-        while let Some(piece) = self.queue.pieces.front() {
-            if !has_room(stream, 1) {
+        while let Some(piece) = self.queue.pieces.frontend() {
+            if !has_capacity(stream, 1) {
                 match stream.poll_capacity(cx) {
                     Poll::Pending => return Poll::Pending,
                     Poll::Ready(Some(Ok(_))) => continue,
@@ -292,7 +292,7 @@ impl Call {
 }
 
 /// Reserves `len` bytes of the send window and returns whether they are available now.
-fn has_room(stream: &mut SendStream<Bytes>, len: usize) -> bool {
+fn has_capacity(stream: &mut SendStream<Bytes>, len: usize) -> bool {
     stream.reserve_capacity(len);
     stream.capacity() >= len
 }
@@ -329,7 +329,7 @@ fn trailers_only(status: &Status, http: StatusCode) -> Response<()> {
 }
 
 /// Rejects a request that has not been registered as a call.
-pub(crate) fn refuse(mut respond: SendResponse<Bytes>, http: StatusCode, status: &Status) {
+pub(crate) fn reject(mut respond: SendResponse<Bytes>, http: StatusCode, status: &Status) {
     if respond.send_response(trailers_only(status, http), true).is_err() {
         respond.send_reset(Reason::CANCEL);
     }
@@ -355,8 +355,8 @@ impl Calls {
                 u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 calls are open")
             }
         };
-        let (uses, place) = &mut self.slots[slot as usize];
-        *place = Some(call);
+        let (uses, entry) = &mut self.slots[slot as usize];
+        *entry = Some(call);
         self.open += 1;
         CallId(u64::from(*uses) << 32 | u64::from(slot))
     }
@@ -371,11 +371,11 @@ impl Calls {
     /// Removes a call and wakes its companion so that it exits.
     pub(crate) fn remove(&mut self, id: CallId) -> Option<Call> {
         let slot = id.0 as u32;
-        let (uses, place) = self.slots.get_mut(slot as usize)?;
+        let (uses, entry) = self.slots.get_mut(slot as usize)?;
         if u64::from(*uses) != id.0 >> 32 {
             return None;
         }
-        let mut call = place.take()?;
+        let mut call = entry.take()?;
         self.open -= 1;
         // Retire a slot whose counter is exhausted.
         *uses += 1;
@@ -406,23 +406,27 @@ mod tests {
 
     #[test]
     fn clients_that_read_nothing_share_a_bound() {
-        let of_thread = Rc::<Cell<usize>>::default();
+        let thread_total = Rc::<Cell<usize>>::default();
         let piece = Bytes::from(vec![7; COPY_BYTES_MAX]);
-        let mut queues: Vec<Queue> = (0..2_000).map(|_| Queue::new(Rc::clone(&of_thread))).collect();
+        let mut queues: Vec<Queue> = (0..2_000).map(|_| Queue::new(Rc::clone(&thread_total))).collect();
         for queue in &mut queues {
             while queue.bytes <= queue.budget() {
                 queue.push(piece.clone());
             }
         }
         assert!(queues[0].bytes > STREAM_BUDGET_BYTES, "the first may have all that one may");
-        assert!(of_thread.get() <= THREAD_QUEUED_BYTES + queues.len() * piece.len(), "{} bytes wait", of_thread.get());
+        assert!(
+            thread_total.get() <= THREAD_QUEUED_BYTES + queues.len() * piece.len(),
+            "{} bytes wait",
+            thread_total.get()
+        );
         // A client that reads is still served, because its queue keeps draining.
         let live = &mut queues[1_999];
         live.take(1_000);
         live.clear();
         assert!(live.bytes <= live.budget() / 2);
         drop(queues);
-        assert_eq!(of_thread.get(), 0);
+        assert_eq!(thread_total.get(), 0);
     }
 
     #[test]
@@ -431,8 +435,8 @@ mod tests {
         let mut queue = Queue::new(Rc::default());
         queue.push(arena.slice(100..150));
         drop(arena);
-        let waits = queue.take(usize::MAX).try_into_mut().expect("nobody else has it");
-        assert!(waits.capacity() < 1 << 10);
+        let queued = queue.take(usize::MAX).try_into_mut().expect("nobody else has it");
+        assert!(queued.capacity() < 1 << 10);
     }
 
     /// The services use IDs from 2^63 for internal calls.

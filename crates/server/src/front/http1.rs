@@ -15,7 +15,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::Front;
+use super::Frontend;
 use crate::seam::PeerIdentity;
 
 /// H-14.
@@ -42,23 +42,23 @@ pub(crate) fn full(bytes: impl Into<Bytes>) -> Body {
 }
 
 /// A pending response.
-pub type Answer = Pin<Box<dyn Future<Output = Response<Body>>>>;
+pub type HttpFuture = Pin<Box<dyn Future<Output = Response<Body>>>>;
 
 /// Handles HTTP/1.1 requests. Each frontend thread has one.
 pub(crate) trait HttpService {
-    fn respond(&self, front: Rc<Front>, serving: Serving, request: Request<Incoming>) -> Answer;
+    fn respond(&self, frontend: Rc<Frontend>, serving: Serving, request: Request<Incoming>) -> HttpFuture;
 }
 
 /// The client of a connection, attached to each request as an extension.
 #[derive(Clone)]
-pub(crate) struct Sender {
+pub(crate) struct ClientInfo {
     pub(crate) peer: Arc<PeerIdentity>,
     /// Whether the connection uses TLS.
     pub(crate) is_secure: bool,
 }
 
-impl Sender {
-    pub(crate) fn is_named(&self) -> bool {
+impl ClientInfo {
+    pub(crate) fn has_common_name(&self) -> bool {
         self.peer.common_name.as_ref().is_some_and(|name| !name.is_empty())
     }
 }
@@ -66,16 +66,16 @@ impl Sender {
 /// Serves a connection until it closes or the frontend stops.
 pub(crate) async fn serve(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    sender: Sender,
-    front: Rc<Front>,
+    client_info: ClientInfo,
+    frontend: Rc<Frontend>,
     serving: Serving,
     http: Rc<dyn HttpService>,
 ) {
-    let answering = Rc::clone(&front);
+    let service_frontend = Rc::clone(&frontend);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(sender.clone());
-        let answer = http.respond(Rc::clone(&answering), serving, request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        request.extensions_mut().insert(client_info.clone());
+        let response = http.respond(Rc::clone(&service_frontend), serving, request);
+        async move { Ok::<_, Infallible>(response.await) }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
@@ -83,8 +83,8 @@ pub(crate) async fn serve(
     let mut guard = None;
     let mut stopping = false;
     std::future::poll_fn(|cx| {
-        guard.get_or_insert_with(|| front.enter_connection(cx.waker()));
-        if !stopping && front.is_stopping() {
+        guard.get_or_insert_with(|| frontend.register_connection(cx.waker()));
+        if !stopping && frontend.is_stopping() {
             stopping = true;
             connection.as_mut().graceful_shutdown();
         }

@@ -15,12 +15,12 @@ use http::{Method as Verb, Request, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::buffered::{Gathered, buffered};
-use super::call::{CONNECTION_SHARE_BYTES, Call, Sent, refuse};
+use super::call::{CONNECTION_SHARE_BYTES, Call, Sent, reject};
 use super::message::{Assembler, code, is_grpc, timeout_ms};
 use super::pings::{GOAWAY, Guard, Load};
-use super::{Front, deadline_passed};
+use super::{Frontend, deadline_passed};
 use crate::clock;
-use crate::patience::within;
+use crate::grace::within;
 use crate::seam::{CallId, CallMetadata, PeerIdentity, Status};
 
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -33,7 +33,7 @@ const UNREAD_BYTES_MAX: usize = 64 << 20;
 /// accumulate while this process is paused.
 const EARLY_RESETS_MAX: usize = 1 << 16;
 /// Locally reset streams that `h2` remembers.
-const OWN_RESETS_MAX: usize = 1_024;
+const LOCAL_RESETS_MAX: usize = 1_024;
 /// `h2`'s budget for small unread frames, at up to 256 bytes each. It covers the lease renewals in flight on one
 /// stream.
 const SMALL_FRAMES_BUDGET: usize = 256 << 16;
@@ -56,7 +56,7 @@ pub(crate) struct Http2Options {
 pub(crate) async fn serve(
     io: impl AsyncRead + AsyncWrite + Unpin,
     peer: Arc<PeerIdentity>,
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     options: Http2Options,
 ) {
     let mut builder = h2::server::Builder::new();
@@ -64,20 +64,20 @@ pub(crate) async fn serve(
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buffer_size(CONNECTION_SHARE_BYTES)
-        .max_concurrent_reset_streams(OWN_RESETS_MAX)
+        .max_concurrent_reset_streams(LOCAL_RESETS_MAX)
         .data_frame_budget(SMALL_FRAMES_BUDGET)
         .max_pending_accept_reset_streams(EARLY_RESETS_MAX);
     // As in grpc-go, 0 means unlimited.
     if options.max_concurrent_streams > 0 {
         builder.max_concurrent_streams(options.max_concurrent_streams);
     }
-    let (gathered, io) = buffered(io, Rc::clone(&front.spare));
+    let (gathered, io) = buffered(io, Rc::clone(&frontend.spare));
     let mut handshake = std::pin::pin!(builder.handshake::<_, Bytes>(io));
-    let shaken = std::future::poll_fn(|cx| {
-        let shaken = handshake.as_mut().poll(cx).map(Result::ok);
-        if sent(&gathered, cx).is_err() { Poll::Ready(None) } else { shaken }
+    let connected = std::future::poll_fn(|cx| {
+        let connected = handshake.as_mut().poll(cx).map(Result::ok);
+        if flush(&gathered, cx).is_err() { Poll::Ready(None) } else { connected }
     });
-    let Some(mut connection) = shaken.await else { return };
+    let Some(mut connection) = connected.await else { return };
     let ping_pong = connection.ping_pong().expect("taken once");
     let load = Rc::new(Load::default());
     let mut pings = Guard::new(options.keepalive_min_time);
@@ -85,8 +85,8 @@ pub(crate) async fn serve(
     let mut guard = None;
     let mut stopping = false;
     let mut turn = |cx: &mut Context<'_>| {
-        guard.get_or_insert_with(|| front.enter_connection(cx.waker()));
-        if !stopping && front.is_stopping() {
+        guard.get_or_insert_with(|| frontend.register_connection(cx.waker()));
+        if !stopping && frontend.is_stopping() {
             stopping = true;
             connection.graceful_shutdown();
         }
@@ -95,7 +95,7 @@ pub(crate) async fn serve(
         }
         while let Some(accepted) = ready!(connection.poll_accept(cx)) {
             match accepted {
-                Ok((request, respond)) => accept(&front, &load, &peer, request, respond, cx),
+                Ok((request, respond)) => accept(&frontend, &load, &peer, request, respond, cx),
                 Err(_) => return Poll::Ready(()),
             }
         }
@@ -105,18 +105,18 @@ pub(crate) async fn serve(
         gathered.begin_turn();
         let mut ended = turn(cx);
         let pinged = gathered.take_pings();
-        pings.sent(gathered.take_answered());
+        pings.sent(gathered.take_sent_frames());
         if pinged > 0 && !pings.allows(pinged, &load, clock::now_ms()) {
             gathered.push(GOAWAY);
             ended = Poll::Ready(());
         }
-        if sent(&gathered, cx).is_err() { Poll::Ready(()) } else { ended }
+        if flush(&gathered, cx).is_err() { Poll::Ready(()) } else { ended }
     })
     .await;
 }
 
 /// Sends the turn's output. If the socket is full, the task is woken later for the rest.
-fn sent(gathered: &Gathered<impl AsyncWrite + Unpin>, cx: &mut Context<'_>) -> std::io::Result<()> {
+fn flush(gathered: &Gathered<impl AsyncWrite + Unpin>, cx: &mut Context<'_>) -> std::io::Result<()> {
     match gathered.poll_send(cx) {
         Poll::Ready(result) => result,
         Poll::Pending => Ok(()),
@@ -132,14 +132,14 @@ async fn keepalive<T: AsyncWrite + Unpin>(
     let Some(interval) = options.keepalive_interval else { return std::future::pending().await };
     loop {
         tokio::time::sleep(interval).await;
-        connection.take_heard();
+        connection.take_has_read();
         let mut pong = std::pin::pin!(ping_pong.ping(Ping::opaque()));
         loop {
             match within(options.keepalive_timeout, &mut pong).await {
                 Ok(Ok(_)) => break,
                 // The connection task detects the closed connection.
                 Ok(Err(_)) => std::future::pending().await,
-                Err(_) if connection.take_heard() => {}
+                Err(_) if connection.take_has_read() => {}
                 Err(_) => return,
             }
         }
@@ -156,7 +156,7 @@ struct Head {
 }
 
 fn accept(
-    front: &Rc<Front>,
+    frontend: &Rc<Frontend>,
     load: &Rc<Load>,
     peer: &Arc<PeerIdentity>,
     request: Request<RecvStream>,
@@ -165,19 +165,19 @@ fn accept(
 ) {
     let mut head = match read_head(&request) {
         Ok(head) => head,
-        Err((http, status)) => return refuse(respond, http, &status),
+        Err((http, status)) => return reject(respond, http, &status),
     };
     head.metadata.peer = Some(Arc::clone(peer));
     let method = head.method;
     let mut body = request.into_body();
-    let mut assembler = Assembler::new(front.max_message_bytes, head.encoding);
+    let mut assembler = Assembler::new(frontend.max_message_bytes, head.encoding);
     if head.deadline_ms == 0 {
         // The deadline has already passed, so do not start the call (G-11).
-        front.counters.started(method);
-        front.counters.handled(method, code::DEADLINE_EXCEEDED, Duration::ZERO);
-        return refuse(respond, StatusCode::OK, &deadline_passed());
+        frontend.counters.started(method);
+        frontend.counters.handled(method, code::DEADLINE_EXCEEDED, Duration::ZERO);
+        return reject(respond, StatusCode::OK, &deadline_passed());
     }
-    let queued = if method.kind == Kind::Unary { &front.answers } else { &front.queued };
+    let queued = if method.kind == Kind::Unary { &frontend.unary_queued } else { &frontend.queued };
     let mut call = Call::http2(method, respond, head.deadline_ms, load, queued);
     // Fast path: a unary request usually arrives together with its headers.
     let mut first = None;
@@ -189,38 +189,38 @@ fn accept(
         && let Poll::Ready(Some(Ok(chunk))) = body.poll_data(cx)
     {
         let _ = body.flow_control().release_capacity(chunk.len());
-        let taken = assembler.push(chunk, |message| match &first {
+        let pushed = assembler.push(chunk, |message| match &first {
             None => first = Some(message),
             Some(_) => early.push(message),
         });
-        failed = taken.err();
+        failed = pushed.err();
         end = body.is_end_stream();
     }
     let is_whole = end && failed.is_none() && early.is_empty() && first.is_some() && assembler.is_between_messages();
-    call.is_attended = !is_whole || method.is_open_ended();
+    call.has_companion = !is_whole || method.is_open_ended();
     if is_whole {
-        let call = front.open(call, head.metadata, first);
+        let call = frontend.open(call, head.metadata, first);
         if method.is_open_ended() {
-            spawn(front, call, None, assembler);
+            spawn(frontend, call, None, assembler);
         }
         return;
     }
-    let call = front.open(call, head.metadata, None);
+    let call = frontend.open(call, head.metadata, None);
     if let Some(status) = failed {
-        return front.refuse(call, status);
+        return frontend.reject(call, status);
     }
     for message in first.into_iter().chain(early) {
-        front.message(call, message);
+        frontend.message(call, message);
     }
-    spawn(front, call, Some(body), assembler);
+    spawn(frontend, call, Some(body), assembler);
 }
 
-fn spawn(front: &Rc<Front>, call: CallId, body: Option<RecvStream>, assembler: Assembler) {
-    tokio::task::spawn_local(Companion { front: Rc::clone(front), call, body, assembler, unread: 0 });
+fn spawn(frontend: &Rc<Frontend>, call: CallId, body: Option<RecvStream>, assembler: Assembler) {
+    tokio::task::spawn_local(Companion { frontend: Rc::clone(frontend), call, body, assembler, unread: 0 });
 }
 
-pub(super) fn attend(front: &Rc<Front>, call: CallId) {
-    spawn(front, call, None, Assembler::new(0, None));
+pub(super) fn spawn_companion(frontend: &Rc<Frontend>, call: CallId) {
+    spawn(frontend, call, None, Assembler::new(0, None));
 }
 
 fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)> {
@@ -260,12 +260,12 @@ fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)
     let path = request.uri().path();
     match services::method(path) {
         Some(method) => Ok(Head { method, metadata, deadline_ms, encoding }),
-        None => Err((StatusCode::OK, Status { code: code::UNIMPLEMENTED, message: unknown(path) })),
+        None => Err((StatusCode::OK, Status { code: code::UNIMPLEMENTED, message: unknown_method_message(path) })),
     }
 }
 
 /// Returns grpc-go's error text for an unknown path.
-fn unknown(path: &str) -> String {
+fn unknown_method_message(path: &str) -> String {
     let Some((service, method)) = path.strip_prefix('/').unwrap_or(path).rsplit_once('/') else {
         return format!("malformed method name: {path:?}");
     };
@@ -277,7 +277,7 @@ fn unknown(path: &str) -> String {
 
 /// The task that drives a call with streaming, fragmented or large messages.
 struct Companion {
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     call: CallId,
     /// `None` once the request has ended.
     body: Option<RecvStream>,
@@ -296,19 +296,19 @@ impl Future for Companion {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let goes_on = self.step(cx).is_pending() && {
+        let is_running = self.step(cx).is_pending() && {
             let waker = cx.waker();
             // The call may have ended during this step.
-            self.front.with(self.call, |call| call.companion = Some(waker.clone())).is_some()
+            self.frontend.with(self.call, |call| call.companion = Some(waker.clone())).is_some()
         };
-        if goes_on {
+        if is_running {
             return Poll::Pending;
         }
         // Do not delay a shutdown.
-        if !self.front.is_stopping()
+        if !self.frontend.is_stopping()
             && let Some(body) = self.body.take().filter(|body| !body.is_end_stream())
         {
-            tokio::task::spawn_local(tokio::time::timeout(LATE_END_TIMEOUT, to_its_end(body)));
+            tokio::task::spawn_local(tokio::time::timeout(LATE_END_TIMEOUT, drain_request(body)));
         }
         Poll::Ready(())
     }
@@ -316,7 +316,7 @@ impl Future for Companion {
 
 /// Discards the rest of a request. Dropping it instead would reset the stream, and a client that half-closes late would
 /// lose its connection after too many resets.
-async fn to_its_end(mut body: RecvStream) {
+async fn drain_request(mut body: RecvStream) {
     while let Some(Ok(chunk)) = body.data().await {
         let _ = body.flow_control().release_capacity(chunk.len());
     }
@@ -324,8 +324,10 @@ async fn to_its_end(mut body: RecvStream) {
 
 impl Companion {
     fn step(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(mut over_budget) = self.front.with(self.call, |call| call.over_budget) else { return Poll::Ready(()) };
-        let sent = self.front.with(self.call, |call| {
+        let Some(mut over_budget) = self.frontend.with(self.call, |call| call.over_budget) else {
+            return Poll::Ready(());
+        };
+        let sent = self.frontend.with(self.call, |call| {
             let sent = call.poll_queue(cx);
             (sent, call.take_drained())
         });
@@ -333,13 +335,13 @@ impl Companion {
             None => return Poll::Ready(()),
             Some((Poll::Ready(Sent::Gone), _)) => {
                 // Either the status was sent, or the client left and the services must be told.
-                self.front.cancel(self.call);
+                self.frontend.cancel(self.call);
                 return Poll::Ready(());
             }
             Some((_, drained)) => {
                 if drained {
                     over_budget = false;
-                    self.front.drained(self.call);
+                    self.frontend.drained(self.call);
                 }
             }
         }
@@ -349,26 +351,26 @@ impl Companion {
         }
         if !self.count_unread(over_budget) {
             let message = "too many requests wait until the answers before them are read".to_string();
-            self.front.refuse(self.call, Status { code: code::RESOURCE_EXHAUSTED, message });
+            self.frontend.reject(self.call, Status { code: code::RESOURCE_EXHAUSTED, message });
             return Poll::Ready(());
         }
-        if self.front.with(self.call, |call| call.poll_reset(cx).is_ready()) == Some(true) {
-            self.front.cancel(self.call);
+        if self.frontend.with(self.call, |call| call.poll_reset(cx).is_ready()) == Some(true) {
+            self.frontend.cancel(self.call);
             return Poll::Ready(());
         }
         Poll::Pending
     }
 
     /// Updates the count of unread request bytes. Returns false if the thread's limit is exceeded.
-    fn count_unread(&mut self, waits: bool) -> bool {
+    fn count_unread(&mut self, is_blocked: bool) -> bool {
         let unread = match &mut self.body {
-            Some(body) if waits => body.flow_control().used_capacity(),
+            Some(body) if is_blocked => body.flow_control().used_capacity(),
             _ => 0,
         };
-        let of_thread = self.front.unread.get() - self.unread + unread;
-        self.front.unread.set(of_thread);
+        let thread_total = self.frontend.unread.get() - self.unread + unread;
+        self.frontend.unread.set(thread_total);
         self.unread = unread;
-        unread == 0 || of_thread <= UNREAD_BYTES_MAX
+        unread == 0 || thread_total <= UNREAD_BYTES_MAX
     }
 
     fn read(&mut self, cx: &mut Context<'_>) {
@@ -378,23 +380,23 @@ impl Companion {
                 Poll::Pending => return,
                 Poll::Ready(Some(Ok(chunk))) => {
                     let _ = body.flow_control().release_capacity(chunk.len());
-                    let (front, call) = (&self.front, self.call);
-                    if let Err(status) = self.assembler.push(chunk, |message| front.message(call, message)) {
-                        self.front.refuse(self.call, status);
+                    let (frontend, call) = (&self.frontend, self.call);
+                    if let Err(status) = self.assembler.push(chunk, |message| frontend.message(call, message)) {
+                        self.frontend.reject(self.call, status);
                         return;
                     }
                 }
                 Poll::Ready(Some(Err(_))) => {
-                    self.front.cancel(self.call);
+                    self.frontend.cancel(self.call);
                     return;
                 }
                 Poll::Ready(None) => {
                     self.body = None;
                     if self.assembler.is_between_messages() {
-                        self.front.half_close(self.call);
+                        self.frontend.half_close(self.call);
                     } else {
                         let message = "unexpected EOF".to_string();
-                        self.front.refuse(self.call, Status { code: code::INTERNAL, message });
+                        self.frontend.reject(self.call, Status { code: code::INTERNAL, message });
                     }
                     return;
                 }

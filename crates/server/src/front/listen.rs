@@ -61,29 +61,29 @@ impl Bound {
 }
 
 /// An accepted connection in transit to its frontend thread.
-pub(super) struct Arrival {
+pub(super) struct NewConnection {
     socket: Loose,
     pub(super) serving: Serving,
     tls: Option<Tls>,
 }
 
 /// Accepts connections until the task is aborted.
-pub(super) async fn accept(bound: Bound, deal: impl Fn(Arrival)) {
+pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
     let listener = match bound.listener.serve() {
         Ok(listener) => listener,
         Err(error) => return log::error!("cannot serve a listener", "error" = log::Shown(error)),
     };
-    let most = open_files::for_clients();
+    let fd_limit = open_files::for_clients();
     loop {
         match listener.accept().await {
             // The kernel assigns the lowest free descriptor, so its number tracks how many are open.
-            Ok(socket) if socket.as_raw_fd() as u64 >= most => {
+            Ok(socket) if socket.as_raw_fd() as u64 >= fd_limit => {
                 log::warning!("refused a connection: there are too many", "open-files" = socket.as_raw_fd());
                 drop(socket);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
             Ok(socket) => match socket.into_loose() {
-                Ok(socket) => deal(Arrival { socket, serving: bound.serving, tls: bound.tls.clone() }),
+                Ok(socket) => dispatch(NewConnection { socket, serving: bound.serving, tls: bound.tls.clone() }),
                 Err(error) => log::warning!("failed to accept a connection", "error" = log::Shown(error)),
             },
             Err(error) => {
@@ -94,7 +94,7 @@ pub(super) async fn accept(bound: Bound, deal: impl Fn(Arrival)) {
     }
 }
 
-pub(super) fn in_turn(next: &Cell<usize>, count: usize) -> usize {
+pub(super) fn round_robin(next: &Cell<usize>, count: usize) -> usize {
     let number = next.get();
     next.set((number + 1) % count);
     number
@@ -102,31 +102,35 @@ pub(super) fn in_turn(next: &Cell<usize>, count: usize) -> usize {
 
 /// Holds a thread's TLS acceptor.
 #[derive(Clone, Default)]
-pub(super) struct Door(Rc<OnceCell<Acceptor>>);
+pub(super) struct Handshaker(Rc<OnceCell<Acceptor>>);
 
-impl Door {
+impl Handshaker {
     /// Performs the TLS handshake, if any, and identifies the client. Returns `None` if the connection failed.
-    pub(super) async fn enter(&self, arrival: Arrival, options: &Http2Options) -> Option<(Stream, Arc<PeerIdentity>)> {
-        let socket = arrival.socket.serve().ok()?;
+    pub(super) async fn establish(
+        &self,
+        connection: NewConnection,
+        options: &Http2Options,
+    ) -> Option<(Stream, Arc<PeerIdentity>)> {
+        let socket = connection.socket.serve().ok()?;
         if let Either::Left(stream) = &socket {
             // These options are optional, and a closed socket fails on the first read.
             let _ = prepare(stream, options);
         }
         let address = socket.peer_address();
         // Go shows Unix socket clients as `@`.
-        let shown = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
-        let Some(tls) = arrival.tls else {
-            return Some((Either::Left(socket), Arc::new(PeerIdentity { address: shown, common_name: None })));
+        let remote_addr = address.map_or_else(|| "@".to_owned(), |address| address.to_string());
+        let Some(tls) = connection.tls else {
+            return Some((Either::Left(socket), Arc::new(PeerIdentity { address: remote_addr, common_name: None })));
         };
         let acceptor = self.0.get_or_init(|| Acceptor::new(tls));
         match acceptor.accept(socket, address.map(|address| address.ip())).await {
             Ok(accepted) => {
                 let common_name = accepted.caller.map(|caller| caller.common_name.clone());
-                let peer = Arc::new(PeerIdentity { address: shown, common_name });
+                let peer = Arc::new(PeerIdentity { address: remote_addr, common_name });
                 Some((Either::Right(Box::new(accepted.stream.into())), peer))
             }
             Err(error) => {
-                log::warning!("rejected connection on client endpoint", "remote-addr" = shown, "error" = error);
+                log::warning!("rejected connection on client endpoint", "remote-addr" = remote_addr, "error" = error);
                 None
             }
         }

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use cetera_proto::services::Method;
 
-use super::Front;
+use super::Frontend;
 use super::call::{Call, compact};
 use super::message::{Assembler, PREFIX_BYTES, too_large};
 use crate::clock;
@@ -22,18 +22,18 @@ use crate::seam::{CallId, CallMetadata, STREAM_BUDGET_BYTES, Status};
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) struct LocalCall {
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     call: CallId,
-    answers: Rc<RefCell<Answers>>,
+    responses: Rc<RefCell<Responses>>,
     /// The number of the last batch that this call added to, and its bytes in that batch.
     batch: Cell<(u64, usize)>,
 }
 
 #[derive(Default)]
-pub(crate) struct LocalSink(Rc<RefCell<Answers>>);
+pub(crate) struct LocalSink(Rc<RefCell<Responses>>);
 
 /// Unread responses.
-struct Answers {
+struct Responses {
     assembler: Assembler,
     messages: VecDeque<Bytes>,
     /// Includes the gRPC prefixes.
@@ -45,9 +45,9 @@ struct Answers {
     writer: Option<Waker>,
 }
 
-impl Default for Answers {
+impl Default for Responses {
     fn default() -> Self {
-        Answers {
+        Responses {
             // Responses have no size limit.
             assembler: Assembler::new(u32::MAX as usize, None),
             messages: VecDeque::new(),
@@ -60,13 +60,13 @@ impl Default for Answers {
     }
 }
 
-impl Answers {
+impl Responses {
     fn wake(&mut self) {
         [self.reader.take(), self.writer.take()].into_iter().flatten().for_each(Waker::wake);
     }
 }
 
-impl Front {
+impl Frontend {
     /// Opens a call on this thread. `timeout_ms` covers the whole call.
     pub(crate) fn open_local(
         self: &Rc<Self>,
@@ -74,11 +74,11 @@ impl Front {
         metadata: CallMetadata,
         timeout_ms: Option<u64>,
     ) -> LocalCall {
-        let answers = Rc::<RefCell<Answers>>::default();
+        let responses = Rc::<RefCell<Responses>>::default();
         let deadline_ms = timeout_ms.map_or(u64::MAX, |ms| clock::now_ms().saturating_add(ms));
-        let call = Call::local(method, LocalSink(Rc::clone(&answers)), deadline_ms);
+        let call = Call::local(method, LocalSink(Rc::clone(&responses)), deadline_ms);
         let call = self.open(call, metadata, None);
-        LocalCall { front: Rc::clone(self), call, answers, batch: Cell::default() }
+        LocalCall { frontend: Rc::clone(self), call, responses, batch: Cell::default() }
     }
 
     /// Makes a unary call on this thread.
@@ -92,9 +92,9 @@ impl Front {
         let call = self.open_local(method, metadata, Some(timeout_ms));
         call.send(message).await?;
         call.half_close();
-        let answer = call.next().await;
+        let response = call.next().await;
         match call.status().await {
-            Status { code: 0, .. } => Ok(answer.unwrap_or_default()),
+            Status { code: 0, .. } => Ok(response.unwrap_or_default()),
             status => Err(status),
         }
     }
@@ -103,8 +103,8 @@ impl Front {
 impl LocalCall {
     /// Sends a message, waiting for backpressure to clear. Fails with the call's status if it has ended.
     pub(crate) async fn send(&self, message: Bytes) -> Result<(), Status> {
-        if message.len() > self.front.max_message_bytes {
-            self.front.refuse(self.call, too_large(message.len(), self.front.max_message_bytes));
+        if message.len() > self.frontend.max_message_bytes {
+            self.frontend.reject(self.call, too_large(message.len(), self.frontend.max_message_bytes));
         }
         std::future::poll_fn(|cx| self.poll_writable(cx)).await?;
         while self.in_batch() >= BATCH_BYTES_MAX {
@@ -112,20 +112,20 @@ impl LocalCall {
             tokio::task::yield_now().await;
         }
         // The call may have ended while this task yielded.
-        if let Some(status) = &self.answers.borrow().status {
+        if let Some(status) = &self.responses.borrow().status {
             return Err(status.clone());
         }
-        self.batch.set((self.front.batches(), self.in_batch() + PREFIX_BYTES + message.len()));
-        self.front.message(self.call, message);
+        self.batch.set((self.frontend.batches(), self.in_batch() + PREFIX_BYTES + message.len()));
+        self.frontend.message(self.call, message);
         Ok(())
     }
 
     fn poll_writable(&self, cx: &Context<'_>) -> Poll<Result<(), Status>> {
-        let mut answers = self.answers.borrow_mut();
-        match &answers.status {
+        let mut responses = self.responses.borrow_mut();
+        match &responses.status {
             Some(status) => Poll::Ready(Err(status.clone())),
-            None if answers.is_full => {
-                answers.writer = Some(cx.waker().clone());
+            None if responses.is_full => {
+                responses.writer = Some(cx.waker().clone());
                 Poll::Pending
             }
             None => Poll::Ready(Ok(())),
@@ -135,12 +135,12 @@ impl LocalCall {
     /// Returns this call's bytes that the services have not taken yet.
     fn in_batch(&self) -> usize {
         let (batch, bytes) = self.batch.get();
-        if batch == self.front.batches() { bytes } else { 0 }
+        if batch == self.frontend.batches() { bytes } else { 0 }
     }
 
     pub(crate) fn half_close(&self) {
-        if self.answers.borrow().status.is_none() {
-            self.front.half_close(self.call);
+        if self.responses.borrow().status.is_none() {
+            self.frontend.half_close(self.call);
         }
     }
 
@@ -150,21 +150,21 @@ impl LocalCall {
     }
 
     pub(crate) fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Bytes>> {
-        let mut answers = self.answers.borrow_mut();
-        let Some(message) = answers.messages.pop_front() else {
-            if answers.status.is_some() {
+        let mut responses = self.responses.borrow_mut();
+        let Some(message) = responses.messages.pop_front() else {
+            if responses.status.is_some() {
                 return Poll::Ready(None);
             }
-            answers.reader = Some(cx.waker().clone());
+            responses.reader = Some(cx.waker().clone());
             return Poll::Pending;
         };
-        answers.bytes -= PREFIX_BYTES + message.len();
-        if answers.is_full && answers.bytes <= STREAM_BUDGET_BYTES / 2 {
-            answers.is_full = false;
-            answers.writer.take().into_iter().for_each(Waker::wake);
-            drop(answers);
-            if self.front.with(self.call, |call| call.over_budget = false).is_some() {
-                self.front.drained(self.call);
+        responses.bytes -= PREFIX_BYTES + message.len();
+        if responses.is_full && responses.bytes <= STREAM_BUDGET_BYTES / 2 {
+            responses.is_full = false;
+            responses.writer.take().into_iter().for_each(Waker::wake);
+            drop(responses);
+            if self.frontend.with(self.call, |call| call.over_budget = false).is_some() {
+                self.frontend.drained(self.call);
             }
         }
         Poll::Ready(Some(message))
@@ -173,37 +173,37 @@ impl LocalCall {
     /// Waits for the final status, discarding unread responses.
     pub(crate) async fn status(&self) -> Status {
         while self.next().await.is_some() {}
-        self.answers.borrow().status.clone().expect("there are no more answers because it has ended")
+        self.responses.borrow().status.clone().expect("there are no more answers because it has ended")
     }
 }
 
 impl Drop for LocalCall {
     fn drop(&mut self) {
-        self.front.cancel(self.call);
+        self.frontend.cancel(self.call);
     }
 }
 
 impl LocalSink {
     /// Queues framed messages. Returns whether the budget is exceeded.
     pub(super) fn push(&self, data: impl Iterator<Item = Bytes>) -> bool {
-        let answers = &mut *self.0.borrow_mut();
+        let responses = &mut *self.0.borrow_mut();
         for piece in data {
-            let (messages, bytes) = (&mut answers.messages, &mut answers.bytes);
-            let taken = answers.assembler.push(compact(piece), |message| {
+            let (messages, bytes) = (&mut responses.messages, &mut responses.bytes);
+            let taken = responses.assembler.push(compact(piece), |message| {
                 *bytes += PREFIX_BYTES + message.len();
                 messages.push_back(message);
             });
             taken.expect("services' messages are framed here, without compression");
         }
-        answers.reader.take().into_iter().for_each(Waker::wake);
-        answers.is_full |= answers.bytes > STREAM_BUDGET_BYTES;
-        answers.is_full
+        responses.reader.take().into_iter().for_each(Waker::wake);
+        responses.is_full |= responses.bytes > STREAM_BUDGET_BYTES;
+        responses.is_full
     }
 
     pub(super) fn finish(&self, status: Status) {
-        let mut answers = self.0.borrow_mut();
-        answers.status = Some(status);
-        answers.wake();
+        let mut responses = self.0.borrow_mut();
+        responses.status = Some(status);
+        responses.wake();
     }
 }
 

@@ -34,13 +34,13 @@ pub(crate) struct Scanner {
 }
 
 impl Scanner {
-    pub(crate) fn of_client() -> Self {
+    pub(crate) fn for_client() -> Self {
         let counts = |kind, flags| kind == PING && flags & ACK == 0;
         Scanner { counts, skip: PREFACE_BYTES, header: [0; HEADER_BYTES], filled: 0, found: 0 }
     }
 
     /// Counts DATA and HEADERS frames. A client that estimates bandwidth may send a ping for each.
-    pub(crate) fn of_server() -> Self {
+    pub(crate) fn for_server() -> Self {
         let counts = |kind, _| kind == DATA || kind == HEADERS;
         Scanner { counts, skip: 0, header: [0; HEADER_BYTES], filled: 0, found: 0 }
     }
@@ -136,7 +136,7 @@ mod tests {
             stream.extend(frame(kind, flags, len));
         }
         for size in [1, 2, 7, 9, 10, 300, stream.len()] {
-            let mut scanner = Scanner::of_client();
+            let mut scanner = Scanner::for_client();
             stream.chunks(size).for_each(|piece| scanner.scan(piece));
             assert_eq!((scanner.take(), scanner.take()), (2, 0), "pieces of {size}");
         }

@@ -27,22 +27,22 @@ pub(crate) async fn peek<T: AsyncRead + Unpin>(mut io: T) -> io::Result<(Protoco
         } else {
             continue;
         };
-        return Ok((protocol, Rewind { read, given: 0, io }));
+        return Ok((protocol, Rewind { read, replayed: 0, io }));
     }
 }
 
 pub(crate) struct Rewind<T> {
     read: Vec<u8>,
-    given: usize,
+    replayed: usize,
     io: T,
 }
 
 impl<T: AsyncRead + Unpin> AsyncRead for Rewind<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.given < self.read.len() {
-            let len = (self.read.len() - self.given).min(buf.remaining());
-            buf.put_slice(&self.read[self.given..self.given + len]);
-            self.given += len;
+        if self.replayed < self.read.len() {
+            let len = (self.read.len() - self.replayed).min(buf.remaining());
+            buf.put_slice(&self.read[self.replayed..self.replayed + len]);
+            self.replayed += len;
             return Poll::Ready(Ok(()));
         }
         Pin::new(&mut self.io).poll_read(cx, buf)

@@ -12,11 +12,11 @@ use h2::{Reason, RecvStream, SendStream};
 use http::{HeaderMap, Request, Response, StatusCode};
 use hyper::body::Incoming;
 
-use super::http1::{Answer, HttpService, Serving, full};
-use super::thread::{Bound, FrontOptions, Fronts, Tenants};
+use super::http1::{HttpFuture, HttpService, Serving, full};
+use super::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use super::*;
 use crate::config::Url;
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::seam::{Mail, STREAM_BUDGET_BYTES};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -58,7 +58,7 @@ impl Playback {
         self.most_unread = self.most_unread.max(now);
     }
 
-    fn tell_compacts(&mut self, out: &mut Vec<Outbound>) {
+    fn respond_to_compacts(&mut self, out: &mut Vec<Outbound>) {
         if self.cancelled > 0 {
             for call in self.compacts.drain(..) {
                 out.push(Outbound::Message { call, slices: vec![self.cancelled.to_be_bytes().to_vec().into()] });
@@ -105,7 +105,7 @@ impl Services for Playback {
                 }
             }
         }
-        self.tell_compacts(out);
+        self.respond_to_compacts(out);
     }
 
     fn deliver(&mut self, mail: &mut Vec<Mail>, _: &mut Vec<Outbound>) {
@@ -123,21 +123,21 @@ impl Services for Playback {
 struct Pages;
 
 impl HttpService for Pages {
-    fn respond(&self, front: Rc<Front>, _: Serving, request: Request<Incoming>) -> Answer {
+    fn respond(&self, frontend: Rc<Frontend>, _: Serving, request: Request<Incoming>) -> HttpFuture {
         let path = request.uri().path().to_string();
         Box::pin(async move {
             if path != "/local" {
                 return Response::new(full(path));
             }
             let (method, metadata) = (MethodId::Put.method(), CallMetadata::default());
-            let answer = front.call_local(method, metadata, Bytes::from_static(b"local"), 1_000).await;
-            Response::new(full(answer.expect("it is echoed")))
+            let response = frontend.call_local(method, metadata, Bytes::from_static(b"local"), 1_000).await;
+            Response::new(full(response.expect("it is echoed")))
         })
     }
 }
 
 struct Server {
-    fronts: Fronts,
+    frontends: Frontends,
     address: SocketAddr,
 }
 
@@ -149,7 +149,7 @@ fn start_with(threads: usize, max_concurrent_streams: u32) -> Server {
     let url = Url::parse("http://localhost:0").expect("valid");
     let bound = Bound::bind(&url, Serving::All).expect("a free port");
     let address = bound.address().expect("TCP");
-    let options = FrontOptions {
+    let options = FrontendOptions {
         threads,
         max_message_bytes: 4 << 20,
         max_concurrent_streams,
@@ -157,10 +157,14 @@ fn start_with(threads: usize, max_concurrent_streams: u32) -> Server {
         keepalive_interval: None,
         keepalive_timeout: Duration::from_secs(20),
     };
-    let tenants =
-        |_| Tenants { services: Box::new(Playback::default()), http: Rc::new(Pages), watched: Watched::default() };
-    let fronts = Fronts::start(Fronts::inboxes(threads), &options, vec![bound], tenants).expect("threads start");
-    Server { fronts, address }
+    let handlers = |_| Handlers {
+        services: Box::new(Playback::default()),
+        http: Rc::new(Pages),
+        observer: RequestObserver::default(),
+    };
+    let frontends =
+        Frontends::start(Frontends::inboxes(threads), &options, vec![bound], handlers).expect("threads start");
+    Server { frontends, address }
 }
 
 fn client(test: impl Future<Output = ()>) {
@@ -294,7 +298,7 @@ fn unary_calls_answers_and_refusals() {
         stream.send_data(Bytes::new(), true).expect("open");
         assert_eq!(finish(response).await.data, framed(b"slowly"));
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -327,7 +331,7 @@ fn many_calls_on_many_connections_and_threads() {
             connection.await.expect("no panic");
         }
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -345,7 +349,7 @@ fn streams_both_ways_to_an_orderly_end() {
         let trailers = body.trailers().await.expect("no reset").expect("trailers");
         assert_eq!(trailers["grpc-status"], "0");
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 /// Some clients half-close in a separate frame, which may arrive after the response.
@@ -361,7 +365,7 @@ fn a_client_that_ends_its_requests_late_keeps_its_connection() {
             stream.send_data(Bytes::new(), true).expect("it was not reset");
         }
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -381,7 +385,7 @@ fn a_client_that_does_not_read_holds_its_stream_and_nothing_else() {
         assert_eq!(order, (0..20).rev().collect::<Vec<u8>>());
         assert_eq!(body.trailers().await.expect("no reset").expect("trailers")["grpc-status"], "0");
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -413,7 +417,7 @@ fn calls_that_nobody_reads_stop_no_other_call_of_their_connection() {
             assert_eq!(data.len(), 30 * (100_000 + PREFIX_BYTES));
         }
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -474,7 +478,7 @@ fn services_hear_of_every_way_a_client_leaves() {
         drop((other, stream));
         cancelled(&mut sender, 5).await;
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
@@ -489,18 +493,18 @@ fn http1_lives_on_the_same_port() {
             tokio::task::yield_now().await;
             let rest = format!("OST {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
             stream.write_all(rest.as_bytes()).await.expect("open");
-            let mut answer = Vec::new();
-            stream.read_to_end(&mut answer).await.expect("an answer");
-            assert!(answer.starts_with(b"HTTP/1.1 200 OK\r\n"), "{:?}", String::from_utf8_lossy(&answer));
-            assert!(answer.ends_with(body), "{:?}", String::from_utf8_lossy(&answer));
+            let mut response = Vec::new();
+            stream.read_to_end(&mut response).await.expect("an answer");
+            assert!(response.starts_with(b"HTTP/1.1 200 OK\r\n"), "{:?}", String::from_utf8_lossy(&response));
+            assert!(response.ends_with(body), "{:?}", String::from_utf8_lossy(&response));
         }
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 #[test]
 fn stopping_ends_streams_and_waits_for_calls() {
-    let Server { fronts, address } = start(2);
+    let Server { frontends, address } = start(2);
     client(async {
         let mut sender = connect(address).await;
         let (watching, mut stream) = call(&mut sender, WATCH, &[]);
@@ -510,7 +514,7 @@ fn stopping_ends_streams_and_waits_for_calls() {
         let (waiting, mut stream) = call(&mut sender, STATUS, &[("grpc-timeout", "300m")]);
         stream.send_data(framed(b"x"), true).expect("open");
         unary(&mut sender, PUT, &[], framed(b"x")).await;
-        let stopped = std::thread::spawn(move || fronts.stop(Duration::from_secs(30)));
+        let stopped = std::thread::spawn(move || frontends.stop(Duration::from_secs(30)));
         assert!(read(&mut body, usize::MAX).await.is_empty());
         let trailers = body.trailers().await.expect("no reset").expect("trailers");
         assert_eq!(
@@ -534,9 +538,9 @@ fn a_client_that_pings_too_often_is_sent_away() {
             bytes.extend(b"\x00\x00\x08\x06\x00\x00\x00\x00\x0001234567");
         }
         stream.write_all(&bytes).await.expect("open");
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await.expect("it is closed in order");
-        assert!(answer.ends_with(b"\x00\x00\x00\x0btoo_many_pings"), "{answer:?}");
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await.expect("it is closed in order");
+        assert!(response.ends_with(b"\x00\x00\x00\x0btoo_many_pings"), "{response:?}");
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }

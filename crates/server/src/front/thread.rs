@@ -17,17 +17,17 @@ use tokio::runtime::Runtime;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Interval, MissedTickBehavior};
 
-use super::http1::{HEADER_READ_TIMEOUT, HttpService, Sender, Serving};
+use super::http1::{ClientInfo, HEADER_READ_TIMEOUT, HttpService, Serving};
 use super::http2::Http2Options;
 pub use super::listen::Bound;
-use super::listen::{Arrival, Door, accept, in_turn};
+use super::listen::{Handshaker, NewConnection, accept, round_robin};
 use super::rewind::{Protocol, peek};
-use super::{Front, http1, http2};
+use super::{Frontend, http1, http2};
 use crate::clock;
-use crate::metrics::{FrontCounters, hour};
+use crate::grace::within;
+use crate::metrics::{FrontendCounters, hour};
 use crate::node_thread::MailBox;
-use crate::patience::within;
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::seam::{Inbound, Mail, Outbound, Services};
 use crate::socket::Either;
 
@@ -47,7 +47,7 @@ pub struct Inbox {
 #[derive(Default)]
 struct Waiting {
     mail: Vec<Mail>,
-    connections: Vec<Arrival>,
+    connections: Vec<NewConnection>,
     listeners: Vec<Bound>,
     stop: Option<Stop>,
     pump: Option<Waker>,
@@ -95,7 +95,7 @@ impl Inbox {
 
 /// Settings of the frontend threads.
 #[derive(Clone, Debug)]
-pub struct FrontOptions {
+pub struct FrontendOptions {
     /// Number of threads, at least one.
     pub threads: usize,
     /// Maximum request message size.
@@ -111,21 +111,21 @@ pub struct FrontOptions {
 }
 
 /// The handlers of one frontend thread, created on that thread.
-pub(crate) struct Tenants {
+pub(crate) struct Handlers {
     pub(crate) services: Box<dyn Services>,
     pub(crate) http: Rc<dyn HttpService>,
-    pub(crate) watched: Watched,
+    pub(crate) observer: RequestObserver,
 }
 
 /// The running frontend threads.
-pub struct Fronts {
+pub struct Frontends {
     inboxes: Vec<Arc<Inbox>>,
     threads: Vec<JoinHandle<()>>,
     /// Never receives. It disconnects when all threads have exited.
     running: Receiver<()>,
 }
 
-impl Fronts {
+impl Frontends {
     /// Creates one inbox per thread. Register them with the node before starting the threads.
     pub fn inboxes(threads: usize) -> Vec<Arc<Inbox>> {
         (0..threads.max(1)).map(|_| Arc::default()).collect()
@@ -134,31 +134,31 @@ impl Fronts {
     /// Starts a thread for each inbox. Each calls `handlers` with its thread number.
     pub(crate) fn start(
         inboxes: Vec<Arc<Inbox>>,
-        options: &FrontOptions,
+        options: &FrontendOptions,
         listeners: Vec<Bound>,
-        tenants: impl Fn(u16) -> Tenants + Clone + Send + 'static,
-    ) -> io::Result<Fronts> {
-        let (runs, running) = mpsc::channel::<()>();
-        let mut fronts = Fronts { inboxes, threads: Vec::new(), running };
-        for number in 0..fronts.inboxes.len() {
-            let own = FrontThread { number, inboxes: fronts.inboxes.clone(), options: options.clone() };
-            let (tenants, runs) = (tenants.clone(), runs.clone());
+        handlers: impl Fn(u16) -> Handlers + Clone + Send + 'static,
+    ) -> io::Result<Frontends> {
+        let (alive, running) = mpsc::channel::<()>();
+        let mut frontends = Frontends { inboxes, threads: Vec::new(), running };
+        for number in 0..frontends.inboxes.len() {
+            let this = FrontendThread { number, inboxes: frontends.inboxes.clone(), options: options.clone() };
+            let (handlers, alive) = (handlers.clone(), alive.clone());
             let run = |runtime| {
                 std::thread::Builder::new().name(format!("front-{number}")).spawn(move || {
-                    own.run(&runtime, tenants);
-                    drop(runs);
+                    this.run(&runtime, handlers);
+                    drop(alive);
                 })
             };
             match tokio::runtime::Builder::new_current_thread().enable_all().build().and_then(run) {
-                Ok(thread) => fronts.threads.push(thread),
+                Ok(thread) => frontends.threads.push(thread),
                 Err(error) => {
-                    fronts.stop(Duration::ZERO);
+                    frontends.stop(Duration::ZERO);
                     return Err(error);
                 }
             }
         }
-        fronts.listen(listeners);
-        Ok(fronts)
+        frontends.listen(listeners);
+        Ok(frontends)
     }
 
     /// Starts accepting on more listeners.
@@ -169,10 +169,10 @@ impl Fronts {
     }
 
     /// Ends streams, waits up to `grace` for unary calls, then stops (G-16).
-    pub fn stop(self, patience: Duration) {
+    pub fn stop(self, grace: Duration) {
         let put = |stop: Stop| self.inboxes.iter().for_each(|inbox| inbox.put(|waiting| waiting.stop = Some(stop)));
         put(Stop::Graceful);
-        if self.running.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
+        if self.running.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {
             put(Stop::Hard);
         }
         for thread in self.threads {
@@ -181,19 +181,19 @@ impl Fronts {
     }
 }
 
-struct FrontThread {
+struct FrontendThread {
     number: usize,
     inboxes: Vec<Arc<Inbox>>,
-    options: FrontOptions,
+    options: FrontendOptions,
 }
 
-impl FrontThread {
-    fn run(self, runtime: &Runtime, tenants: impl Fn(u16) -> Tenants) {
+impl FrontendThread {
+    fn run(self, runtime: &Runtime, handlers: impl Fn(u16) -> Handlers) {
         let number = u16::try_from(self.number).expect("there are fewer than 2^16 cores");
-        let Tenants { services, http, watched } = tenants(number);
+        let Handlers { services, http, observer } = handlers(number);
         let options = self.options;
         let connections = Connections {
-            front: Front::new(options.max_message_bytes, FrontCounters::register(), watched),
+            frontend: Frontend::new(options.max_message_bytes, FrontendCounters::register(), observer),
             http,
             http2: Http2Options {
                 max_concurrent_streams: options.max_concurrent_streams,
@@ -201,7 +201,7 @@ impl FrontThread {
                 keepalive_interval: options.keepalive_interval,
                 keepalive_timeout: options.keepalive_timeout,
             },
-            door: Door::default(),
+            handshaker: Handshaker::default(),
         };
         let inbox = Arc::clone(&self.inboxes[self.number]);
         let local = LocalSet::new();
@@ -229,24 +229,26 @@ impl FrontThread {
 
 #[derive(Clone)]
 struct Connections {
-    front: Rc<Front>,
+    frontend: Rc<Frontend>,
     http: Rc<dyn HttpService>,
     http2: Http2Options,
-    door: Door,
+    handshaker: Handshaker,
 }
 
 impl Connections {
-    fn serve(&self, arrival: Arrival) {
-        let own = self.clone();
+    fn serve(&self, connection: NewConnection) {
+        let this = self.clone();
         spawn_local(async move {
-            let serving = arrival.serving;
-            let Some((stream, peer)) = own.door.enter(arrival, &own.http2).await else { return };
+            let serving = connection.serving;
+            let Some((stream, peer)) = this.handshaker.establish(connection, &this.http2).await else { return };
             let is_secure = matches!(stream, Either::Right(_));
             let Ok(Ok((protocol, io))) = within(HEADER_READ_TIMEOUT, peek(stream)).await else { return };
             match (protocol, serving) {
-                (Protocol::Http2, Serving::All | Serving::Grpc) => http2::serve(io, peer, own.front, own.http2).await,
+                (Protocol::Http2, Serving::All | Serving::Grpc) => {
+                    http2::serve(io, peer, this.frontend, this.http2).await
+                }
                 (Protocol::Http1, Serving::All | Serving::Http | Serving::Metrics) => {
-                    http1::serve(io, Sender { peer, is_secure }, own.front, serving, own.http).await;
+                    http1::serve(io, ClientInfo { peer, is_secure }, this.frontend, serving, this.http).await;
                 }
                 // The listener does not serve this protocol.
                 _ => {}
@@ -287,12 +289,12 @@ impl Pump {
             idle = true;
             while self.interval.poll_tick(cx).is_ready() {
                 let now_ms = clock::now_ms();
-                self.connections.front.expire(now_ms);
+                self.connections.frontend.expire(now_ms);
                 hour::tick(now_ms);
                 self.services.tick(now_ms, &mut self.out);
                 self.deliver();
             }
-            if self.connections.front.poll_input(&mut self.batch, cx) {
+            if self.connections.frontend.poll_input(&mut self.batch, cx) {
                 idle = false;
                 self.services.handle(&mut self.batch, &mut self.out);
                 self.batch.clear();
@@ -317,14 +319,14 @@ impl Pump {
         }
         match self.stop {
             Some(Stop::Hard) => Poll::Ready(()),
-            Some(Stop::Graceful) if self.connections.front.is_idle() => Poll::Ready(()),
+            Some(Stop::Graceful) if self.connections.frontend.is_idle() => Poll::Ready(()),
             _ => Poll::Pending,
         }
     }
 
     fn deliver(&mut self) {
         if !self.out.is_empty() {
-            self.connections.front.deliver(&mut self.out, &mut *self.services);
+            self.connections.frontend.deliver(&mut self.out, &mut *self.services);
         }
     }
 
@@ -336,13 +338,13 @@ impl Pump {
         };
         for bound in listeners {
             let (inboxes, next) = (self.inboxes.clone(), Rc::clone(&self.next));
-            let deal = move |arrival| {
-                inboxes[in_turn(&next, inboxes.len())].put(|waiting| waiting.connections.push(arrival));
+            let dispatch = move |connection| {
+                inboxes[round_robin(&next, inboxes.len())].put(|waiting| waiting.connections.push(connection));
             };
-            self.acceptors.push(spawn_local(accept(bound, deal)));
+            self.acceptors.push(spawn_local(accept(bound, dispatch)));
         }
-        for arrival in connections {
-            self.connections.serve(arrival);
+        for connection in connections {
+            self.connections.serve(connection);
         }
         if !self.mail.is_empty() {
             self.services.deliver(&mut self.mail, &mut self.out);
@@ -353,8 +355,8 @@ impl Pump {
             self.stop = stop;
             self.acceptors.drain(..).for_each(|acceptor| acceptor.abort());
             match stop {
-                Some(Stop::Hard) => self.connections.front.end_calls(true),
-                _ => self.connections.front.stop(),
+                Some(Stop::Hard) => self.connections.frontend.end_calls(true),
+                _ => self.connections.frontend.stop(),
             }
         }
     }

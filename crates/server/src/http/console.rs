@@ -25,14 +25,14 @@ pub(super) fn respond<B>(mode: Mode, request: &Request<B>) -> Option<Response<Bo
     if mode == Mode::Off || !PATHS.iter().any(|pattern| super::matches(pattern, path)) {
         return None;
     }
-    let mut response = answer(mode, path, request);
+    let mut response = serve(mode, path, request);
     for (name, value) in HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     Some(response)
 }
 
-fn answer<B>(mode: Mode, path: &str, request: &Request<B>) -> Response<Body> {
+fn serve<B>(mode: Mode, path: &str, request: &Request<B>) -> Response<Body> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
         return with(StatusCode::METHOD_NOT_ALLOWED, Bytes::new(), [(ALLOW, "GET")]);
     }
@@ -48,8 +48,8 @@ fn answer<B>(mode: Mode, path: &str, request: &Request<B>) -> Response<Body> {
     }
 }
 
-fn file(file: &'static File, asked: &HeaderMap) -> Response<Body> {
-    let known = asked.get(IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == file.etag.as_bytes());
+fn file(file: &'static File, request_headers: &HeaderMap) -> Response<Body> {
+    let known = request_headers.get(IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == file.etag.as_bytes());
     let mut response = if known {
         with(StatusCode::NOT_MODIFIED, Bytes::new(), [])
     } else {
@@ -74,7 +74,7 @@ fn with<const N: usize>(status: StatusCode, body: Bytes, headers: [(HeaderName, 
 mod tests {
     use super::*;
 
-    fn ask(mode: Mode, method: Method, path: &str, known: Option<&str>) -> Option<Response<Body>> {
+    fn fetch(mode: Mode, method: Method, path: &str, known: Option<&str>) -> Option<Response<Body>> {
         let mut request = Request::builder().method(method).uri(path);
         if let Some(known) = known {
             request = request.header(IF_NONE_MATCH, known);
@@ -85,23 +85,24 @@ mod tests {
     #[test]
     fn hands_out_the_page_under_its_policy() {
         for path in ["/ui/", "/ui/index.html", "/ui/console.js", "/ui/settings.json"] {
-            let answer = ask(Mode::ReadOnly, Method::GET, path, None).expect("the console's path");
-            assert_eq!(answer.status(), StatusCode::OK, "{path}");
-            assert_eq!(answer.headers()[CONTENT_SECURITY_POLICY], POLICY);
+            let response = fetch(Mode::ReadOnly, Method::GET, path, None).expect("the console's path");
+            assert_eq!(response.status(), StatusCode::OK, "{path}");
+            assert_eq!(response.headers()[CONTENT_SECURITY_POLICY], POLICY);
         }
-        let page = ask(Mode::ReadOnly, Method::GET, "/ui/", None).expect("the page");
+        let page = fetch(Mode::ReadOnly, Method::GET, "/ui/", None).expect("the page");
         let etag = page.headers()[ETAG].to_str().expect("text");
-        let again = ask(Mode::ReadOnly, Method::GET, "/ui/", Some(etag)).expect("the page");
+        let again = fetch(Mode::ReadOnly, Method::GET, "/ui/", Some(etag)).expect("the page");
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
     }
 
     #[test]
     fn other_paths_and_methods() {
-        let status = |method, path| ask(Mode::ReadWrite, method, path, None).map(|answer| answer.status().as_u16());
+        let status =
+            |method, path| fetch(Mode::ReadWrite, method, path, None).map(|response| response.status().as_u16());
         assert_eq!(status(Method::GET, "/ui"), Some(308));
         assert_eq!(status(Method::GET, "/ui/../version"), Some(404));
         assert_eq!(status(Method::POST, "/ui/"), Some(405));
         assert_eq!(status(Method::GET, "/uix"), None);
-        assert!(ask(Mode::Off, Method::GET, "/ui/", None).is_none());
+        assert!(fetch(Mode::Off, Method::GET, "/ui/", None).is_none());
     }
 }

@@ -18,8 +18,8 @@ use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 
 use self::body::Requests;
-use crate::front::Front;
-use crate::front::http1::{Body, Sender, full};
+use crate::front::Frontend;
+use crate::front::http1::{Body, ClientInfo, full};
 use crate::seam::{CallMetadata, PeerIdentity};
 
 /// Allowed size of JSON relative to protobuf. Base64 adds a third; the rest covers names, whitespace and escapes.
@@ -28,12 +28,12 @@ const JSON_LEN_FACTOR: usize = 2;
 const JSON_LEN_MIN: usize = 64 << 10;
 
 /// Returns the size limit for one JSON message.
-fn value_max(front: &Front) -> usize {
-    (front.max_message_bytes * JSON_LEN_FACTOR).max(JSON_LEN_MIN)
+fn value_max(frontend: &Frontend) -> usize {
+    (frontend.max_message_bytes * JSON_LEN_FACTOR).max(JSON_LEN_MIN)
 }
 
 /// Returned when auth is enabled and the client certificate has a common name, which the gateway ignores (J-14).
-pub(super) const NAMED: &str =
+pub(super) const COMMON_NAME_ERROR: &str =
     "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
 
 pub(super) fn find(request: &Request<Incoming>) -> Option<Route> {
@@ -42,22 +42,28 @@ pub(super) fn find(request: &Request<Incoming>) -> Option<Route> {
     route(request.method().as_str(), request.uri().path(), form, text("x-http-method-override"))
 }
 
-pub(super) async fn respond(front: Rc<Front>, route: Route, request: Request<Incoming>) -> Response<Body> {
+pub(super) async fn respond(frontend: Rc<Frontend>, route: Route, request: Request<Incoming>) -> Response<Body> {
     match route {
-        Route::Call(call) => answer(front, call, request).await.unwrap_or_else(|status| refused(&status)),
+        Route::Call(call) => {
+            call_service(frontend, call, request).await.unwrap_or_else(|status| error_response(&status))
+        }
         Route::Redirect(path) => redirect(path, request.uri().query()),
-        Route::Refused(status) => refused(&status),
+        Route::Refused(status) => error_response(&status),
     }
 }
 
-async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Result<Response<Body>, Status> {
+async fn call_service(
+    frontend: Rc<Frontend>,
+    call: Call,
+    request: Request<Incoming>,
+) -> Result<Response<Body>, Status> {
     let headers = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     let metadata = Metadata::of(headers)?;
-    let sender = request.extensions().get::<Sender>().cloned();
-    let mut requests = Requests::new(call, request.into_body(), value_max(&front));
+    let client_info = request.extensions().get::<ClientInfo>().cloned();
+    let mut requests = Requests::new(call, request.into_body(), value_max(&frontend));
     let first = requests.next().await;
-    let many = call.method().kind == Kind::Bidi && first.is_ok();
-    if !many {
+    let is_streaming = call.method().kind == Kind::Bidi && first.is_ok();
+    if !is_streaming {
         // Drain the body so that the client can read an error and reuse the connection.
         requests.drain().await;
     }
@@ -67,8 +73,8 @@ async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Res
     if timeout_ms == Some(0) {
         return Err(Status::deadline_exceeded());
     }
-    let opened = front.open_local(call.method(), of_call(metadata, sender.as_ref()), timeout_ms);
-    if many {
+    let opened = frontend.open_local(call.method(), call_metadata(metadata, client_info.as_ref()), timeout_ms);
+    if is_streaming {
         return Ok(lines::respond(opened, call, first, Some(requests)).await);
     }
     // An empty body is an empty message.
@@ -88,7 +94,7 @@ async fn answer(front: Rc<Front>, call: Call, request: Request<Incoming>) -> Res
 }
 
 /// Drops the certificate's common name: as in etcd, only a token identifies a gateway user.
-fn of_call(metadata: Metadata, sender: Option<&Sender>) -> CallMetadata {
+fn call_metadata(metadata: Metadata, client_info: Option<&ClientInfo>) -> CallMetadata {
     let mut pairs = metadata.pairs;
     let mut take = |name: &str| {
         let found = pairs.iter().position(|pair| pair.0 == name)?;
@@ -98,17 +104,18 @@ fn of_call(metadata: Metadata, sender: Option<&Sender>) -> CallMetadata {
         has_leader: take("hasleader"),
         client_api_version: take("client-api-version"),
         token: take("token").or_else(|| take("authorization")),
-        peer: sender.map(|sender| Arc::new(PeerIdentity { common_name: None, ..(*sender.peer).clone() })),
+        peer: client_info
+            .map(|client_info| Arc::new(PeerIdentity { common_name: None, ..(*client_info.peer).clone() })),
         ..CallMetadata::default()
     }
 }
 
 /// Builds a JSON response. `has_response` says whether the call produced a message.
-fn json(status: StatusCode, answered: bool, body: Body) -> Response<Body> {
+fn json(status: StatusCode, has_response: bool, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    if answered {
+    if has_response {
         let (name, value) = ANSWERED;
         let name = HeaderName::from_bytes(name.as_bytes()).expect("it is a header's name");
         response.headers_mut().insert(name, HeaderValue::from_static(value));
@@ -116,7 +123,7 @@ fn json(status: StatusCode, answered: bool, body: Body) -> Response<Body> {
     response
 }
 
-fn refused(status: &Status) -> Response<Body> {
+fn error_response(status: &Status) -> Response<Body> {
     let mut response = json(http_status(status), false, full(status.body()));
     if let Some(text) = status.authenticate().and_then(|text| HeaderValue::from_str(text).ok()) {
         response.headers_mut().insert(WWW_AUTHENTICATE, text);

@@ -11,7 +11,7 @@ use http::StatusCode;
 use prost::Message as _;
 
 use super::{Page, Source};
-use crate::front::Front;
+use crate::front::Frontend;
 use crate::metrics::METRICS;
 use crate::seam::CallMetadata;
 
@@ -58,21 +58,21 @@ impl Check {
     }
 
     /// `timeout_ms` applies to each Range.
-    pub(super) async fn run(self, front: &Rc<Front>, published: &Source, timeout_ms: u64) -> Page {
-        let asked = Asked { front, published, timeout_ms: timeout_ms + GRACE_MS };
+    pub(super) async fn run(self, frontend: &Rc<Frontend>, published: &Source, timeout_ms: u64) -> Page {
+        let checker = Checker { frontend, published, timeout_ms: timeout_ms + GRACE_MS };
         match self {
             Check::Health { serializable, exclude } => {
-                let reason = asked.unhealthy(serializable, &exclude).await.err();
+                let reason = checker.unhealthy(serializable, &exclude).await.err();
                 METRICS.health(reason.is_none());
                 health_page(reason)
             }
-            Check::Probe { page, checks, verbose, single } => asked.probe(page, &checks, verbose, single).await,
+            Check::Probe { page, checks, verbose, single } => checker.probe(page, &checks, verbose, single).await,
         }
     }
 }
 
-struct Asked<'a> {
-    front: &'a Rc<Front>,
+struct Checker<'a> {
+    frontend: &'a Rc<Frontend>,
     published: &'a Source,
     timeout_ms: u64,
 }
@@ -87,7 +87,7 @@ fn health_page(reason: Option<String>) -> Page {
     }
 }
 
-impl Asked<'_> {
+impl Checker<'_> {
     /// Checks alarms, the leader and then one Range (H-1). The error is the reported reason.
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
         let published = (self.published)();
@@ -117,9 +117,10 @@ impl Asked<'_> {
     async fn range(&self, serializable: bool) -> Result<(), String> {
         let request = RangeRequest { key: Bytes::from_static(b"health"), limit: 1, serializable, ..Default::default() };
         let method = MethodId::Range.method();
-        let own = CallMetadata { is_own: true, ..CallMetadata::default() };
-        let answer = self.front.call_local(method, own, request.encode_to_vec().into(), self.timeout_ms).await;
-        answer.map(drop).map_err(|status| status.message)
+        let metadata = CallMetadata { is_own: true, ..CallMetadata::default() };
+        let response =
+            self.frontend.call_local(method, metadata, request.encode_to_vec().into(), self.timeout_ms).await;
+        response.map(drop).map_err(|status| status.message)
     }
 
     async fn probe(&self, page: &'static str, checks: &[&'static str], verbose: bool, single: bool) -> Page {

@@ -40,8 +40,8 @@ const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-cetera-feature-leve
 const PROTOBUF: &str = "application/protobuf";
 
 /// Error texts that etcd members match on.
-mod words {
-    pub(super) use crate::rpc::promote::words::*;
+mod messages {
+    pub(super) use crate::rpc::promote::messages::*;
     pub(super) const LEASE_NOT_FOUND: &str = "lease not found";
     pub(super) const LEASE_TIMEOUT: &str = "waiting for node to catch up its applied index has timed out";
 }
@@ -126,15 +126,15 @@ impl PeerEndpoints {
             return not_allowed(Some("GET"));
         }
         let cluster_id = self.published().cluster_id;
-        let wanted = request.headers().get(CLUSTER_ID).map_or(&b""[..], HeaderValue::as_bytes);
-        if !wanted.is_empty() && wanted != format!("{cluster_id:x}").as_bytes() {
+        let expected = request.headers().get(CLUSTER_ID).map_or(&b""[..], HeaderValue::as_bytes);
+        if !expected.is_empty() && expected != format!("{cluster_id:x}").as_bytes() {
             return error(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch");
         }
         let Some(revision) = revision_of(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "error unmarshalling request");
         };
         let work = Box::new(move |view: &View| hash_json(view, revision).map(|json| (view.revision(), vec![json])));
-        match self.node.work(WorkKind::Hash, work, HASH_WAIT) {
+        match self.node.run_job_blocking(WorkKind::Hash, work, HASH_WAIT) {
             Some(Ok((_, found))) => json(found.concat()),
             Some(Err(status)) => {
                 let text = status.message.strip_prefix("etcdserver: ").unwrap_or(&status.message);
@@ -150,13 +150,13 @@ impl PeerEndpoints {
             return not_allowed(Some("GET"));
         }
         let timeout = Duration::from_millis(self.settings.request_timeout_ms());
-        let reply = self.node.ask(|ticket| Event::Read(vec![ticket]), timeout);
+        let reply = self.node.request(|ticket| Event::Read(vec![ticket]), timeout);
         let published = self.published();
         match reply {
             Some(Reply::Read) => typed("text/plain", published.downgrade_target.is_some().to_string()),
             other => {
-                let why = refusal_of(other).row().1;
-                error(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {why}"))
+                let reason = reply_error(other).row().1;
+                error(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {reason}"))
             }
         }
     }
@@ -167,13 +167,13 @@ impl PeerEndpoints {
             Ok(lease) => lease,
             Err(response) => return *response,
         };
-        match self.node.ask(|ticket| Event::Renew(vec![Renewal { ticket, lease }]), LEASE_WAIT) {
-            Some(Reply::Renewed { ttl: 0 }) => error(StatusCode::NOT_FOUND, words::LEASE_NOT_FOUND),
+        match self.node.request(|ticket| Event::Renew(vec![Renewal { ticket, lease }]), LEASE_WAIT) {
+            Some(Reply::Renewed { ttl: 0 }) => error(StatusCode::NOT_FOUND, messages::LEASE_NOT_FOUND),
             Some(Reply::Renewed { ttl }) => {
                 typed(PROTOBUF, LeaseKeepAliveResponse { header: None, id: lease, ttl }.encode_to_vec())
             }
-            None => error(StatusCode::REQUEST_TIMEOUT, words::LEASE_TIMEOUT),
-            other => error(StatusCode::BAD_REQUEST, refusal_of(other).row().1),
+            None => error(StatusCode::REQUEST_TIMEOUT, messages::LEASE_TIMEOUT),
+            other => error(StatusCode::BAD_REQUEST, reply_error(other).row().1),
         }
     }
 
@@ -181,20 +181,20 @@ impl PeerEndpoints {
     fn time_to_live(&self, request: &Request<Bytes>) -> Response<Bytes> {
         let read = |body| Some(LeaseInternalRequest::decode(body).ok()?.lease_time_to_live_request.unwrap_or_default());
         let LeaseTimeToLiveRequest { id: lease, keys } = match self.lease_request(request, read) {
-            Ok(asked) => asked,
+            Ok(decoded) => decoded,
             Err(response) => return *response,
         };
-        let question = LeaseQuestion::TimeToLive { lease, keys };
-        match self.node.ask(|ticket| Event::Lease(ticket, question), LEASE_WAIT) {
-            Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, words::LEASE_NOT_FOUND),
+        let query = LeaseQuestion::TimeToLive { lease, keys };
+        match self.node.request(|ticket| Event::Lease(ticket, query), LEASE_WAIT) {
+            Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, messages::LEASE_NOT_FOUND),
             Some(Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
                 let header = Some(ResponseHeader::default());
                 let found = LeaseTimeToLiveResponse { header, id: lease, ttl, granted_ttl, keys };
                 let response = LeaseInternalResponse { lease_time_to_live_response: Some(found) };
                 typed(PROTOBUF, response.encode_to_vec())
             }
-            None => error(StatusCode::REQUEST_TIMEOUT, words::LEASE_TIMEOUT),
-            other => error(StatusCode::INTERNAL_SERVER_ERROR, refusal_of(other).row().1),
+            None => error(StatusCode::REQUEST_TIMEOUT, messages::LEASE_TIMEOUT),
+            other => error(StatusCode::INTERNAL_SERVER_ERROR, reply_error(other).row().1),
         }
     }
 
@@ -207,14 +207,14 @@ impl PeerEndpoints {
         if *request.method() != Method::POST {
             return Err(Box::new(not_allowed(None)));
         }
-        let asked = decode(request.body().clone())
+        let decoded = decode(request.body().clone())
             .ok_or_else(|| Box::new(error(StatusCode::BAD_REQUEST, "error unmarshalling request")))?;
         let published = self.published();
         // Otherwise the node would forward the request, possibly back to its sender.
         if published.leader != published.member_id {
             return Err(Box::new(error(StatusCode::BAD_REQUEST, Error::NotPrimaryLessor.row().1)));
         }
-        Ok(asked)
+        Ok(decoded)
     }
 }
 
@@ -222,8 +222,8 @@ impl PeerEndpoints {
 fn promoted(result: Result<Arc<Vec<Member>>, Error>) -> Response<Bytes> {
     match result {
         Ok(members) => json(members_json(&members)),
-        Err(Error::MemberNotFound) => error(StatusCode::NOT_FOUND, words::MEMBER_NOT_FOUND),
-        Err(Error::MemberNotLearner) => error(StatusCode::PRECONDITION_FAILED, words::MEMBER_NOT_LEARNER),
+        Err(Error::MemberNotFound) => error(StatusCode::NOT_FOUND, messages::MEMBER_NOT_FOUND),
+        Err(Error::MemberNotLearner) => error(StatusCode::PRECONDITION_FAILED, messages::MEMBER_NOT_LEARNER),
         Err(Error::LearnerNotReady) => error(StatusCode::PRECONDITION_FAILED, Error::LearnerNotReady.row().1),
         Err(_) => {
             let mut response = json(r#"{"message":"Internal Server Error"}"#);
@@ -277,9 +277,9 @@ fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::seam::Status> {
     Ok(out.into())
 }
 
-fn refusal_of(reply: Option<Reply>) -> Error {
+fn reply_error(reply: Option<Reply>) -> Error {
     match reply {
-        Some(Reply::Refused(refusal)) => refusal.into(),
+        Some(Reply::Refused(rejection)) => rejection.into(),
         _ => Refusal::Stopped.into(),
     }
 }

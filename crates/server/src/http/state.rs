@@ -61,13 +61,13 @@ mod tests {
         published.history = Arc::new(HistoryStatus { history, conflicts, isolated: true });
         let page = page(&published);
         assert_eq!((page.status, page.content_type), (StatusCode::OK, "application/json"));
-        let told: serde_json::Value = serde_json::from_str(&page.body).expect("JSON");
+        let actual: serde_json::Value = serde_json::from_str(&page.body).expect("JSON");
         let expected = serde_json::json!({
             "member_id": "ab", "applied_index": 17, "term": 3, "revision": 1, "finished_compaction": -1,
             "state_hash": "000000000000feed", "fenced": true, "history": "1-abc-0",
             "isolated": true, "foreign_members": ["cd", "ef"], "unverified_members": [],
         });
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]

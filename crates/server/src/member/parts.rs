@@ -11,13 +11,13 @@ use crate::bootstrap::Running;
 use crate::config::{Config, Url};
 use crate::flags;
 use crate::front::http1::Serving;
-use crate::front::thread::{Bound, FrontOptions, Fronts, Tenants};
+use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::http::peer::PeerEndpoints;
 use crate::log::LogFile;
 use crate::node_thread::MailBox;
 use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::requests::audit::AuditLog;
 use crate::requests::slow::Slow;
 use crate::rpc::{RpcServices, Settings, watch::WatchService};
@@ -90,13 +90,13 @@ pub(super) fn start_peers(
 
 /// Formats a bind error as Go does.
 fn not_bound(url: &Url, error: &std::io::Error) -> String {
-    let why = match error.kind() {
+    let reason = match error.kind() {
         std::io::ErrorKind::AddrInUse => "address already in use".to_string(),
         _ => error.to_string(),
     };
     match url.is_unix() {
-        true => format!("listen unix {}: bind: {why}", url.host),
-        false => format!("listen tcp {}: bind: {why}", url.authority()),
+        true => format!("listen unix {}: bind: {reason}", url.host),
+        false => format!("listen tcp {}: bind: {reason}", url.authority()),
     }
 }
 
@@ -122,15 +122,15 @@ pub(super) fn start_audit_log(config: &Config) -> Result<Option<Arc<AuditLog>>, 
     Ok(Some(log))
 }
 
-pub(super) fn start_fronts(
+pub(super) fn start_frontends(
     config: &Config,
     running: &Running,
     settings: Arc<Settings>,
     listeners: Vec<Bound>,
     cores: usize,
     audit: Option<Arc<AuditLog>>,
-) -> Result<Fronts, String> {
-    let options = FrontOptions {
+) -> Result<Frontends, String> {
+    let options = FrontendOptions {
         threads: cores.saturating_sub(1).max(1),
         max_message_bytes: config.max_request_bytes + MESSAGE_OVERHEAD_BYTES,
         max_concurrent_streams: config.max_concurrent_streams,
@@ -138,7 +138,7 @@ pub(super) fn start_fronts(
         keepalive_interval: config.keepalive_interval,
         keepalive_timeout: config.keepalive_timeout,
     };
-    let inboxes = Fronts::inboxes(options.threads);
+    let inboxes = Frontends::inboxes(options.threads);
     for (number, inbox) in inboxes.iter().enumerate() {
         running.handle.register(number as u16, Arc::clone(inbox) as Arc<dyn MailBox>);
     }
@@ -156,22 +156,22 @@ pub(super) fn start_fronts(
     let told = Arc::new(config.told.clone());
     let request_timeout_ms = settings.request_timeout_ms();
     let (access, gateway, console) = (Arc::new(config.access.clone()), config.gateway, config.console);
-    let certificates = config.client_tls.client_cert_auth;
+    let client_cert_auth = config.client_tls.client_cert_auth;
     // `/debug/vars` shows it without authentication.
     let arguments = std::env::args_os().map(|text| text.to_string_lossy().into_owned());
     let command_line = Arc::new(flags::shown_arguments(arguments));
     let (apply, unary) = config.slow;
-    let tenants = move |front: u16| {
+    let handlers = move |frontend: u16| {
         let (source, users) = (handle.clone(), handle.clone());
-        let hub = HubOptions { seed: hub.seed.wrapping_add(u64::from(front)), ..hub.clone() };
+        let hub = HubOptions { seed: hub.seed.wrapping_add(u64::from(frontend)), ..hub.clone() };
         let watch = WatchService::new(hub, &handle.published());
-        Tenants {
-            watched: Watched {
+        Handlers {
+            observer: RequestObserver {
                 users: Box::new(move |token, name| users.user(token, name)),
                 slow: Some(Slow::new(apply, unary)),
                 audit: audit.clone(),
             },
-            services: Box::new(RpcServices::new(front, handle.clone(), Arc::clone(&settings), watch)),
+            services: Box::new(RpcServices::new(frontend, handle.clone(), Arc::clone(&settings), watch)),
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes,
@@ -181,9 +181,9 @@ pub(super) fn start_fronts(
                 access: Arc::clone(&access),
                 gateway,
                 console,
-                certificates,
+                client_cert_auth,
             }),
         }
     };
-    Fronts::start(inboxes, &options, listeners, tenants).map_err(|error| error.to_string())
+    Frontends::start(inboxes, &options, listeners, handlers).map_err(|error| error.to_string())
 }

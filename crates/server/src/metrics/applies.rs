@@ -80,10 +80,10 @@ impl Applies {
     }
 
     /// Divides `took` evenly among the ranges.
-    pub(super) fn ranged(&self, [answered, refused]: [u64; 2], took: Duration) {
-        if answered + refused > 0 {
-            let each = took / u32::try_from(answered + refused).unwrap_or(u32::MAX);
-            for (count, histogram) in [refused, answered].into_iter().zip(&self.ranges) {
+    pub(super) fn add_ranges(&self, [succeeded, failed]: [u64; 2], took: Duration) {
+        if succeeded + failed > 0 {
+            let each = took / u32::try_from(succeeded + failed).unwrap_or(u32::MAX);
+            for (count, histogram) in [failed, succeeded].into_iter().zip(&self.ranges) {
                 if count > 0 {
                     histogram.observe_each(each, count);
                 }

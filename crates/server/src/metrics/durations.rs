@@ -42,11 +42,11 @@ impl<const N: usize> Buckets<N> {
 
 impl Durations {
     /// Only the owning thread may call this.
-    pub(super) fn add(&self, took: Duration, is_good: bool) {
+    pub(super) fn add(&self, took: Duration, is_success: bool) {
         let ms = u64::try_from(took.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
         // The exponent of the next power of two.
         let doubled = (u64::BITS - ms.saturating_sub(1).leading_zeros()) as usize;
-        self.requests[usize::from(is_good)].add(doubled.min(REQUEST_BUCKETS), took);
+        self.requests[usize::from(is_success)].add(doubled.min(REQUEST_BUCKETS), took);
         let bucket = HANDLING_MS.iter().position(|bound| ms <= *bound);
         self.handling.add(bucket.unwrap_or(HANDLING_MS.len()), took);
     }
@@ -68,10 +68,10 @@ fn render<const N: usize>(
 }
 
 pub(super) fn render_requests(out: &mut String, name: &str, kind: &str, threads: &[&Durations]) {
-    for (at, is_good) in [false, true].into_iter().enumerate() {
+    for (at, is_success) in [false, true].into_iter().enumerate() {
         let buckets: Vec<_> = threads.iter().map(|durations| &durations.requests[at]).collect();
         let bounds = (0..REQUEST_BUCKETS).map(|bucket| Duration::from_millis(1 << bucket));
-        render(out, name, &format!("success=\"{is_good}\",type=\"{kind}\""), bounds, &buckets);
+        render(out, name, &format!("success=\"{is_success}\",type=\"{kind}\""), bounds, &buckets);
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cetera_proto::services::{Kind, METHODS, Method, MethodId};
 
 use super::durations::{self, Durations};
-use super::took::{self, Took};
+use super::latency::{self, Latencies};
 
 /// The `grpc_code` labels, indexed by code.
 const CODES: [&str; 17] = [
@@ -69,29 +69,29 @@ struct MethodCounters {
 
 /// The counters of one frontend thread. Only that thread may update them.
 #[derive(Debug)]
-pub struct FrontCounters {
+pub struct FrontendCounters {
     methods: Vec<MethodCounters>,
     received_bytes: Count,
     sent_bytes: Count,
     /// Unary calls by [`latency::bucket`].
-    took: [Count; Took::BUCKETS],
+    took: [Count; Latencies::BUCKETS],
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct FrontTotals {
+pub(super) struct FrontendTotals {
     /// Calls that ended with an error other than `Canceled`.
     pub(super) failed: u64,
     /// Open watch streams.
     pub(super) watches: u64,
-    pub(super) took: Took,
+    pub(super) took: Latencies,
 }
 
-static ALL: Mutex<Vec<Weak<FrontCounters>>> = Mutex::new(Vec::new());
+static ALL: Mutex<Vec<Weak<FrontendCounters>>> = Mutex::new(Vec::new());
 
-impl FrontCounters {
+impl FrontendCounters {
     /// Creates counters that [`render`] includes until they are dropped.
-    pub fn register() -> Arc<FrontCounters> {
-        let counters = Arc::new(FrontCounters {
+    pub fn register() -> Arc<FrontendCounters> {
+        let counters = Arc::new(FrontendCounters {
             methods: METHODS.iter().map(|_| MethodCounters::default()).collect(),
             received_bytes: Count::default(),
             sent_bytes: Count::default(),
@@ -116,7 +116,7 @@ impl FrontCounters {
         counters.handled[code].add(1);
         counters.took.add(took, is_success(method.id, code));
         if method.kind == Kind::Unary {
-            self.took[took::bucket(took)].add(1);
+            self.took[latency::bucket(took)].add(1);
         }
     }
 
@@ -133,8 +133,8 @@ impl FrontCounters {
     }
 }
 
-pub(super) fn totals() -> FrontTotals {
-    let mut totals = FrontTotals::default();
+pub(super) fn totals() -> FrontendTotals {
+    let mut totals = FrontendTotals::default();
     let all: Vec<_> = ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect();
     for counters in all {
         for method in &counters.methods {
@@ -164,7 +164,7 @@ fn kind_label(kind: Kind) -> &'static str {
 /// Renders every method and code, including zeros. `extensive` adds `grpc_server_handling_seconds`.
 pub(super) fn render(out: &mut String, extensive: bool) {
     let all: Vec<_> = ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect();
-    let sum = |get: &dyn Fn(&FrontCounters) -> u64| all.iter().map(|counters| get(counters)).sum::<u64>();
+    let sum = |get: &dyn Fn(&FrontendCounters) -> u64| all.iter().map(|counters| get(counters)).sum::<u64>();
     for (name, help, bytes) in [
         ("received", "received from grpc clients", sum(&|c| c.received_bytes.get())),
         ("sent", "sent to grpc clients", sum(&|c| c.sent_bytes.get())),

@@ -7,16 +7,16 @@ use std::sync::{Mutex, PoisonError};
 use cetera_proto::ceterapb::Sample;
 
 use super::METRICS;
-use super::front::{self, FrontTotals};
+use super::front::{self, FrontendTotals};
 
-pub(crate) const EVERY_MS: u64 = 10_000;
+pub(crate) const INTERVAL_MS: u64 = 10_000;
 const SAMPLES_MAX: usize = 360;
 
 /// When the next sample is due, by [`crate::clock::now_ms`].
 static NEXT_MS: AtomicU64 = AtomicU64::new(0);
-static PAST: Mutex<Past> = Mutex::new(Past { samples: VecDeque::new(), before: None });
+static HISTORY: Mutex<History> = Mutex::new(History { samples: VecDeque::new(), before: None });
 
-struct Past {
+struct History {
     samples: VecDeque<Sample>,
     /// The totals at the last sample.
     before: Option<Totals>,
@@ -26,7 +26,7 @@ struct Past {
 struct Totals {
     reads: u64,
     writes: u64,
-    front: FrontTotals,
+    front: FrontendTotals,
 }
 
 impl Totals {
@@ -48,8 +48,8 @@ impl Totals {
             failed: count(self.front.failed, before.front.failed),
             watches: self.front.watches as i64,
             slow: took.slow() as i64,
-            median_us: took.at_most_us(50) as i64,
-            slowest_us: took.at_most_us(99) as i64,
+            median_us: took.percentile_us(50) as i64,
+            slowest_us: took.percentile_us(99) as i64,
         }
     }
 }
@@ -57,20 +57,22 @@ impl Totals {
 /// Takes a sample if one is due. Any thread may call this; usually it costs one atomic load.
 pub(crate) fn tick(now_ms: u64) {
     let due = NEXT_MS.load(Ordering::Relaxed);
-    if now_ms < due || NEXT_MS.compare_exchange(due, now_ms + EVERY_MS, Ordering::Relaxed, Ordering::Relaxed).is_err() {
+    if now_ms < due
+        || NEXT_MS.compare_exchange(due, now_ms + INTERVAL_MS, Ordering::Relaxed, Ordering::Relaxed).is_err()
+    {
         return;
     }
     let now = Totals::now();
-    let past = &mut *PAST.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(before) = past.before.replace(now.clone()) {
-        past.samples.push_back(now.since(&before));
+    let history = &mut *HISTORY.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(before) = history.before.replace(now.clone()) {
+        history.samples.push_back(now.since(&before));
     }
-    if past.samples.len() > SAMPLES_MAX {
-        past.samples.pop_front();
+    if history.samples.len() > SAMPLES_MAX {
+        history.samples.pop_front();
     }
 }
 
 /// Returns the samples, oldest first.
 pub(crate) fn samples() -> Vec<Sample> {
-    PAST.lock().unwrap_or_else(PoisonError::into_inner).samples.iter().copied().collect()
+    HISTORY.lock().unwrap_or_else(PoisonError::into_inner).samples.iter().copied().collect()
 }

@@ -33,10 +33,10 @@ pub(super) fn render(out: &mut String) {
     let memory = limit("Max address space").unwrap_or(u64::MAX);
     let help = "Maximum amount of virtual memory available in bytes.";
     metric(out, "gauge", "process_virtual_memory_max_bytes", help, memory);
-    for (octets, way, done) in [("InOctets", "receive", "received"), ("OutOctets", "transmit", "sent")] {
+    for (octets, direction, done) in [("InOctets", "receive", "received"), ("OutOctets", "transmit", "sent")] {
         if let Some(bytes) = ip_octets(octets) {
             let help = format!("Number of bytes {done} by the process over the network.");
-            metric(out, "counter", &format!("process_network_{way}_bytes_total"), &help, bytes);
+            metric(out, "counter", &format!("process_network_{direction}_bytes_total"), &help, bytes);
         }
     }
     if let Some(limit) = fd_limit() {
@@ -80,12 +80,12 @@ mod tests {
     fn resident_memory_is_what_the_system_says_in_bytes() {
         let mut out = String::new();
         render(&mut out);
-        let told = out.lines().find_map(|line| line.strip_prefix("process_resident_memory_bytes "));
-        let told: f64 = told.expect("a metric").parse().expect("a number");
+        let reported = out.lines().find_map(|line| line.strip_prefix("process_resident_memory_bytes "));
+        let reported: f64 = reported.expect("a metric").parse().expect("a number");
         let status = fs::read_to_string("/proc/self/status").expect("Linux tells");
         let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
         let seen = kib.expect("a line").parse::<f64>().expect("a number") * 1_024.0;
         // Concurrent tests allocate and free memory.
-        assert!(told > seen / 2.0 && told < seen * 2.0, "{told} bytes, and {seen} are seen");
+        assert!(reported > seen / 2.0 && reported < seen * 2.0, "{reported} bytes, and {seen} are seen");
     }
 }

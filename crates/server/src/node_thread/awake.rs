@@ -18,34 +18,34 @@ const ENTRIES_MAX: usize = 2;
 /// With a slower disk, the gain is negligible.
 const WRITE_MAX: Duration = Duration::from_millis(1);
 /// The longest gap between sequential writes: one round trip to the client.
-const REST_MAX: Duration = Duration::from_micros(500);
+const GAP_MAX: Duration = Duration::from_micros(500);
 /// How many of the last 32 writes must look sequential. Writes from independent clients rarely do.
-const CLOSE_MIN: u32 = 24;
+const SEQUENTIAL_MIN: u32 = 24;
 /// Writes in each half of a trial.
 const TRIAL_WRITES: u32 = 128;
 /// Writes between trials.
-const VERDICT_WRITES: u32 = 16_384;
+const DECISION_WRITES: u32 = 16_384;
 /// A single CPU cannot be spared, and among many the spinning one is rarely the one needed.
 const PROCESSORS: std::ops::RangeInclusive<usize> = 2..=4;
 /// Spins between clock reads.
 const SPINS: usize = 20;
 
-const ENDS: u64 = u64::MAX;
+const STOP: u64 = u64::MAX;
 
 /// Detects a client that waits for each response before its next write.
 #[derive(Default)]
-struct Rhythm {
+struct WritePattern {
     began: Duration,
     ended: Duration,
     /// One bit per recent write, set if it was small and closely followed a fast write.
-    close: u32,
+    sequential: u32,
 }
 
-impl Rhythm {
+impl WritePattern {
     fn begins(&mut self, entries: usize, now: Duration) {
         let quick = self.ended.saturating_sub(self.began) <= WRITE_MAX;
-        let soon = now.saturating_sub(self.ended) <= REST_MAX;
-        self.close = self.close << 1 | u32::from(quick && soon && entries <= ENTRIES_MAX);
+        let soon = now.saturating_sub(self.ended) <= GAP_MAX;
+        self.sequential = self.sequential << 1 | u32::from(quick && soon && entries <= ENTRIES_MAX);
         self.began = now;
     }
 
@@ -53,8 +53,8 @@ impl Rhythm {
         self.ended = now;
     }
 
-    fn is_awaited(&self) -> bool {
-        self.close.count_ones() >= CLOSE_MIN
+    fn is_sequential(&self) -> bool {
+        self.sequential.count_ones() >= SEQUENTIAL_MIN
     }
 }
 
@@ -75,10 +75,10 @@ impl Trial {
             self.took = [Duration::ZERO; 2];
         } else if let Some(took) = self.took.get_mut(half as usize) {
             // Cap outliers caused by unrelated slow writes.
-            *took += (now - self.last).min(WRITE_MAX + REST_MAX);
+            *took += (now - self.last).min(WRITE_MAX + GAP_MAX);
         }
         self.last = now;
-        self.writes = (self.writes + 1) % (2 * TRIAL_WRITES + VERDICT_WRITES);
+        self.writes = (self.writes + 1) % (2 * TRIAL_WRITES + DECISION_WRITES);
         let [awake, asleep] = self.took;
         next == 0 || (next >= 2 && awake * 8 <= asleep * 7)
     }
@@ -93,9 +93,9 @@ impl Trial {
 
 /// Controls the spinning thread. The log thread reports each write to it.
 pub(super) struct Awake {
-    rhythm: Rhythm,
+    pattern: WritePattern,
     trial: Trial,
-    stays: bool,
+    spinning: bool,
     epoch: Instant,
     /// When to stop spinning, in nanoseconds since `epoch`. [`STOP`] ends the thread.
     until: Arc<AtomicU64>,
@@ -108,7 +108,7 @@ impl Awake {
         let (epoch, until) = (Instant::now(), Arc::<AtomicU64>::default());
         let stay = {
             let until = Arc::clone(&until);
-            move || match give_way() {
+            move || match set_idle_policy() {
                 Ok(()) => stay_awake(epoch, &until),
                 Err(error) => log::info!("no processor is kept awake", "error" = log::Shown(error)),
             }
@@ -117,14 +117,14 @@ impl Awake {
             .then(|| thread::Builder::new().name("cetera-awake".into()).spawn(stay).ok())
             .flatten()
             .map(|handle| handle.thread().clone());
-        Awake { rhythm: Rhythm::default(), trial: Trial::default(), stays: false, epoch, until, thread }
+        Awake { pattern: WritePattern::default(), trial: Trial::default(), spinning: false, epoch, until, thread }
     }
 
     pub(super) fn write_begins(&mut self, entries: usize) {
         let now = self.epoch.elapsed();
-        self.rhythm.begins(entries, now);
-        self.stays = self.rhythm.is_awaited() && self.trial.begins(now);
-        if !self.rhythm.is_awaited() {
+        self.pattern.begins(entries, now);
+        self.spinning = self.pattern.is_sequential() && self.trial.begins(now);
+        if !self.pattern.is_sequential() {
             self.trial.interrupted();
         }
         self.stay_until(now + WRITE_MAX);
@@ -132,12 +132,12 @@ impl Awake {
 
     pub(super) fn write_ends(&mut self) {
         let now = self.epoch.elapsed();
-        self.rhythm.ends(now);
-        self.stay_until(now + REST_MAX);
+        self.pattern.ends(now);
+        self.stay_until(now + GAP_MAX);
     }
 
     fn stay_until(&self, until: Duration) {
-        if let Some(thread) = self.thread.as_ref().filter(|_| self.stays) {
+        if let Some(thread) = self.thread.as_ref().filter(|_| self.spinning) {
             self.until.store(nanos(until), Ordering::Relaxed);
             // This makes a system call only if the thread is parked.
             thread.unpark();
@@ -147,7 +147,7 @@ impl Awake {
 
 impl Drop for Awake {
     fn drop(&mut self) {
-        self.until.store(ENDS, Ordering::Relaxed);
+        self.until.store(STOP, Ordering::Relaxed);
         if let Some(thread) = &self.thread {
             thread.unpark();
         }
@@ -158,8 +158,8 @@ impl Drop for Awake {
 #[cfg(target_os = "linux")]
 fn processors() -> usize {
     let allowed = rustix::thread::sched_getaffinity(None).map_or(0, |set| set.count() as usize);
-    let worth = thread::available_parallelism().map_or(0, usize::from);
-    if worth < allowed { 0 } else { allowed }
+    let quota = thread::available_parallelism().map_or(0, usize::from);
+    if quota < allowed { 0 } else { allowed }
 }
 
 fn nanos(time: Duration) -> u64 {
@@ -169,7 +169,7 @@ fn nanos(time: Duration) -> u64 {
 fn stay_awake(epoch: Instant, until: &AtomicU64) {
     loop {
         match until.load(Ordering::Relaxed) {
-            ENDS => return,
+            STOP => return,
             until if nanos(epoch.elapsed()) < until => (0..SPINS).for_each(|_| std::hint::spin_loop()),
             _ => thread::park(),
         }
@@ -179,7 +179,7 @@ fn stay_awake(epoch: Instant, until: &AtomicU64) {
 /// A low nice level is not enough: the kernel would treat the spinning CPU as busy and wake another one.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
-fn give_way() -> std::io::Result<()> {
+fn set_idle_policy() -> std::io::Result<()> {
     let priority: libc::c_int = 0;
     // Use the raw system call, because musl's wrapper always fails.
     // SAFETY: the kernel reads only the priority, which outlives the call. PID 0 is the calling thread.
@@ -196,7 +196,7 @@ fn processors() -> usize {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn give_way() -> std::io::Result<()> {
+fn set_idle_policy() -> std::io::Result<()> {
     Err(std::io::ErrorKind::Unsupported.into())
 }
 
@@ -205,34 +205,34 @@ mod tests {
     use super::*;
 
     /// Returns how many of 1,000 writes are detected as sequential.
-    fn awaited(entries: usize, write_us: u64, mut rest_us: impl FnMut(u64) -> u64) -> usize {
-        let (mut rhythm, mut now) = (Rhythm::default(), Duration::from_secs(1));
+    fn count_sequential(entries: usize, write_us: u64, mut gap_us: impl FnMut(u64) -> u64) -> usize {
+        let (mut pattern, mut now) = (WritePattern::default(), Duration::from_secs(1));
         let mut write = |number| {
-            now += Duration::from_micros(rest_us(number));
-            rhythm.begins(entries, now);
+            now += Duration::from_micros(gap_us(number));
+            pattern.begins(entries, now);
             now += Duration::from_micros(write_us);
-            rhythm.ends(now);
-            rhythm.is_awaited()
+            pattern.ends(now);
+            pattern.is_sequential()
         };
         (0..1000).filter(|&number| write(number)).count()
     }
 
     /// Returns the fraction of writes with spinning enabled.
-    fn stayed(awake_us: u64, asleep_us: u64) -> f64 {
+    fn spinning_fraction(awake_us: u64, asleep_us: u64) -> f64 {
         const WRITES: u32 = 100_000;
         let (mut trial, mut now) = (Trial::default(), Duration::from_secs(1));
         let mut write = || {
-            let stays = trial.begins(now);
-            now += Duration::from_micros(if stays { awake_us } else { asleep_us });
-            stays
+            let spinning = trial.begins(now);
+            now += Duration::from_micros(if spinning { awake_us } else { asleep_us });
+            spinning
         };
         f64::from((0..WRITES).map(|_| u32::from(write())).sum::<u32>()) / f64::from(WRITES)
     }
 
     #[test]
     fn a_processor_is_kept_awake_only_where_that_pays() {
-        assert!(stayed(400, 600) > 0.98);
-        assert!(stayed(580, 600) < 0.02);
+        assert!(spinning_fraction(400, 600) > 0.98);
+        assert!(spinning_fraction(580, 600) < 0.02);
         let mut trial = Trial::default();
         for write in 0..200 {
             trial.begins(Duration::from_millis(write));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     /// Returns exponentially distributed gaps, as between independent writes.
-    fn by_chance(mean_us: f64) -> impl FnMut(u64) -> u64 {
+    fn random_gaps(mean_us: f64) -> impl FnMut(u64) -> u64 {
         let mut state = 1_u64;
         move |_| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -254,15 +254,15 @@ mod tests {
     #[test]
     fn who_waits_for_each_answer_is_noticed_and_a_few_late_writes_are_forgiven() {
         // All but the first write and those needed for detection.
-        assert_eq!(awaited(1, 150, |_| 250), 1000 - CLOSE_MIN as usize);
-        assert!(awaited(1, 150, |number| if number % 8 == 0 { 5_000 } else { 250 }) > 900);
+        assert_eq!(count_sequential(1, 150, |_| 250), 1000 - SEQUENTIAL_MIN as usize);
+        assert!(count_sequential(1, 150, |number| if number % 8 == 0 { 5_000 } else { 250 }) > 900);
     }
 
     #[test]
     fn nobody_waits_at_a_steady_or_random_pace_on_a_slow_disk_or_behind_batches() {
-        assert_eq!(awaited(1, 150, |_| 850), 0);
-        assert_eq!(awaited(1, 150, by_chance(850.0)), 0);
-        assert_eq!(awaited(1, 4_000, |_| 250), 0);
-        assert_eq!(awaited(8, 150, |_| 250), 0);
+        assert_eq!(count_sequential(1, 150, |_| 850), 0);
+        assert_eq!(count_sequential(1, 150, random_gaps(850.0)), 0);
+        assert_eq!(count_sequential(1, 4_000, |_| 250), 0);
+        assert_eq!(count_sequential(8, 150, |_| 250), 0);
     }
 }

@@ -55,7 +55,7 @@ pub struct NodeHandle(Arc<Shared>);
 struct Shared {
     /// The origin of [`NodeHandle::now`].
     epoch: Instant,
-    entry: Mutex<Entry>,
+    input: Mutex<Input>,
     wake: Condvar,
     /// `None` before the node thread starts and after the node stops.
     node: Mutex<Option<(Stepper, Process)>>,
@@ -64,28 +64,28 @@ struct Shared {
     /// Threads waiting on `changed`, incremented under the `published` lock. Lets `publish` skip a system call.
     waiting: AtomicUsize,
     /// Notified when an inbox that was full of peer messages is drained.
-    peer_room: Notify,
+    peer_capacity: Notify,
     disk_low: AtomicBool,
     work: Queues,
-    own: Mutex<Own>,
+    blocking: Mutex<BlockingRequests>,
     end: Condvar,
-    own_slots: AtomicU64,
+    next_slot: AtomicU64,
     peers: PeersHandle,
     logins: Arc<Logins>,
 }
 
 /// Threads blocked in [`NodeHandle::request`] or [`NodeHandle::run_job_blocking`].
 #[derive(Default)]
-struct Own {
+struct BlockingRequests {
     waiting: Vec<(u64, mpsc::Sender<Mail>)>,
     /// Whether the node thread has exited.
     ended: bool,
 }
 
 #[derive(Default)]
-struct Entry {
+struct Input {
     inbox: Inbox,
-    boxes: Vec<(u16, Arc<dyn MailBox>)>,
+    mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
     /// A fatal error from a step on another thread, for the node thread to return.
     fatal: Option<Fatal>,
 }
@@ -94,18 +94,18 @@ impl NodeHandle {
     pub(super) fn new(published: Arc<Published>, work: Queues, peers: PeersHandle, logins: Arc<Logins>) -> NodeHandle {
         NodeHandle(Arc::new(Shared {
             epoch: Instant::now(),
-            entry: Mutex::default(),
+            input: Mutex::default(),
             wake: Condvar::new(),
             node: Mutex::new(None),
             published: Mutex::new(published),
             changed: Condvar::new(),
             waiting: AtomicUsize::new(0),
-            peer_room: Notify::new(),
+            peer_capacity: Notify::new(),
             disk_low: AtomicBool::new(false),
             work,
-            own: Mutex::default(),
+            blocking: Mutex::default(),
             end: Condvar::new(),
-            own_slots: AtomicU64::new(1),
+            next_slot: AtomicU64::new(1),
             peers,
             logins,
         }))
@@ -113,46 +113,46 @@ impl NodeHandle {
 
     /// Queues an event and wakes the node thread. Never steps the node on this thread.
     pub fn send(&self, event: Event) {
-        lock(&self.0.entry).inbox.send(event);
+        lock(&self.0.input).inbox.send(event);
         self.0.wake.notify_one();
     }
 
     /// Queues an event and, if possible, steps the node on this thread. A step posts mail and sends peer messages, so
     /// the caller must not hold a mailbox or peer lock.
     pub(crate) fn send_and_step(&self, event: Event) {
-        let turns_max = lock(&self.0.entry).inbox.bring(event);
-        self.see_to_it(turns_max);
+        let turns_max = lock(&self.0.input).inbox.bring(event);
+        self.step_or_wake(turns_max);
     }
 
     /// Runs up to `turns_max` turns on this thread, and wakes the node thread for whatever remains.
-    fn see_to_it(&self, turns_max: usize) {
+    fn step_or_wake(&self, turns_max: usize) {
         for turns in 0.. {
-            let next = lock(&self.0.entry).inbox.next(turns, turns_max);
+            let next = lock(&self.0.input).inbox.next(turns, turns_max);
             match next {
                 Next::Nothing => return,
                 Next::Wakes => break,
                 Next::Steps => {}
             }
-            let mut place = match self.0.node.try_lock() {
-                Ok(place) => place,
+            let mut guard = match self.0.node.try_lock() {
+                Ok(guard) => guard,
                 Err(TryLockError::WouldBlock) => return,
                 Err(TryLockError::Poisoned(_)) => break,
             };
-            let Some((stepper, process)) = place.as_mut().filter(|(stepper, _)| stepper.may_be_stepped_by_others())
+            let Some((stepper, process)) = guard.as_mut().filter(|(stepper, _)| stepper.may_be_stepped_by_others())
             else {
                 break;
             };
             match stepper.turn(By::Another, process) {
                 Ok(until) => {
-                    drop(place);
+                    drop(guard);
                     let now = self.now();
-                    if lock(&self.0.entry).inbox.set_alarm(until, now) {
+                    if lock(&self.0.input).inbox.set_alarm(until, now) {
                         self.0.wake.notify_one();
                     }
                 }
                 Err(fatal) => {
-                    *place = None;
-                    lock(&self.0.entry).fatal = Some(fatal);
+                    *guard = None;
+                    lock(&self.0.input).fatal = Some(fatal);
                     break;
                 }
             }
@@ -170,8 +170,8 @@ impl NodeHandle {
     /// The frontend subscribes and then reads the published state. The stepping thread publishes a change and then
     /// checks [`MailBox::wants_changes`]. The `published` lock orders the two, so the change is either in the state
     /// that the frontend reads or posted to its mailbox.
-    pub fn want_changes(&self, front: u16, wanted: bool) {
-        if let Some((_, mailbox)) = lock(&self.0.entry).boxes.iter().find(|(number, _)| *number == front) {
+    pub fn want_changes(&self, frontend: u16, wanted: bool) {
+        if let Some((_, mailbox)) = lock(&self.0.input).mailboxes.iter().find(|(number, _)| *number == frontend) {
             mailbox.want_changes(wanted);
         }
     }
@@ -191,46 +191,46 @@ impl NodeHandle {
     }
 
     /// Registers a frontend thread's mailbox.
-    pub fn register(&self, front: u16, mailbox: Arc<dyn MailBox>) {
-        lock(&self.0.entry).boxes.push((front, mailbox));
+    pub fn register(&self, frontend: u16, mailbox: Arc<dyn MailBox>) {
+        lock(&self.0.input).mailboxes.push((frontend, mailbox));
     }
 
     /// Runs `work` on a worker thread against the state published at that time. The result arrives as [`Mail::Work`].
     pub fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work) {
         if let Err(error) = self.0.work.push(kind, ticket, work) {
-            self.worked(ticket, Err(error.into()));
+            self.complete_job(ticket, Err(error.into()));
         }
     }
 
     /// Sends an event and blocks for the reply. Returns `None` on timeout or if the node has stopped.
-    pub fn ask(&self, make: impl FnOnce(Ticket) -> Event, timeout: Duration) -> Option<Reply> {
-        match self.await_mail(|ticket| self.send(make(ticket)), timeout)? {
+    pub fn request(&self, make_event: impl FnOnce(Ticket) -> Event, timeout: Duration) -> Option<Reply> {
+        match self.await_mail(|ticket| self.send(make_event(ticket)), timeout)? {
             Mail::Reply(_, reply) => Some(reply),
             Mail::Work(..) | Mail::Events(_) => None,
         }
     }
 
     /// Like [`NodeHandle::run_job`], but blocks for the result.
-    pub fn work(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<Made, Status>> {
+    pub fn run_job_blocking(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<Made, Status>> {
         match self.await_mail(|ticket| self.run_job(kind, ticket, work), timeout)? {
             Mail::Work(_, result) => Some(result),
             Mail::Reply(..) | Mail::Events(_) => None,
         }
     }
 
-    fn await_mail(&self, ask: impl FnOnce(Ticket), timeout: Duration) -> Option<Mail> {
-        let slot = self.0.own_slots.fetch_add(1, Ordering::Relaxed);
+    fn await_mail(&self, submit: impl FnOnce(Ticket), timeout: Duration) -> Option<Mail> {
+        let slot = self.0.next_slot.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = mpsc::channel();
         {
-            let mut own = lock(&self.0.own);
-            if own.ended {
+            let mut blocking = lock(&self.0.blocking);
+            if blocking.ended {
                 return None;
             }
-            own.waiting.push((slot, sender));
+            blocking.waiting.push((slot, sender));
         }
-        ask(Ticket { front: OWN_FRONT, slot });
+        submit(Ticket { front: OWN_FRONT, slot });
         let mail = receiver.recv_timeout(timeout).ok();
-        lock(&self.0.own).waiting.retain(|(waiting, _)| *waiting != slot);
+        lock(&self.0.blocking).waiting.retain(|(waiting, _)| *waiting != slot);
         mail
     }
 
@@ -243,21 +243,21 @@ impl NodeHandle {
 
     /// Returns whether the node thread has exited.
     pub fn has_ended(&self) -> bool {
-        lock(&self.0.own).ended
+        lock(&self.0.blocking).ended
     }
 
     /// Waits up to `timeout` for the node thread to exit.
-    pub fn wait_for_end(&self, at_most: Duration) {
-        let own = lock(&self.0.own);
-        drop(self.0.end.wait_timeout_while(own, at_most, |own| !own.ended));
+    pub fn wait_for_end(&self, timeout: Duration) {
+        let blocking = lock(&self.0.blocking);
+        drop(self.0.end.wait_timeout_while(blocking, timeout, |blocking| !blocking.ended));
     }
 
     /// Waits up to `timeout` for a new published state.
-    pub fn wait_for_change(&self, at_most: Duration) {
+    pub fn wait_for_change(&self, timeout: Duration) {
         let published = lock(&self.0.published);
         self.0.waiting.fetch_add(1, Ordering::Relaxed);
         // Callers recheck the state, so spurious and missed wake-ups are harmless.
-        drop(self.0.changed.wait_timeout(published, at_most));
+        drop(self.0.changed.wait_timeout(published, timeout));
         self.0.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -267,9 +267,9 @@ impl NodeHandle {
     }
 
     /// Posts the result of a job to its requester.
-    pub(crate) fn worked(&self, ticket: Ticket, result: Result<Made, Status>) {
-        let boxes = lock(&self.0.entry).boxes.clone();
-        self.post(&boxes, [(ticket, Mail::Work(ticket, result))]);
+    pub(crate) fn complete_job(&self, ticket: Ticket, result: Result<Made, Status>) {
+        let mailboxes = lock(&self.0.input).mailboxes.clone();
+        self.post(&mailboxes, [(ticket, Mail::Work(ticket, result))]);
     }
 }
 
@@ -280,19 +280,19 @@ impl PeerNode for NodeHandle {
 
     /// Like [`NodeHandle::send_and_step`]. Returns whether the inbox can take more peer messages.
     fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
-        let mut entry = lock(&self.0.entry);
-        let turns_max = entry.inbox.hear(messages, bytes);
-        let room = entry.inbox.has_room_for_peers();
-        drop(entry);
-        self.see_to_it(turns_max);
-        room
+        let mut input = lock(&self.0.input);
+        let turns_max = input.inbox.hear(messages, bytes);
+        let has_capacity = input.inbox.has_room_for_peers();
+        drop(input);
+        self.step_or_wake(turns_max);
+        has_capacity
     }
 
     fn room(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
         Box::pin(async {
             loop {
-                let taken = self.0.peer_room.notified();
-                if lock(&self.0.entry).inbox.has_room_for_peers() {
+                let taken = self.0.peer_capacity.notified();
+                if lock(&self.0.input).inbox.has_room_for_peers() {
                     return;
                 }
                 taken.await;
@@ -309,17 +309,17 @@ impl PeerNode for NodeHandle {
 impl NodeHandle {
     /// Runs the node thread, which handles timers and the events that other threads leave to it.
     pub(super) fn run(&self, stepper: Stepper, process: Process) -> Result<(), Fatal> {
-        let _end = End(self.clone());
+        let _end = ExitGuard(self.clone());
         *lock(&self.0.node) = Some((stepper, process));
         loop {
             let stopping = self.sleep();
-            let place = self.0.node.lock();
-            lock(&self.0.entry).inbox.set_next(false);
-            let Ok(mut place) = place else {
+            let guard = self.0.node.lock();
+            lock(&self.0.input).inbox.set_next(false);
+            let Ok(mut guard) = guard else {
                 return Err(Fatal("a thread that stepped the node panicked".into()));
             };
-            let Some((stepper, process)) = place.as_mut() else {
-                return Err(lock(&self.0.entry).fatal.take().unwrap_or_else(|| Fatal("the node is gone".into())));
+            let Some((stepper, process)) = guard.as_mut() else {
+                return Err(lock(&self.0.input).fatal.take().unwrap_or_else(|| Fatal("the node is gone".into())));
             };
             if !stopping
                 && self.is_idle()
@@ -327,20 +327,20 @@ impl NodeHandle {
                 && until > now
             {
                 // Another thread has already done the work that was due.
-                lock(&self.0.entry).inbox.rest(until, now);
+                lock(&self.0.input).inbox.rest(until, now);
                 continue;
             }
             match stepper.turns(process) {
                 Ok(_) if stopping => {
-                    *place = None;
+                    *guard = None;
                     return Ok(());
                 }
                 Ok(until) => {
                     let now = self.now();
-                    lock(&self.0.entry).inbox.rest(until, now);
+                    lock(&self.0.input).inbox.rest(until, now);
                 }
                 Err(fatal) => {
-                    *place = None;
+                    *guard = None;
                     return Err(fatal);
                 }
             }
@@ -349,21 +349,21 @@ impl NodeHandle {
 
     /// Sleeps until an event or a timer is due, then makes other threads yield the node. Returns whether to stop.
     fn sleep(&self) -> bool {
-        let mut entry = lock(&self.0.entry);
-        while entry.fatal.is_none()
+        let mut input = lock(&self.0.input);
+        while input.fatal.is_none()
             && let now = self.now()
-            && let Some(until) = entry.inbox.sleeps_until(now)
+            && let Some(until) = input.inbox.sleeps_until(now)
         {
-            entry = self.0.wake.wait_timeout(entry, until - now).unwrap_or_else(PoisonError::into_inner).0;
+            input = self.0.wake.wait_timeout(input, until - now).unwrap_or_else(PoisonError::into_inner).0;
         }
-        entry.inbox.set_next(true);
-        entry.inbox.is_stopping()
+        input.inbox.set_next(true);
+        input.inbox.is_stopping()
     }
 
     /// Returns the caller's user name, or `None` if it is anonymous or auth is disabled.
     pub(crate) fn user(&self, token: Option<&[u8]>, common_name: Option<&str>) -> Option<Arc<str>> {
-        let is_on = self.published().auth.is_enabled();
-        is_on.then(|| self.logins().name_of(token, common_name, clock::now_ms(), clock::unix_ms)).flatten()
+        let is_enabled = self.published().auth.is_enabled();
+        is_enabled.then(|| self.logins().name_of(token, common_name, clock::now_ms(), clock::unix_ms)).flatten()
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -371,26 +371,26 @@ impl NodeHandle {
     }
 
     /// Drains the inbox into `events` and refreshes the caller's copy of the mailbox list.
-    pub(super) fn take(&self, events: &mut Vec<Event>, boxes: &mut Vec<(u16, Arc<dyn MailBox>)>) {
-        let mut entry = lock(&self.0.entry);
-        if !entry.inbox.has_room_for_peers() {
-            self.0.peer_room.notify_waiters();
+    pub(super) fn take(&self, events: &mut Vec<Event>, mailboxes: &mut Vec<(u16, Arc<dyn MailBox>)>) {
+        let mut input = lock(&self.0.input);
+        if !input.inbox.has_room_for_peers() {
+            self.0.peer_capacity.notify_waiters();
         }
-        entry.inbox.take(events);
-        if boxes.len() != entry.boxes.len() {
-            boxes.clone_from(&entry.boxes);
+        input.inbox.take(events);
+        if mailboxes.len() != input.mailboxes.len() {
+            mailboxes.clone_from(&input.mailboxes);
         }
     }
 
     /// Drops the node and stops the worker threads, after the node thread has exited.
-    pub(super) fn forget_node(&self) {
+    pub(super) fn release_node(&self) {
         // The node is still here only if a thread panicked while stepping it.
         *lock(&self.0.node) = None;
         self.0.work.end();
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        lock(&self.0.entry).inbox.is_empty()
+        lock(&self.0.input).inbox.is_empty()
     }
 
     /// Returns whether `new` changes the membership.
@@ -401,14 +401,14 @@ impl NodeHandle {
 
     /// Returns the previous state, so that the caller can free it after sending replies.
     pub(super) fn publish(&self, published: Arc<Published>) -> Arc<Published> {
-        let mut place = lock(&self.0.published);
-        let before = std::mem::replace(&mut *place, published);
-        let awaited = self.0.waiting.load(Ordering::Relaxed) > 0;
-        drop(place);
-        if awaited {
+        let mut guard = lock(&self.0.published);
+        let previous = std::mem::replace(&mut *guard, published);
+        let has_waiters = self.0.waiting.load(Ordering::Relaxed) > 0;
+        drop(guard);
+        if has_waiters {
             self.0.changed.notify_all();
         }
-        before
+        previous
     }
 
     pub(super) fn set_disk_low(&self, low: bool) {
@@ -416,20 +416,20 @@ impl NodeHandle {
     }
 
     /// Posts mail in one batch per frontend.
-    pub(super) fn post(&self, boxes: &[(u16, Arc<dyn MailBox>)], mail: impl IntoIterator<Item = (Ticket, Mail)>) {
-        let mut by_front: Vec<Vec<Mail>> = boxes.iter().map(|_| Vec::new()).collect();
+    pub(super) fn post(&self, mailboxes: &[(u16, Arc<dyn MailBox>)], mail: impl IntoIterator<Item = (Ticket, Mail)>) {
+        let mut by_front: Vec<Vec<Mail>> = mailboxes.iter().map(|_| Vec::new()).collect();
         for (ticket, mail) in mail {
             if ticket.front == OWN_FRONT {
-                let own = lock(&self.0.own);
-                if let Some((_, sender)) = own.waiting.iter().find(|(slot, _)| *slot == ticket.slot) {
+                let blocking = lock(&self.0.blocking);
+                if let Some((_, sender)) = blocking.waiting.iter().find(|(slot, _)| *slot == ticket.slot) {
                     // The requester may have timed out.
                     let _ = sender.send(mail);
                 }
-            } else if let Some(at) = boxes.iter().position(|(front, _)| *front == ticket.front) {
+            } else if let Some(at) = mailboxes.iter().position(|(frontend, _)| *frontend == ticket.front) {
                 by_front[at].push(mail);
             }
         }
-        for ((_, mailbox), mut mail) in boxes.iter().zip(by_front) {
+        for ((_, mailbox), mut mail) in mailboxes.iter().zip(by_front) {
             if !mail.is_empty() {
                 mailbox.post(&mut mail);
             }
@@ -438,14 +438,14 @@ impl NodeHandle {
 }
 
 /// Releases blocked threads when the node thread exits, even by panic.
-struct End(NodeHandle);
+struct ExitGuard(NodeHandle);
 
-impl Drop for End {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
-        let mut own = lock(&self.0.0.own);
-        own.ended = true;
-        own.waiting.clear();
-        drop(own);
+        let mut blocking = lock(&self.0.0.blocking);
+        blocking.ended = true;
+        blocking.waiting.clear();
+        drop(blocking);
         self.0.0.end.notify_all();
     }
 }

@@ -20,10 +20,10 @@ use super::{ShellJob, lock};
 use crate::clock;
 use crate::log;
 use crate::metrics::METRICS;
-use crate::requests::slow::{self, Doing};
+use crate::requests::slow::{self, Activity};
 
 /// Pause between preallocation chunks, which leaves disk time for the log's own writes.
-const PREPARE_REST: Duration = Duration::from_millis(8);
+const PREPARE_PAUSE: Duration = Duration::from_millis(8);
 
 pub(super) struct Log {
     /// Held during writes and fsyncs.
@@ -90,9 +90,9 @@ impl Log {
         }
     }
 
-    pub(super) fn let_disk_rest(&self) {
+    pub(super) fn throttle_prepare(&self) {
         if !self.room.is_short() {
-            thread::sleep(PREPARE_REST);
+            thread::sleep(PREPARE_PAUSE);
         }
     }
 
@@ -109,7 +109,7 @@ impl Log {
         if written.synced {
             let took = started.elapsed();
             METRICS.wal_synced(took);
-            slow::done(Doing::Sync, took);
+            slow::record(Activity::Sync, took);
         }
         if let Some(job) = written.prepare {
             // If the jobs thread has exited, the log creates segments itself.

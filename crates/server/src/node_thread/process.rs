@@ -24,7 +24,7 @@ use crate::clock;
 use crate::log;
 use crate::metrics::METRICS;
 use crate::peer::PeersHandle;
-use crate::requests::slow::{self, Doing};
+use crate::requests::slow::{self, Activity};
 use crate::seam::Mail;
 
 pub(super) struct Process {
@@ -35,7 +35,7 @@ pub(super) struct Process {
     pub(super) peers: PeersHandle,
     pub(super) vfs: Arc<dyn Vfs>,
     pub(super) checkpoints: PathBuf,
-    pub(super) boxes: Vec<(u16, Arc<dyn MailBox>)>,
+    pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
 }
 
 impl Outside for Process {
@@ -48,7 +48,7 @@ impl Outside for Process {
     }
 
     fn take(&mut self, events: &mut Vec<Event>) {
-        self.handle.take(events, &mut self.boxes);
+        self.handle.take(events, &mut self.mailboxes);
     }
 
     fn is_idle(&self) -> bool {
@@ -79,7 +79,7 @@ impl Outside for Process {
 
     fn tally(&mut self, tally: &Tally, took: Duration) {
         METRICS.stepped(tally, took);
-        slow::done(Doing::Apply, took);
+        slow::record(Activity::Apply, took);
     }
 
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>) {
@@ -104,14 +104,14 @@ impl Outside for Process {
     fn changed(&mut self, batch: Arc<EventBatch>) {
         METRICS.applied(&batch);
         // Check subscriptions only after publishing; see `NodeHandle::want_changes`.
-        for (_, mailbox) in self.boxes.iter().filter(|(_, mailbox)| mailbox.wants_changes()) {
+        for (_, mailbox) in self.mailboxes.iter().filter(|(_, mailbox)| mailbox.wants_changes()) {
             mailbox.post(&mut vec![Mail::Events(batch.clone())]);
         }
     }
 
     fn answer(&mut self, replies: Vec<(Ticket, Reply)>) {
         let mail = replies.into_iter().map(|(ticket, reply)| (ticket, Mail::Reply(ticket, reply)));
-        self.handle.post(&self.boxes, mail);
+        self.handle.post(&self.mailboxes, mail);
     }
 
     fn release_log(&mut self, index: u64) -> bool {

@@ -21,9 +21,9 @@ use super::*;
 use crate::clock;
 use crate::front::http1::Serving;
 use crate::front::memory::MemoryFront;
-use crate::front::thread::{Bound, FrontOptions, Fronts, Tenants};
+use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::rpc::status::{Error, ok};
 use crate::rpc::watch::WatchService;
 use crate::rpc::{RequestIds, RpcServices, Settings};
@@ -31,7 +31,7 @@ use crate::seam::{CallId, Mail, Status};
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Each restart adds an offset to this.
 const FIRST_ID: u64 = 7 << 48 | 1 << 47;
 
@@ -65,7 +65,7 @@ struct Sizes {
 }
 
 /// Large enough that neither log rolls over.
-const ROOMY: Sizes = Sizes { wal: 1 << 20, log: 1 << 20 };
+const LARGE: Sizes = Sizes { wal: 1 << 20, log: 1 << 20 };
 
 fn services(handle: &NodeHandle, front: u16, first_id: u64) -> RpcServices<NodeHandle> {
     let settings = Settings {
@@ -91,14 +91,14 @@ struct TestMember {
 }
 
 impl TestMember {
-    fn start(disk: &MemoryVfs, sizes: Sizes, life: u64) -> Result<TestMember, StartError> {
-        Self::start_with_reserve(disk, sizes, life, 0)
+    fn start(disk: &MemoryVfs, sizes: Sizes, run: u64) -> Result<TestMember, StartError> {
+        Self::start_with_reserve(disk, sizes, run, 0)
     }
 
     fn start_with_reserve(
         disk: &MemoryVfs,
         sizes: Sizes,
-        life: u64,
+        run: u64,
         reserve_bytes: u64,
     ) -> Result<TestMember, StartError> {
         let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
@@ -108,7 +108,7 @@ impl TestMember {
             cluster_id: 9,
             tick_ms: 10,
             election_ms: 100,
-            nonce: life,
+            nonce: run,
             now_ms: clock::now_ms(),
             wal: WalOptions { segment_bytes: sizes.wal, salt: 1, ..WalOptions::default() },
             log: RevLogOptions { segment_bytes: sizes.log },
@@ -126,13 +126,13 @@ impl TestMember {
             sync: true,
             stay_awake: false,
             reserve_bytes,
-            answerers: 1,
+            response_threads: 1,
             logins: Default::default(),
         };
         let (handle, threads) = spawn(opened.node, shell).expect("threads");
         let inbox = Arc::new(TestBox::default());
         handle.register(0, inbox.clone());
-        let front = MemoryFront::new(services(&handle, 0, FIRST_ID + life * 1_000_000));
+        let front = MemoryFront::new(services(&handle, 0, FIRST_ID + run * 1_000_000));
         let member = TestMember { handle, threads, front, inbox, _data_dir: opened.data_dir };
         member.publish();
         Ok(member)
@@ -149,7 +149,7 @@ impl TestMember {
         let bytes: Bytes = request.encode_to_vec().into();
         while !self.handle.has_ended() {
             let propose = |ticket| Event::Propose(vec![Proposal { ticket, id: FIRST_ID - 1, request: bytes.clone() }]);
-            if let Some(Reply::Applied(_)) = self.handle.ask(propose, PATIENCE) {
+            if let Some(Reply::Applied(_)) = self.handle.request(propose, TEST_TIMEOUT) {
                 return;
             }
         }
@@ -161,17 +161,17 @@ impl TestMember {
     }
 
     /// Runs the frontend until all `calls` have completed or the node has stopped.
-    fn answers(&mut self, calls: &[CallId]) -> Vec<Option<Status>> {
-        let deadline = Instant::now() + PATIENCE;
+    fn statuses(&mut self, calls: &[CallId]) -> Vec<Option<Status>> {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let mut mail = std::mem::take(&mut *lock(&self.inbox.mail));
             self.front.turn(&mut mail);
-            let answers: Vec<Option<Status>> =
+            let statuses: Vec<Option<Status>> =
                 calls.iter().map(|call| self.front.answer(*call).status.clone()).collect();
-            if answers.iter().all(Option::is_some) || self.handle.has_ended() {
-                return answers;
+            if statuses.iter().all(Option::is_some) || self.handle.has_ended() {
+                return statuses;
             }
-            assert!(Instant::now() < deadline, "unanswered: {answers:?}");
+            assert!(Instant::now() < deadline, "unanswered: {statuses:?}");
             let mail = lock(&self.inbox.mail);
             if mail.is_empty() {
                 drop(self.inbox.filled.wait_timeout(mail, Duration::from_millis(20)));
@@ -179,8 +179,8 @@ impl TestMember {
         }
     }
 
-    fn answer(&mut self, call: CallId) -> Option<Status> {
-        self.answers(&[call]).remove(0)
+    fn status(&mut self, call: CallId) -> Option<Status> {
+        self.statuses(&[call]).remove(0)
     }
 
     /// Returns all keys, checking that linearizable and serializable reads agree.
@@ -188,7 +188,7 @@ impl TestMember {
         let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), keys_only: true, ..Default::default() };
         let calls =
             [false, true].map(|serializable| self.front.call(RANGE, &RangeRequest { serializable, ..all.clone() }));
-        assert_eq!(self.answers(&calls), [Some(ok()), Some(ok())]);
+        assert_eq!(self.statuses(&calls), [Some(ok()), Some(ok())]);
         let keys = calls.map(|call| {
             let body = self.front.answer(call).messages[0].clone();
             let response = RangeResponse::decode(body).expect("a response");
@@ -209,7 +209,7 @@ fn key(n: usize) -> Bytes {
     format!("{n:06}").into()
 }
 
-fn refused(error: Error) -> Option<Status> {
+fn rejected(error: Error) -> Option<Status> {
     Some(error.into())
 }
 
@@ -229,28 +229,28 @@ const SEGMENT: &str = "/wal/0000000000000001";
 #[test]
 fn after_a_failed_sync_nothing_is_acknowledged_and_reads_go_on() {
     let disk = MemoryVfs::new();
-    let mut member = TestMember::start(&disk, ROOMY, 1).expect("an empty disk");
+    let mut member = TestMember::start(&disk, LARGE, 1).expect("an empty disk");
     for n in 0..20 {
         let call = member.put(n, 100);
-        assert_eq!(member.answer(call), Some(ok()));
+        assert_eq!(member.status(call), Some(ok()));
     }
     let acknowledged: Vec<usize> = (0..20).collect();
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path(SEGMENT));
-    let under_way: Vec<CallId> = (20..25).map(|n| member.put(n, 100)).collect();
+    let in_flight: Vec<CallId> = (20..25).map(|n| member.put(n, 100)).collect();
     // Their outcome is unknown.
-    assert!(member.answers(&under_way).iter().all(|answer| *answer == refused(Error::Timeout)));
+    assert!(member.statuses(&in_flight).iter().all(|status| *status == rejected(Error::Timeout)));
     // The disk has recovered, but the log stays failed.
     for n in 25..30 {
         let call = member.put(n, 100);
-        assert_eq!(member.answer(call), refused(Error::Stopped));
+        assert_eq!(member.status(call), rejected(Error::Stopped));
     }
     assert_eq!(member.keys(), acknowledged.iter().map(|n| key(*n)).collect::<Vec<_>>());
     assert!(member.handle.published().log_failed);
     for seed in 0..20 {
-        let mut again = TestMember::start(&disk.crash(seed), ROOMY, 2).expect("a disk that crashed");
+        let mut again = TestMember::start(&disk.crash(seed), LARGE, 2).expect("a disk that crashed");
         check_keys(&again.keys(), &acknowledged, &[20, 21, 22, 23, 24]);
         let call = again.put(99, 10);
-        assert_eq!(again.answer(call), Some(ok()));
+        assert_eq!(again.status(call), Some(ok()));
         again.stop();
     }
     member.stop();
@@ -259,10 +259,10 @@ fn after_a_failed_sync_nothing_is_acknowledged_and_reads_go_on() {
 #[test]
 fn a_checkpoint_that_ends_after_the_log_failed_stops_nobody() {
     let disk = MemoryVfs::new();
-    let mut member = TestMember::start(&disk, ROOMY, 1).expect("an empty disk");
+    let mut member = TestMember::start(&disk, LARGE, 1).expect("an empty disk");
     disk.fail(Fault::always(Op::Sync, FaultError::Eio).path("/wal/"));
     let call = member.put(0, 100);
-    assert_eq!(member.answer(call), refused(Error::Timeout));
+    assert_eq!(member.status(call), rejected(Error::Timeout));
     let done = JobDone::Checkpoint { index: 1, bytes: 0, manifest: Default::default(), snapshot: None };
     member.handle.send(Event::Job(done));
     assert_eq!(member.keys(), Vec::<Bytes>::new());
@@ -272,13 +272,13 @@ fn a_checkpoint_that_ends_after_the_log_failed_stops_nobody() {
 #[test]
 fn a_front_that_wants_no_changes_is_not_told() {
     let disk = MemoryVfs::new();
-    let mut member = TestMember::start(&disk, ROOMY, 1).expect("an empty disk");
-    let (other, sockets) = (Arc::new(TestBox::default()), Fronts::inboxes(1).remove(0));
+    let mut member = TestMember::start(&disk, LARGE, 1).expect("an empty disk");
+    let (other, sockets) = (Arc::new(TestBox::default()), Frontends::inboxes(1).remove(0));
     member.handle.register(1, other.clone());
     member.handle.register(2, sockets.clone());
     let mut put = |n| {
         let call = member.put(n, 10);
-        assert_eq!(member.answer(call), Some(ok()));
+        assert_eq!(member.status(call), Some(ok()));
         // Changes are posted before the reply.
         lock(&other.mail).drain(..).filter(|mail| matches!(mail, Mail::Events(_))).count()
     };
@@ -308,15 +308,15 @@ fn a_segment_that_cannot_be_made_ends_the_log_without_a_hole() {
     for batch in 0..100 {
         let numbers = batch * 5..batch * 5 + 5;
         let calls: Vec<CallId> = numbers.clone().map(|n| member.put(n, 1_000)).collect();
-        for (n, answer) in numbers.zip(member.answers(&calls)) {
-            match answer {
-                answer if answer == Some(ok()) => {
+        for (n, status) in numbers.zip(member.statuses(&calls)) {
+            match status {
+                status if status == Some(ok()) => {
                     assert!(!stopped && unknown.is_empty(), "{n} was acknowledged after the end");
                     acknowledged.push(n);
                 }
-                answer if answer == refused(Error::Timeout) => unknown.push(n),
-                answer => {
-                    assert_eq!(answer, refused(Error::Stopped));
+                status if status == rejected(Error::Timeout) => unknown.push(n),
+                status => {
+                    assert_eq!(status, rejected(Error::Stopped));
                     stopped = true;
                 }
             }
@@ -326,7 +326,7 @@ fn a_segment_that_cannot_be_made_ends_the_log_without_a_hole() {
     // The disk has recovered, but the log stays failed until a restart.
     disk.clear_faults();
     let call = member.put(9_999, 10);
-    assert_eq!(member.answer(call), refused(Error::Stopped));
+    assert_eq!(member.status(call), rejected(Error::Stopped));
     for seed in 0..5 {
         let mut again = TestMember::start(&disk.crash(seed), sizes, 2).expect("there is no hole");
         check_keys(&again.keys(), &acknowledged, &unknown);
@@ -340,10 +340,10 @@ fn fill(member: &mut TestMember, from: usize, bytes: usize) -> Vec<usize> {
     let mut acknowledged = Vec::new();
     for n in from.. {
         let call = member.put(n, bytes);
-        match member.answer(call) {
-            answer if answer == Some(ok()) => acknowledged.push(n),
-            answer if answer == refused(Error::NoSpace) => return acknowledged,
-            answer => panic!("put {n}: {answer:?}"),
+        match member.status(call) {
+            status if status == Some(ok()) => acknowledged.push(n),
+            status if status == rejected(Error::NoSpace) => return acknowledged,
+            status => panic!("put {n}: {status:?}"),
         }
     }
     unreachable!("the disk is not that large")
@@ -355,7 +355,7 @@ fn a_full_disk_refuses_writes_until_it_has_room() {
     let sizes = Sizes { wal: 64 << 10, log: 32 << 20 };
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
     let call = member.put(0, 100);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     // Leave space for only a few more WAL segments.
     disk.set_capacity((32 << 20) + (400 << 10));
     let mut acknowledged = vec![0];
@@ -363,12 +363,12 @@ fn a_full_disk_refuses_writes_until_it_has_room() {
     assert!(acknowledged.len() > 100, "{}", acknowledged.len());
     // The rejection is clean: reads continue, and the next write fails the same way.
     assert_eq!(member.keys().len(), acknowledged.len());
-    let refused_call = member.put(99_998, 1_000);
-    assert_eq!(member.answer(refused_call), refused(Error::NoSpace));
+    let rejected_call = member.put(99_998, 1_000);
+    assert_eq!(member.status(rejected_call), rejected(Error::NoSpace));
     assert!(!member.handle.published().log_failed);
     disk.set_capacity(64 << 20);
     let call = member.put(99_999, 1_000);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     acknowledged.push(99_999);
     check_keys(&member.keys(), &acknowledged, &[]);
     for seed in 0..5 {
@@ -387,24 +387,24 @@ fn a_disk_whose_reserve_is_used_up_refuses_what_grows_the_store() {
     let sizes = Sizes { wal: 64 << 10, log: 1 << 20 };
     let mut member = TestMember::start_with_reserve(&disk, sizes, 1, RESERVE).expect("an empty disk");
     let call = member.put(0, 100);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     disk.set_capacity(RESERVE);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while !member.handle.disk_low() && Instant::now() < deadline {
         member.handle.wait_for_change(Duration::from_millis(50));
     }
     let call = member.put(1, 100);
-    assert_eq!(member.answer(call), refused(Error::NoSpace));
+    assert_eq!(member.status(call), rejected(Error::NoSpace));
     let delete = DeleteRangeRequest { key: key(0), ..Default::default() };
     let call = member.front.call("/etcdserverpb.KV/DeleteRange", &delete);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     assert!(member.handle.published().alarms.is_empty());
     disk.set_capacity(4 * RESERVE);
     while member.handle.disk_low() && Instant::now() < deadline {
         member.handle.wait_for_change(Duration::from_millis(50));
     }
     let call = member.put(2, 100);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     member.stop();
 }
 
@@ -419,12 +419,12 @@ fn a_lease_that_ends_on_a_full_disk_is_revoked_when_there_is_room() {
     for id in 1..=1_000 {
         calls.push(member.front.call("/etcdserverpb.Lease/LeaseGrant", &LeaseGrantRequest { ttl: 1, id }));
     }
-    assert!(member.answers(&calls).iter().all(|answer| *answer == Some(ok())));
+    assert!(member.statuses(&calls).iter().all(|status| *status == Some(ok())));
     disk.set_capacity(32 << 20);
     let acknowledged = fill(&mut member, 1, 1_000);
     let leases = |member: &mut TestMember| {
         let call = member.front.call("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
-        assert_eq!(member.answer(call), Some(ok()));
+        assert_eq!(member.status(call), Some(ok()));
         let body = member.front.answer(call).messages[0].clone();
         LeaseLeasesResponse::decode(body).expect("a response").leases.len()
     };
@@ -436,13 +436,13 @@ fn a_lease_that_ends_on_a_full_disk_is_revoked_when_there_is_room() {
     assert!(!member.handle.published().log_failed);
     assert_eq!(leases(&mut member), 1_000);
     disk.set_capacity(64 << 20);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while leases(&mut member) > 0 {
         assert!(Instant::now() < deadline, "the leases were not revoked");
         member.handle.wait_for_change(Duration::from_millis(50));
     }
     let call = member.put(99_999, 10);
-    assert_eq!(member.answer(call), Some(ok()));
+    assert_eq!(member.status(call), Some(ok()));
     assert_eq!(member.keys().len(), acknowledged.len() + 2);
     member.stop();
 }
@@ -455,7 +455,7 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
     let mut acknowledged = Vec::new();
     for n in 0..10 {
         let call = member.put(n, 1_000);
-        assert_eq!(member.answer(call), Some(ok()));
+        assert_eq!(member.status(call), Some(ok()));
         acknowledged.push(n);
     }
     // The WAL has space, but the revision log cannot allocate its next segment.
@@ -463,12 +463,12 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
     let mut unknown = None;
     for n in 10..1_000 {
         let call = member.put(n, 1_000);
-        match member.answer(call) {
+        match member.status(call) {
             None => {
                 unknown = Some(n);
                 break;
             }
-            answer => assert_eq!(answer, Some(ok())),
+            status => assert_eq!(status, Some(ok())),
         }
         acknowledged.push(n);
     }
@@ -497,7 +497,7 @@ fn a_revision_log_without_room_ends_the_member_and_loses_nothing() {
 fn get(address: std::net::SocketAddr, path: &str) -> (u16, String) {
     use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address).expect("it listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a socket");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
     let mut text = String::new();
     stream.read_to_string(&mut text).expect("answered");
@@ -509,18 +509,18 @@ fn get(address: std::net::SocketAddr, path: &str) -> (u16, String) {
 #[test]
 fn health_is_told_after_the_log_failed() {
     let disk = MemoryVfs::new();
-    let mut member = TestMember::start(&disk, ROOMY, 1).expect("an empty disk");
+    let mut member = TestMember::start(&disk, LARGE, 1).expect("an empty disk");
     let url = crate::config::Url::parse("http://127.0.0.1:0").expect("valid");
     let listener = Bound::bind(&url, Serving::All).expect("a free port");
     let address = listener.address().expect("TCP");
-    let inboxes = Fronts::inboxes(1);
+    let inboxes = Frontends::inboxes(1);
     member.handle.register(1, inboxes[0].clone());
     let handle = member.handle.clone();
-    let tenants = move |_| {
+    let handlers = move |_| {
         let source = handle.clone();
-        Tenants {
+        Handlers {
             services: Box::new(services(&handle, 1, FIRST_ID + 500_000)),
-            watched: Watched::default(),
+            observer: RequestObserver::default(),
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes: None,
@@ -530,26 +530,26 @@ fn health_is_told_after_the_log_failed() {
                 access: Arc::default(),
                 gateway: true,
                 console: cetera_console::Mode::Off,
-                certificates: false,
+                client_cert_auth: false,
             }),
         }
     };
-    let options = FrontOptions {
+    let options = FrontendOptions {
         threads: 1,
         max_message_bytes: 1 << 20,
         max_concurrent_streams: 10,
-        keepalive_min_time: PATIENCE,
+        keepalive_min_time: TEST_TIMEOUT,
         keepalive_interval: None,
-        keepalive_timeout: PATIENCE,
+        keepalive_timeout: TEST_TIMEOUT,
     };
-    let fronts = Fronts::start(inboxes, &options, vec![listener], tenants).expect("threads");
+    let frontends = Frontends::start(inboxes, &options, vec![listener], handlers).expect("threads");
     let well = (200, "{\"health\":\"true\",\"reason\":\"\"}".to_string());
     assert_eq!(get(address, "/health"), well);
     assert_eq!(get(address, "/readyz"), (200, "ok\n".to_string()));
 
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path(SEGMENT));
     let call = member.put(1, 10);
-    assert_eq!(member.answer(call), refused(Error::Timeout));
+    assert_eq!(member.status(call), rejected(Error::Timeout));
     let ill = (503, "{\"health\":\"false\",\"reason\":\"WRITE-AHEAD LOG FAILED\"}\n".to_string());
     assert_eq!(get(address, "/health"), ill);
     assert_eq!(get(address, "/health?serializable=true"), ill);
@@ -560,6 +560,6 @@ fn health_is_told_after_the_log_failed() {
     assert!(status == 503 && lines.contains("[+]linearizable_read ok\n"), "{lines}");
     let (status, metrics) = get(address, "/metrics");
     assert!(status == 200 && metrics.contains("etcd_server_has_leader 1\n"));
-    fronts.stop(PATIENCE);
+    frontends.stop(TEST_TIMEOUT);
     member.stop();
 }

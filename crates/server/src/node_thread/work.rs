@@ -12,7 +12,7 @@ pub use cetera_services::{Work, WorkKind};
 
 use super::handle::NodeHandle;
 use super::lock;
-use crate::requests::slow::{self, Doing};
+use crate::requests::slow::{self, Activity};
 
 /// Queue limit per kind of work. Beyond it, requests fail with `TooManyRequests`.
 const WAITING_MAX: usize = 4_096;
@@ -21,37 +21,38 @@ const WAITING_MAX: usize = 4_096;
 type Queued = Option<(Ticket, Work)>;
 
 pub(super) struct Queues {
-    answers: SyncSender<Queued>,
+    responses: SyncSender<Queued>,
     hashes: SyncSender<Queued>,
     passwords: SyncSender<Queued>,
-    answerers: usize,
+    response_threads: usize,
 }
 
 pub(super) struct Workers {
-    answers: Receiver<Queued>,
+    responses: Receiver<Queued>,
     hashes: Receiver<Queued>,
     passwords: Receiver<Queued>,
-    answerers: usize,
+    response_threads: usize,
 }
 
-pub(super) fn queues(answerers: usize) -> (Queues, Workers) {
-    let answerers = answerers.max(1);
-    let (answers, taken_answers) = mpsc::sync_channel(WAITING_MAX);
-    let (hashes, taken_hashes) = mpsc::sync_channel(WAITING_MAX);
-    let (passwords, taken_passwords) = mpsc::sync_channel(WAITING_MAX);
-    let workers = Workers { answers: taken_answers, hashes: taken_hashes, passwords: taken_passwords, answerers };
-    (Queues { answers, hashes, passwords, answerers }, workers)
+pub(super) fn queues(response_threads: usize) -> (Queues, Workers) {
+    let response_threads = response_threads.max(1);
+    let (responses, response_queue) = mpsc::sync_channel(WAITING_MAX);
+    let (hashes, hash_queue) = mpsc::sync_channel(WAITING_MAX);
+    let (passwords, password_queue) = mpsc::sync_channel(WAITING_MAX);
+    let workers =
+        Workers { responses: response_queue, hashes: hash_queue, passwords: password_queue, response_threads };
+    (Queues { responses, hashes, passwords, response_threads }, workers)
 }
 
 /// Uses half the CPUs, so that a burst of logins does not starve other requests.
-fn hashers(answerers: usize) -> usize {
-    (answerers / 2).max(1)
+fn password_threads(response_threads: usize) -> usize {
+    (response_threads / 2).max(1)
 }
 
 impl Queues {
     pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work) -> Result<(), Error> {
         let queue = match kind {
-            WorkKind::Answer => &self.answers,
+            WorkKind::Answer => &self.responses,
             WorkKind::Hash => &self.hashes,
             WorkKind::Password => &self.passwords,
         };
@@ -64,8 +65,8 @@ impl Queues {
 
     /// Stops the workers after their queued work.
     pub(super) fn end(&self) {
-        let passwords = std::iter::repeat_n(&self.passwords, hashers(self.answerers));
-        let ends = std::iter::repeat_n(&self.answers, self.answerers).chain([&self.hashes]).chain(passwords);
+        let passwords = std::iter::repeat_n(&self.passwords, password_threads(self.response_threads));
+        let ends = std::iter::repeat_n(&self.responses, self.response_threads).chain([&self.hashes]).chain(passwords);
         // Sending fails if the workers never started.
         ends.for_each(|queue| drop(queue.send(None)));
     }
@@ -75,27 +76,27 @@ impl Workers {
     /// Starts the workers and adds them to `threads`.
     pub(super) fn spawn(self, handle: &NodeHandle, threads: &mut Vec<thread::JoinHandle<()>>) -> std::io::Result<()> {
         let kinds = [
-            ("cetera-answers", self.answers, self.answerers, false),
+            ("cetera-answers", self.responses, self.response_threads, false),
             ("cetera-hashes", self.hashes, 1, true),
-            ("cetera-logins", self.passwords, hashers(self.answerers), true),
+            ("cetera-logins", self.passwords, password_threads(self.response_threads), true),
         ];
-        for (name, queue, count, gives_way) in kinds {
+        for (name, queue, count, low_priority) in kinds {
             let (queue, reads) = (Arc::new(Mutex::new(queue)), name == "cetera-answers");
             for _ in 0..count {
                 let (handle, queue) = (handle.clone(), Arc::clone(&queue));
                 threads.push(thread::Builder::new().name(name.into()).spawn(move || {
-                    if gives_way {
-                        give_way();
+                    if low_priority {
+                        lower_priority();
                     }
                     loop {
                         let next = lock(&queue).recv();
                         let Ok(Some((ticket, work))) = next else { return };
                         let began = Instant::now();
-                        let answer = work(&handle.published().view);
+                        let result = work(&handle.published().view);
                         if reads {
-                            slow::done(Doing::Read, began.elapsed());
+                            slow::record(Activity::Read, began.elapsed());
                         }
-                        handle.worked(ticket, answer);
+                        handle.complete_job(ticket, result);
                     }
                 })?);
             }
@@ -105,7 +106,7 @@ impl Workers {
 }
 
 /// Lets short requests run first when CPUs are scarce. Only Linux has per-thread priorities.
-fn give_way() {
+fn lower_priority() {
     #[cfg(target_os = "linux")]
     // A failure only affects latency.
     let _ = rustix::process::setpriority_process(None, 10);

@@ -19,11 +19,11 @@ use super::Kind;
 use super::frame::{FRAME_BYTES_MAX, whole};
 use crate::tls;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls `f` until it returns a value.
 fn wait_for<T>(what: &str, mut f: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     loop {
         if let Some(found) = f() {
             return found;
@@ -164,12 +164,12 @@ fn who_is_not_allowed_gets_no_answer_over_tls() {
     // The certificate is valid, but its name is not allowed.
     let stranger = tls::load(files.settings()).expect("good files");
     let stream = std::net::TcpStream::connect(group.address(0)).expect("listening");
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     if let Ok(mut stream) = stranger.connect_blocking("127.0.0.1", stream) {
         let _ = stream.write_all(group.hello(2).as_bytes());
-        let _ = stream.read_to_end(&mut answer);
+        let _ = stream.read_to_end(&mut response);
     }
-    assert_eq!((answer.len(), group.peers(0).connected_since_ms(2)), (0, None));
+    assert_eq!((response.len(), group.peers(0).connected_since_ms(2)), (0, None));
     group.stop_all();
 }
 
@@ -178,7 +178,7 @@ fn who_does_not_belong_is_refused_as_by_etcd() {
     let group = Group::alone(2, Timing::Slow);
     let hello = group.hello(2);
     let good = || hello.clone();
-    let answer = |text: String| {
+    let response = |text: String| {
         let mut stream = std::net::TcpStream::connect(group.address(0)).expect("listening");
         stream.write_all(text.as_bytes()).expect("written");
         fake::head(&mut stream)
@@ -191,7 +191,7 @@ fn who_does_not_belong_is_refused_as_by_etcd() {
         });
         lines.collect::<Vec<_>>().join("\r\n")
     };
-    let head = answer(good());
+    let head = response(good());
     assert!(head.starts_with("HTTP/1.1 101 "), "{head}");
     assert!(head.contains("x-etcd-cluster-id: 4d"), "{head}");
     for (text, status, body) in [
@@ -204,16 +204,16 @@ fn who_does_not_belong_is_refused_as_by_etcd() {
         (with("x-cetera-stream", "gossip"), "404", "invalid path\n"),
         (good().replace("GET ", "POST "), "405", "Method Not Allowed\n"),
     ] {
-        let answer = answer(text);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")) && answer.ends_with(body), "{answer}");
+        let response = response(text);
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")) && response.ends_with(body), "{response}");
     }
     // The sender advertised its URLs and may have joined recently.
-    assert!(answer(with("x-server-from", "9")).starts_with("HTTP/1.1 101 "));
+    assert!(response(with("x-server-from", "9")).starts_with("HTTP/1.1 101 "));
     let mut published = (*group.published(0)).clone();
     published.removed_members = Arc::new([2].into());
     published.members = Arc::new(published.members.iter().filter(|member| member.id != 2).cloned().collect());
     group.peers(0).post(&mut Vec::new(), Vec::new(), Some(&published));
-    wait_for("refusal of a removed member", || answer(good()).starts_with("HTTP/1.1 410 ").then_some(()));
+    wait_for("refusal of a removed member", || response(good()).starts_with("HTTP/1.1 410 ").then_some(()));
     group.stop_all();
 }
 
@@ -224,8 +224,8 @@ fn a_member_that_is_alone_learns_of_nobody() {
     for _ in 0..2 {
         let mut stream = std::net::TcpStream::connect(group.address(0)).expect("listening");
         stream.write_all(group.hello(9).as_bytes()).expect("written");
-        let answer = fake::head(&mut stream);
-        assert!(answer.starts_with("HTTP/1.1 404 "), "{answer}");
+        let response = fake::head(&mut stream);
+        assert!(response.starts_with("HTTP/1.1 404 "), "{response}");
     }
     group.stop_all();
 }
@@ -380,8 +380,8 @@ fn a_damaged_snapshot_ends_its_connection_and_is_wanted_from_its_start() {
 fn a_peer_that_reads_nothing_costs_its_queue_and_delays_nobody() {
     const COUNT: usize = 256;
     let group = Group::alone(3, Timing::Slow);
-    let (stuck, brisk) = (Fake::listen_only(group.listener(1)), Fake::listen(group.listener(2)));
-    brisk.wait_for_connections(Kind::LINKS.len());
+    let (stuck, fast) = (Fake::listen_only(group.listener(1)), Fake::listen(group.listener(2)));
+    fast.wait_for_connections(Kind::LINKS.len());
     let data: bytes::Bytes = vec![7; 1 << 20].into();
     for index in 1..=COUNT as u64 {
         let append = |to| {
@@ -390,7 +390,7 @@ fn a_peer_that_reads_nothing_costs_its_queue_and_delays_nobody() {
         };
         group.peers(0).post(&mut vec![append(2), append(3)], Vec::new(), None);
         // Send one at a time, so that the fast peer never falls behind.
-        brisk.wait_for_messages(index as usize);
+        fast.wait_for_messages(index as usize);
     }
     group.peers(0).post(&mut vec![message(1, 2, MessageType::MsgHeartbeat, 1).into()], Vec::new(), None);
     let received = stuck.read_what_there_is(MessageType::MsgHeartbeat);

@@ -14,7 +14,7 @@ use cetera_proto::services::{Method, MethodId};
 use cetera_services::asked::{Asked, Keys};
 use cetera_services::status::Code;
 
-use super::Note;
+use super::RequestRecord;
 use crate::clock;
 use crate::log::{self, LogFile, quote, rfc3339};
 use crate::metrics::{METRICS, code_name};
@@ -26,8 +26,8 @@ const QUEUE_BYTES_MAX: usize = 8 << 20;
 const LINE_BYTES: usize = 512;
 const WRITE_BYTES: usize = 64 << 10;
 /// Limits how often the writer wakes.
-const GATHER: Duration = Duration::from_millis(20);
-const END_PATIENCE: Duration = Duration::from_secs(2);
+const BATCH_DELAY: Duration = Duration::from_millis(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Line {
     at_ms: u64,
@@ -42,15 +42,15 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    pub(super) fn new(method: &'static Method, note: &Note, asked: Asked, status: Option<&Status>) -> Line {
+    pub(super) fn new(method: &'static Method, record: &RequestRecord, asked: Asked, status: Option<&Status>) -> Line {
         Line {
             at_ms: clock::unix_ms(),
             method,
-            user: note.user.clone(),
-            peer: note.peer.clone(),
+            user: record.user.clone(),
+            peer: record.peer.clone(),
             asked,
-            revision: note.revision,
-            succeeded: note.succeeded,
+            revision: record.revision,
+            succeeded: record.succeeded,
             status: status.cloned(),
         }
     }
@@ -80,9 +80,9 @@ impl Line {
         self.asked.more.iter().for_each(|(name, value)| text(name, value));
         let is_done = self.status.as_ref().is_none_or(|status| status.code == 0);
         // For a completed transaction, log only the branch that ran.
-        let is_told = |keys: &&Keys| !is_done || keys.if_succeeded.is_none_or(|half| half == self.succeeded);
+        let is_logged = |keys: &&Keys| !is_done || keys.if_succeeded.is_none_or(|branch| branch == self.succeeded);
         let mut before = ",\"keys\":[{";
-        for keys in self.asked.keys.iter().filter(is_told) {
+        for keys in self.asked.keys.iter().filter(is_logged) {
             out.push_str(before);
             key(keys.verb, &keys.key, out);
             if !keys.range_end.is_empty() {
@@ -140,7 +140,7 @@ struct Queue {
     /// Tells the writer to flush and exit.
     ended: bool,
     /// Set when the writer has finished.
-    over: bool,
+    drained: bool,
 }
 
 impl AuditLog {
@@ -148,13 +148,13 @@ impl AuditLog {
         Arc::new(AuditLog { reads, queue: Mutex::default(), filled: Condvar::new() })
     }
 
-    pub(crate) fn takes_reads(&self) -> bool {
+    pub(crate) fn logs_reads(&self) -> bool {
         self.reads
     }
 
     /// Returns whether to log a completed call. The caller filters out read-only transactions.
     pub(super) fn wants(&self, method: &Method, status: &Status) -> bool {
-        self.reads || changes(method.id) || is_refusal(status)
+        self.reads || is_audited(method.id) || is_auth_failure(status)
     }
 
     pub(super) fn add(&self, line: Line) {
@@ -185,7 +185,7 @@ impl AuditLog {
                 writer.missing += missing;
                 writer.write();
             }
-            log.lock().over = true;
+            log.lock().drained = true;
             log.filled.notify_all();
         };
         thread::Builder::new().name("audit-log".into()).spawn(write).map(drop)
@@ -201,7 +201,7 @@ impl AuditLog {
             queue = self.filled.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
         if !queue.ended {
-            queue = self.filled.wait_timeout(queue, GATHER).unwrap_or_else(PoisonError::into_inner).0;
+            queue = self.filled.wait_timeout(queue, BATCH_DELAY).unwrap_or_else(PoisonError::into_inner).0;
         }
         queue.bytes = 0;
         Some((std::mem::take(&mut queue.lines), std::mem::take(&mut queue.missing)))
@@ -212,14 +212,14 @@ impl AuditLog {
         let mut queue = self.lock();
         queue.ended = true;
         self.filled.notify_all();
-        let until = Instant::now() + END_PATIENCE;
-        while !queue.over
+        let until = Instant::now() + SHUTDOWN_TIMEOUT;
+        while !queue.drained
             && let left = until.saturating_duration_since(Instant::now())
             && !left.is_zero()
         {
             queue = self.filled.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
         }
-        if !queue.over {
+        if !queue.drained {
             log::error!("the end of the audit log is missing: it takes too long to write it");
         }
     }
@@ -277,13 +277,13 @@ impl Writer {
     }
 }
 
-fn is_refusal(status: &Status) -> bool {
-    const REFUSALS: [Code; 2] = [Code::PermissionDenied, Code::Unauthenticated];
-    REFUSALS.iter().any(|code| *code as u32 == status.code)
+fn is_auth_failure(status: &Status) -> bool {
+    const AUTH_FAILURES: [Code; 2] = [Code::PermissionDenied, Code::Unauthenticated];
+    AUTH_FAILURES.iter().any(|code| *code as u32 == status.code)
 }
 
 /// Returns whether a method changes state, logs a user in or takes a snapshot.
-fn changes(method: MethodId) -> bool {
+fn is_audited(method: MethodId) -> bool {
     use MethodId as M;
     match method {
         M::Put

@@ -25,41 +25,44 @@ const KEY_BYTES_MAX: usize = 256;
 
 /// Work that delays concurrent requests.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Doing {
+pub(crate) enum Activity {
     Sync,
     Apply,
     Read,
 }
 
-const DOINGS: [(Doing, &str); 3] =
-    [(Doing::Sync, "write and sync the log"), (Doing::Apply, "apply entries"), (Doing::Read, "read the store")];
+const ACTIVITIES: [(Activity, &str); 3] = [
+    (Activity::Sync, "write and sync the log"),
+    (Activity::Apply, "apply entries"),
+    (Activity::Read, "read the store"),
+];
 
-const REMEMBERED_FROM: Duration = Duration::from_millis(5);
-const REMEMBERED_MAX: usize = 128;
+const RECORD_THRESHOLD: Duration = Duration::from_millis(5);
+const HISTORY_MAX: usize = 128;
 
-static PAST: Mutex<Past> = Mutex::new(Past { all: Vec::new(), next: 0 });
+static HISTORY: Mutex<History> = Mutex::new(History { all: Vec::new(), next: 0 });
 
 /// A ring buffer of slow activities, with their end times and durations.
-struct Past {
-    all: Vec<(Doing, Instant, Duration)>,
+struct History {
+    all: Vec<(Activity, Instant, Duration)>,
     next: usize,
 }
 
-impl Past {
-    fn add(&mut self, doing: Doing, ended: Instant, took: Duration) {
-        let this = (doing, ended, took);
+impl History {
+    fn add(&mut self, activity: Activity, ended: Instant, took: Duration) {
+        let this = (activity, ended, took);
         match self.all.get_mut(self.next) {
             Some(oldest) => *oldest = this,
             None => self.all.push(this),
         }
-        self.next = (self.next + 1) % REMEMBERED_MAX;
+        self.next = (self.next + 1) % HISTORY_MAX;
     }
 
     /// Returns how long each activity overlapped the interval.
-    fn during(&self, began: Instant, ended: Instant) -> [Duration; DOINGS.len()] {
-        DOINGS.map(|(doing, _)| {
-            let of_it = self.all.iter().filter(|(other, ..)| *other == doing);
-            let within = of_it.map(|(_, end, took)| {
+    fn during(&self, began: Instant, ended: Instant) -> [Duration; ACTIVITIES.len()] {
+        ACTIVITIES.map(|(activity, _)| {
+            let matching = self.all.iter().filter(|(other, ..)| *other == activity);
+            let within = matching.map(|(_, end, took)| {
                 let start = end.checked_sub(*took).unwrap_or(*end).max(began);
                 (*end).min(ended).saturating_duration_since(start)
             });
@@ -69,9 +72,9 @@ impl Past {
 }
 
 /// Records an activity that has just finished.
-pub(crate) fn done(doing: Doing, took: Duration) {
-    if took >= REMEMBERED_FROM {
-        PAST.lock().unwrap_or_else(PoisonError::into_inner).add(doing, Instant::now(), took);
+pub(crate) fn record(activity: Activity, took: Duration) {
+    if took >= RECORD_THRESHOLD {
+        HISTORY.lock().unwrap_or_else(PoisonError::into_inner).add(activity, Instant::now(), took);
     }
 }
 
@@ -82,49 +85,49 @@ pub(crate) struct Slow {
     /// `--warning-unary-request-duration`.
     unary: Duration,
     second: Cell<u64>,
-    told: Cell<u32>,
-    left_out: Cell<u32>,
+    logged: Cell<u32>,
+    suppressed: Cell<u32>,
 }
 
 impl Slow {
     pub(crate) fn new(apply: Duration, unary: Duration) -> Slow {
-        Slow { apply, unary, second: Cell::new(0), told: Cell::new(0), left_out: Cell::new(0) }
+        Slow { apply, unary, second: Cell::new(0), logged: Cell::new(0), suppressed: Cell::new(0) }
     }
 
-    pub(super) fn is(&self, took: Duration) -> bool {
+    pub(super) fn exceeds(&self, took: Duration) -> bool {
         took > self.apply.min(self.unary)
     }
 
     /// Returns the number of requests suppressed since the last line, or `None` to suppress this one.
-    fn may_tell(&self) -> Option<u32> {
+    fn rate_limit(&self) -> Option<u32> {
         let second = clock::now_ms() / 1_000;
         if self.second.replace(second) != second {
-            self.told.set(0);
+            self.logged.set(0);
         }
-        if self.told.get() >= LINES_PER_SECOND {
-            self.left_out.set(self.left_out.get() + 1);
+        if self.logged.get() >= LINES_PER_SECOND {
+            self.suppressed.set(self.suppressed.get() + 1);
             return None;
         }
-        self.told.set(self.told.get() + 1);
-        Some(self.left_out.take())
+        self.logged.set(self.logged.get() + 1);
+        Some(self.suppressed.take())
     }
 
-    pub(super) fn tell(
+    pub(super) fn report(
         &self,
         method: &Method,
-        who: (&str, Option<&str>),
+        caller: (&str, Option<&str>),
         asked: &Asked,
         status: &Status,
         took: Duration,
     ) {
-        let Some(left_out) = self.may_tell() else { return };
+        let Some(suppressed) = self.rate_limit() else { return };
         let ended = Instant::now();
         let began = ended.checked_sub(took).unwrap_or(ended);
-        let done = PAST.lock().unwrap_or_else(PoisonError::into_inner).during(began, ended);
-        let mut steps: Vec<(&str, Duration)> = DOINGS.iter().map(|(_, name)| *name).zip(done).collect();
-        steps.push(("wait for others", took.saturating_sub(done.iter().sum())));
+        let overlap = HISTORY.lock().unwrap_or_else(PoisonError::into_inner).during(began, ended);
+        let mut steps: Vec<(&str, Duration)> = ACTIVITIES.iter().map(|(_, name)| *name).zip(overlap).collect();
+        steps.push(("wait for others", took.saturating_sub(overlap.iter().sum())));
         steps.retain(|(_, took)| !took.is_zero());
-        let (client, user) = (who.0, who.1.unwrap_or_default());
+        let (client, user) = (caller.0, caller.1.unwrap_or_default());
         let request = text(asked);
         let error = if status.code == 0 { String::new() } else { status.message.clone() };
         if took > self.apply {
@@ -140,7 +143,7 @@ impl Slow {
                 "remote" = client,
                 "user" = user,
                 "phases" = Phases(&steps),
-                "left-out" = left_out
+                "left-out" = suppressed
             );
             let start = clock::unix_ms().saturating_sub(took.as_millis() as u64);
             let shown =
@@ -226,20 +229,20 @@ mod tests {
     #[test]
     fn what_was_done_meanwhile_is_told_as_far_as_it_reaches() {
         let (ms, now) = (Duration::from_millis, Instant::now());
-        let mut past = Past { all: Vec::new(), next: 0 };
-        past.add(Doing::Apply, now, ms(300));
-        past.add(Doing::Sync, now - ms(50), ms(10));
-        assert_eq!(past.during(now - ms(100), now + ms(10)), [ms(10), ms(100), ms(0)]);
-        assert_eq!(past.during(now, now + ms(10)), [ms(0); 3]);
+        let mut history = History { all: Vec::new(), next: 0 };
+        history.add(Activity::Apply, now, ms(300));
+        history.add(Activity::Sync, now - ms(50), ms(10));
+        assert_eq!(history.during(now - ms(100), now + ms(10)), [ms(10), ms(100), ms(0)]);
+        assert_eq!(history.during(now, now + ms(10)), [ms(0); 3]);
         // The oldest entries are evicted.
-        (0..REMEMBERED_MAX).for_each(|_| past.add(Doing::Read, now, ms(1)));
-        assert_eq!((past.all.len(), past.during(now - ms(100), now)), (REMEMBERED_MAX, [ms(0), ms(0), ms(100)]));
+        (0..HISTORY_MAX).for_each(|_| history.add(Activity::Read, now, ms(1)));
+        assert_eq!((history.all.len(), history.during(now - ms(100), now)), (HISTORY_MAX, [ms(0), ms(0), ms(100)]));
     }
 
     #[test]
     fn lines_have_an_end() {
         let slow = Slow::new(Duration::ZERO, Duration::ZERO);
-        let told = (0..10 * LINES_PER_SECOND).filter_map(|_| slow.may_tell()).count();
-        assert!(told <= 2 * LINES_PER_SECOND as usize, "{told} in about no time");
+        let logged = (0..10 * LINES_PER_SECOND).filter_map(|_| slow.rate_limit()).count();
+        assert!(logged <= 2 * LINES_PER_SECOND as usize, "{logged} in about no time");
     }
 }

@@ -32,8 +32,8 @@ impl NodeAccess for NodeHandle {
         NodeHandle::published(self)
     }
 
-    fn want_changes(&self, front: u16, wanted: bool) {
-        NodeHandle::want_changes(self, front, wanted);
+    fn want_changes(&self, frontend: u16, wanted: bool) {
+        NodeHandle::want_changes(self, frontend, wanted);
     }
 
     fn disk_low(&self) -> bool {
@@ -49,7 +49,7 @@ impl NodeAccess for NodeHandle {
     }
 
     fn hour(&self) -> (i64, Vec<Sample>) {
-        (hour::EVERY_MS as i64 / 1_000, hour::samples())
+        (hour::INTERVAL_MS as i64 / 1_000, hour::samples())
     }
 
     fn logins(&self) -> Arc<Logins> {
@@ -58,16 +58,16 @@ impl NodeAccess for NodeHandle {
 
     fn ask_feature_level(&self, ticket: Ticket, level: u64) {
         let node = self.clone();
-        let ask = move |_: &View| match versions::all_know(&node.published(), level) {
+        let check = move |_: &View| match versions::all_support(&node.published(), level) {
             true => Ok((0, Vec::new())),
             false => Err(Error::NotCapable.into()),
         };
-        self.run_job(WorkKind::Hash, ticket, Box::new(ask));
+        self.run_job(WorkKind::Hash, ticket, Box::new(check));
     }
 
     fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration) {
         let node = self.clone();
-        promote::promote_at_leader(self.clone(), timeout, member, move |result| node.worked(ticket, result));
+        promote::promote_at_leader(self.clone(), timeout, member, move |result| node.complete_job(ticket, result));
     }
 
     fn connected_since_ms(&self, member: u64) -> Option<u64> {

@@ -22,13 +22,13 @@ use crate::remote;
 use crate::seam::{Made, Status};
 
 /// Each forwarded promotion uses a thread.
-const UNDER_WAY_MAX: usize = 16;
+const IN_FLIGHT_MAX: usize = 16;
 const RETRY: Duration = Duration::from_millis(50);
 
-static UNDER_WAY: AtomicUsize = AtomicUsize::new(0);
+static IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
 /// Error texts that etcd members match on.
-pub(crate) mod words {
+pub(crate) mod messages {
     pub(crate) const MEMBER_NOT_FOUND: &str = "membership: ID not found";
     pub(crate) const MEMBER_NOT_LEARNER: &str = "membership: can only promote a learner member";
 }
@@ -43,22 +43,22 @@ pub(crate) fn promote_as_leader(
     if published.leader != published.member_id {
         return Err(Error::NotLeader);
     }
-    let asked = match may_promote(node, &published, settings.strict_reconfig_check, member) {
+    let result = match may_promote(node, &published, settings.strict_reconfig_check, member) {
         Ok(()) => {
             let change = promotion(settings.ids.next_id(), member);
-            let make = |ticket| Event::Change(Change { ticket, change, promotes: true });
-            match node.ask(make, Duration::from_millis(settings.request_timeout_ms())) {
+            let make_event = |ticket| Event::Change(Change { ticket, change, promotes: true });
+            match node.request(make_event, Duration::from_millis(settings.request_timeout_ms())) {
                 Some(Reply::Changed { result, members }) => result.map(|_| members).map_err(Error::from),
-                Some(Reply::Refused(refusal)) => Err(refusal.into()),
+                Some(Reply::Refused(rejection)) => Err(rejection.into()),
                 _ => Err(Error::Timeout),
             }
         }
         Err(error) => Err(error),
     };
-    if !matches!(asked, Err(Error::NotLeader)) {
-        METRICS.promoted(asked.as_ref().map(drop).map_err(|error| *error));
+    if !matches!(result, Err(Error::NotLeader)) {
+        METRICS.promoted(result.as_ref().map(drop).map_err(|error| *error));
     }
-    asked
+    result
 }
 
 /// Forwards a promotion on a new thread. `done` receives the response without its header.
@@ -68,24 +68,24 @@ pub(crate) fn promote_at_leader(
     member: u64,
     done: impl FnOnce(Result<Made, Status>) + Send + 'static,
 ) {
-    if UNDER_WAY.fetch_add(1, Ordering::AcqRel) >= UNDER_WAY_MAX {
-        UNDER_WAY.fetch_sub(1, Ordering::AcqRel);
+    if IN_FLIGHT.fetch_add(1, Ordering::AcqRel) >= IN_FLIGHT_MAX {
+        IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
         return done(Err(Error::RequestTooManyRequests.into()));
     }
     let run = move || {
-        let result = ask_leaders(&node, Instant::now() + timeout, member);
-        UNDER_WAY.fetch_sub(1, Ordering::AcqRel);
+        let result = forward_to_leader(&node, Instant::now() + timeout, member);
+        IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
         let body = |now: Vec<Member>| MemberPromoteResponse { header: None, members: members(&now) }.encode_to_vec();
         // C-8.
         done(result.map(|now| (0, vec![body(now).into()])));
     };
     if let Err(error) = std::thread::Builder::new().name("cetera-promote".into()).spawn(run) {
-        UNDER_WAY.fetch_sub(1, Ordering::AcqRel);
+        IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
         log::warning!("a thread could not be started", "error" = log::Shown(error));
     }
 }
 
-fn ask_leaders(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Member>, Status> {
+fn forward_to_leader(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Member>, Status> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let published = node.published();
@@ -98,8 +98,8 @@ fn ask_leaders(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Mem
             Some(leader) => {
                 for url in &leader.peer_urls {
                     match remote::post(url, &format!("/members/promote/{member}"), left) {
-                        Ok(answer) => {
-                            if let Some(end) = ended(answer.status, &answer.body) {
+                        Ok(response) => {
+                            if let Some(end) = parse_response(response.status, &response.body) {
                                 return end;
                             }
                         }
@@ -113,13 +113,13 @@ fn ask_leaders(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Mem
 }
 
 /// Returns the outcome of a promotion, or `None` if it should be retried.
-fn ended(status: u16, body: &[u8]) -> Option<Result<Vec<Member>, Status>> {
-    let says = |words: &str| body.windows(words.len()).any(|window| window == words.as_bytes());
+fn parse_response(status: u16, body: &[u8]) -> Option<Result<Vec<Member>, Status>> {
+    let contains = |text: &str| body.windows(text.len()).any(|window| window == text.as_bytes());
     match status {
         200 => Some(read_members(body).map_err(|error| other(Code::Unknown, error.to_string()))),
         404 => Some(Err(Error::MemberNotFound.into())),
-        412 if says(Error::LearnerNotReady.row().1) => Some(Err(Error::LearnerNotReady.into())),
-        412 if says(words::MEMBER_NOT_LEARNER) => Some(Err(Error::MemberNotLearner.into())),
+        412 if contains(Error::LearnerNotReady.row().1) => Some(Err(Error::LearnerNotReady.into())),
+        412 if contains(messages::MEMBER_NOT_LEARNER) => Some(Err(Error::MemberNotLearner.into())),
         _ => None,
     }
 }
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn answers_of_a_leader() {
         let members = br#"[{"id":1,"peerURLs":["http://a:1"],"name":"a"}]"#;
-        let found = ended(200, members).expect("an end").expect("members");
+        let found = parse_response(200, members).expect("an end").expect("members");
         assert_eq!((found.len(), found[0].id), (1, 1));
         for (status, body, error) in [
             (404, "membership: ID not found\n", Error::MemberNotFound),
@@ -143,10 +143,10 @@ mod tests {
                 Error::LearnerNotReady,
             ),
         ] {
-            assert_eq!(ended(status, body.as_bytes()), Some(Err(error.into())), "{body}");
+            assert_eq!(parse_response(status, body.as_bytes()), Some(Err(error.into())), "{body}");
         }
-        assert_eq!(ended(412, b"something else"), None);
-        assert_eq!(ended(500, br#"{"message":"Internal Server Error"}"#), None);
-        assert!(ended(200, b"not json").expect("an end").is_err());
+        assert_eq!(parse_response(412, b"something else"), None);
+        assert_eq!(parse_response(500, br#"{"message":"Internal Server Error"}"#), None);
+        assert!(parse_response(200, b"not json").expect("an end").is_err());
     }
 }

@@ -5,7 +5,7 @@ use cetera_services::CLUSTER_VERSION_MIN;
 use cetera_state::version::Version;
 
 #[derive(Clone, Debug)]
-pub(super) struct Known<'a> {
+pub(super) struct Inputs<'a> {
     pub(super) cluster: Option<Version>,
     /// Each member's server version, or `None` if it did not respond.
     pub(super) servers: &'a [Option<Version>],
@@ -21,13 +21,13 @@ pub(super) struct InvalidTarget {
 }
 
 /// Returns the next cluster version, or `None` to keep the current one.
-pub(super) fn cluster_version(known: &Known<'_>) -> Result<Option<Version>, InvalidTarget> {
-    let lowest = known.servers.iter().copied().collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min());
-    let Some(cluster) = known.cluster else {
+pub(super) fn cluster_version(inputs: &Inputs<'_>) -> Result<Option<Version>, InvalidTarget> {
+    let lowest = inputs.servers.iter().copied().collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min());
+    let Some(cluster) = inputs.cluster else {
         return Ok(Some(lowest.map_or(CLUSTER_VERSION_MIN, minor)));
     };
     let Some(lowest) = lowest else { return Ok(None) };
-    if let Some(target) = known.downgrade {
+    if let Some(target) = inputs.downgrade {
         if target == cluster {
             return Ok(None);
         }
@@ -85,17 +85,17 @@ mod tests {
             ("3.6.0", &["3.7.1", "3.6.0"], "3.6.0", ""),
         ] {
             let servers: Vec<_> = servers.iter().map(|text| v(text)).collect();
-            let known = Known { cluster: v(cluster), servers: &servers, downgrade: v(downgrade) };
-            assert_eq!(cluster_version(&known), Ok(v(next)), "{known:?}");
+            let inputs = Inputs { cluster: v(cluster), servers: &servers, downgrade: v(downgrade) };
+            assert_eq!(cluster_version(&inputs), Ok(v(next)), "{inputs:?}");
         }
         let servers = [v("3.7.1"), v("3.6.0")];
-        let known = |cluster: &str, target: &str| {
-            cluster_version(&Known { cluster: v(cluster), servers: &servers, downgrade: v(target) })
+        let inputs = |cluster: &str, target: &str| {
+            cluster_version(&Inputs { cluster: v(cluster), servers: &servers, downgrade: v(target) })
         };
         let error =
             |from: &str, target: &str| Err(InvalidTarget { from: v(from).unwrap(), target: v(target).unwrap() });
-        assert_eq!(known("3.7.0", "3.5.0"), error("3.7.0", "3.5.0"));
-        assert_eq!(known("3.7.0", "3.6.0"), error("3.6.0", "3.6.0"));
+        assert_eq!(inputs("3.7.0", "3.5.0"), error("3.7.0", "3.5.0"));
+        assert_eq!(inputs("3.7.0", "3.6.0"), error("3.6.0", "3.6.0"));
     }
 
     #[test]

@@ -9,15 +9,15 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 
-use super::super::http1::{Answer, HttpService, full};
-use super::super::thread::{FrontOptions, Fronts, Tenants};
+use super::super::http1::{HttpFuture, HttpService, full};
+use super::super::thread::{FrontendOptions, Frontends, Handlers};
 use super::super::{
-    Front,
+    Frontend,
     buffered::{Spare, buffered},
     message::prefix,
 };
 use super::*;
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::seam::{Inbound, Mail, Outbound, Services, Status};
 use crate::tls;
 
@@ -25,7 +25,7 @@ use crate::tls;
 struct Pages;
 
 impl HttpService for Pages {
-    fn respond(&self, _: Rc<Front>, _: Serving, request: Request<Incoming>) -> Answer {
+    fn respond(&self, _: Rc<Frontend>, _: Serving, request: Request<Incoming>) -> HttpFuture {
         let path = request.uri().path().to_owned();
         Box::pin(std::future::ready(Response::new(full(path))))
     }
@@ -52,8 +52,8 @@ impl Services for Echo {
     fn full(&mut self, _: crate::seam::CallId) {}
 }
 
-fn serve(bound: Vec<Bound>) -> Fronts {
-    let options = FrontOptions {
+fn serve(bound: Vec<Bound>) -> Frontends {
+    let options = FrontendOptions {
         threads: 2,
         max_message_bytes: 4 << 20,
         max_concurrent_streams: 1_000,
@@ -61,8 +61,9 @@ fn serve(bound: Vec<Bound>) -> Fronts {
         keepalive_interval: None,
         keepalive_timeout: Duration::from_secs(20),
     };
-    let tenants = |_| Tenants { services: Box::new(Echo), http: Rc::new(Pages), watched: Watched::default() };
-    Fronts::start(Fronts::inboxes(options.threads), &options, bound, tenants).expect("threads")
+    let handlers =
+        |_| Handlers { services: Box::new(Echo), http: Rc::new(Pages), observer: RequestObserver::default() };
+    Frontends::start(Frontends::inboxes(options.threads), &options, bound, handlers).expect("threads")
 }
 
 /// Generates a certificate in `dir`. Returns the server's TLS settings and those of a client that trusts it.
@@ -77,9 +78,9 @@ fn pair(dir: &std::path::Path, protocols: &'static [&'static str]) -> (Tls, Tls)
 
 fn get(stream: &mut (impl Read + Write)) -> String {
     stream.write_all(b"GET /there HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("written");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("answered");
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("answered");
+    response
 }
 
 #[test]
@@ -91,12 +92,12 @@ fn paths_are_listened_on_and_go_with_their_listener() {
         let url = Url::parse(&format!("{scheme}://{}", path.display())).expect("a URL");
         Bound::bind(&url, Serving::All)
     };
-    let fronts =
+    let frontends =
         serve(vec![bind("unix", &path).expect("bound"), bind("unixs", &secure).expect("bound").secured(server)]);
     assert!(get(&mut UnixStream::connect(&path).expect("listening")).ends_with("/there"));
     let stream = UnixStream::connect(&secure).expect("listening");
     assert!(get(&mut client.connect_blocking("localhost", stream).expect("trusted")).ends_with("/there"));
-    fronts.stop(Duration::ZERO);
+    frontends.stop(Duration::ZERO);
     assert!(!path.exists() && !secure.exists());
     // A stale socket is replaced, but other files are not.
     drop(std::os::unix::net::UnixListener::bind(&path).expect("free"));
@@ -113,7 +114,7 @@ fn pages_and_grpc_over_tls() {
     let url = Url::parse("https://127.0.0.1:0").expect("a URL");
     let bound = Bound::bind(&url, Serving::All).expect("a free port").secured(server);
     let address = bound.address().expect("TCP");
-    let fronts = serve(vec![bound]);
+    let frontends = serve(vec![bound]);
     let stream = std::net::TcpStream::connect(address).expect("listening");
     assert!(get(&mut both.connect_blocking("localhost", stream).expect("trusted")).starts_with("HTTP/1.1 200"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -127,15 +128,15 @@ fn pages_and_grpc_over_tls() {
             let (response, mut body) = sender.send_request(request.body(()).expect("valid"), false).expect("open");
             let message: Bytes = [&prefix(5)[..], b"hello"].concat().into();
             body.send_data(message.clone(), true).expect("open");
-            let mut answer = response.await.expect("answered").into_body();
-            assert_eq!(answer.data().await.expect("a message").expect("whole"), message);
+            let mut response = response.await.expect("answered").into_body();
+            assert_eq!(response.data().await.expect("a message").expect("whole"), message);
         };
         tokio::select! {
             () = calls => {}
             end = connection => panic!("{end:?}"),
         }
     });
-    fronts.stop(Duration::ZERO);
+    frontends.stop(Duration::ZERO);
 }
 
 /// Counts writes.
@@ -178,7 +179,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Counted<T> {
 
 #[tokio::test]
 async fn a_turn_is_one_write_under_tls_too() {
-    const ANSWER: usize = 10_000;
+    const RESPONSE_BYTES: usize = 10_000;
     let dir = tempfile::tempdir().expect("a directory");
     let (server, client) = pair(dir.path(), &[]);
     let (near, far) = tokio::io::duplex(1 << 20);
@@ -191,12 +192,12 @@ async fn a_turn_is_one_write_under_tls_too() {
         buffered(accepted.unwrap_or_else(|error| panic!("{error}")).stream, Spare::default());
     writes.set(0);
     for _ in 0..20 {
-        protocol.write_all(&[7; ANSWER]).await.expect("gathers");
+        protocol.write_all(&[7; RESPONSE_BYTES]).await.expect("gathers");
         protocol.flush().await.expect("does nothing");
     }
     assert_eq!(writes.get(), 0);
     std::future::poll_fn(|cx| gathered.poll_send(cx)).await.expect("open");
     assert_eq!(writes.get(), 1);
-    let mut read = vec![0; 20 * ANSWER];
+    let mut read = vec![0; 20 * RESPONSE_BYTES];
     connected.read_exact(&mut read).await.expect("all of it");
 }

@@ -19,14 +19,14 @@ use prost::Message;
 
 use super::*;
 use crate::config::Url;
-use crate::front::http1::{Answer, HttpService, Serving, full};
-use crate::front::thread::{Bound, FrontOptions, Fronts, Tenants};
+use crate::front::http1::{HttpFuture, HttpService, Serving, full};
+use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::node_thread::{self, MailBox, NodeHandle, NodeShell};
-use crate::requests::Watched;
+use crate::requests::RequestObserver;
 use crate::rpc::watch::WatchService;
 use crate::rpc::{RequestIds, RpcServices, Settings};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 const TIMEOUT_MS: u64 = 10_000;
 const FIRST_ID: u64 = 7 << 48;
 
@@ -34,33 +34,33 @@ const FIRST_ID: u64 = 7 << 48;
 struct Tests;
 
 impl HttpService for Tests {
-    fn respond(&self, front: Rc<Front>, _: Serving, _: Request<Incoming>) -> Answer {
+    fn respond(&self, frontend: Rc<Frontend>, _: Serving, _: Request<Incoming>) -> HttpFuture {
         Box::pin(async move {
-            watch(&front).await;
-            keep_alive(&front).await;
-            refusals(&front).await;
+            watch(&frontend).await;
+            keep_alive(&frontend).await;
+            rejections(&frontend).await;
             Response::new(full("passed"))
         })
     }
 }
 
-async fn unary<T: Message + Default>(front: &Rc<Front>, method: MethodId, request: impl Message) -> T {
+async fn unary<T: Message + Default>(frontend: &Rc<Frontend>, method: MethodId, request: impl Message) -> T {
     let (method, request) = (method.method(), request.encode_to_vec().into());
-    let answer = front.call_local(method, CallMetadata::default(), request, TIMEOUT_MS).await;
-    T::decode(answer.expect("it is carried out")).expect("a response")
+    let response = frontend.call_local(method, CallMetadata::default(), request, TIMEOUT_MS).await;
+    T::decode(response.expect("it is carried out")).expect("a response")
 }
 
 async fn receive<T: Message + Default>(call: &LocalCall) -> T {
     T::decode(call.next().await.expect("an answer")).expect("a response")
 }
 
-async fn put(front: &Rc<Front>, value: Vec<u8>) {
+async fn put(frontend: &Rc<Frontend>, value: Vec<u8>) {
     let put = PutRequest { key: "k".into(), value: value.into(), ..Default::default() };
-    unary::<PutResponse>(front, MethodId::Put, put).await;
+    unary::<PutResponse>(frontend, MethodId::Put, put).await;
 }
 
-async fn watch(front: &Rc<Front>) {
-    let call = front.open_local(MethodId::Watch.method(), CallMetadata::default(), None);
+async fn watch(frontend: &Rc<Frontend>) {
+    let call = frontend.open_local(MethodId::Watch.method(), CallMetadata::default(), None);
     let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
     let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
     call.send(create.encode_to_vec().into()).await.expect("open");
@@ -68,8 +68,8 @@ async fn watch(front: &Rc<Front>) {
     // Exceed the budget: the services resume once the events are read.
     const PUTS: usize = 40;
     for n in 0..PUTS {
-        put(front, vec![n as u8; 100_000]).await;
-        let waiting = call.answers.borrow().bytes;
+        put(frontend, vec![n as u8; 100_000]).await;
+        let waiting = call.responses.borrow().bytes;
         assert!(waiting <= STREAM_BUDGET_BYTES + 200_000, "{waiting} bytes wait for the reader");
     }
     let mut values = Vec::new();
@@ -80,13 +80,13 @@ async fn watch(front: &Rc<Front>) {
     assert_eq!(values, (0..PUTS as u8).collect::<Vec<_>>());
     let id = call.call;
     drop(call);
-    assert!(front.with(id, |_| ()).is_none(), "it is canceled");
+    assert!(frontend.with(id, |_| ()).is_none(), "it is canceled");
 }
 
-async fn keep_alive(front: &Rc<Front>) {
+async fn keep_alive(frontend: &Rc<Frontend>) {
     let lease = LeaseGrantRequest { ttl: 60, id: 7 };
-    unary::<LeaseGrantResponse>(front, MethodId::LeaseGrant, lease).await;
-    let call = front.open_local(MethodId::LeaseKeepAlive.method(), CallMetadata::default(), None);
+    unary::<LeaseGrantResponse>(frontend, MethodId::LeaseGrant, lease).await;
+    let call = frontend.open_local(MethodId::LeaseKeepAlive.method(), CallMetadata::default(), None);
     for _ in 0..3 {
         call.send(LeaseKeepAliveRequest { id: 7 }.encode_to_vec().into()).await.expect("open");
         assert_eq!(receive::<LeaseKeepAliveResponse>(&call).await.ttl, 60);
@@ -98,16 +98,16 @@ async fn keep_alive(front: &Rc<Front>) {
 }
 
 /// Local calls pass the same checks as client calls.
-async fn refusals(front: &Rc<Front>) {
+async fn rejections(frontend: &Rc<Frontend>) {
     let range: Bytes = RangeRequest { key: "k".into(), ..Default::default() }.encode_to_vec().into();
     let no_text = CallMetadata { client_api_version: Some(Bytes::from_static(b"\xff")), ..Default::default() };
-    let refused = front.call_local(MethodId::Range.method(), no_text.clone(), range.clone(), TIMEOUT_MS).await;
-    assert_eq!(refused.expect_err("refused").message, "etcdserver: invalid client api version");
+    let rejected = frontend.call_local(MethodId::Range.method(), no_text.clone(), range.clone(), TIMEOUT_MS).await;
+    assert_eq!(rejected.expect_err("refused").message, "etcdserver: invalid client api version");
     let own = CallMetadata { is_own: true, ..no_text };
-    assert!(front.call_local(MethodId::Range.method(), own, range, TIMEOUT_MS).await.is_ok());
-    let long = vec![0; front.max_message_bytes + 1].into();
-    let refused = front.call_local(MethodId::Put.method(), CallMetadata::default(), long, TIMEOUT_MS).await;
-    assert_eq!(refused.expect_err("too long").message, "grpc: received message larger than max (2097153 vs. 2097152)");
+    assert!(frontend.call_local(MethodId::Range.method(), own, range, TIMEOUT_MS).await.is_ok());
+    let long = vec![0; frontend.max_message_bytes + 1].into();
+    let rejected = frontend.call_local(MethodId::Put.method(), CallMetadata::default(), long, TIMEOUT_MS).await;
+    assert_eq!(rejected.expect_err("too long").message, "grpc: received message larger than max (2097153 vs. 2097152)");
 }
 
 /// Requests are rejected until the cluster has a version.
@@ -120,7 +120,7 @@ fn set_version(handle: &NodeHandle) {
     };
     let request: Bytes = request.encode_to_vec().into();
     let propose = |ticket| Event::Propose(vec![Proposal { ticket, id: FIRST_ID - 1, request: request.clone() }]);
-    while !matches!(handle.ask(propose, PATIENCE), Some(Reply::Applied(_))) {}
+    while !matches!(handle.request(propose, TEST_TIMEOUT), Some(Reply::Applied(_))) {}
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn local_calls_are_calls_like_those_of_clients() {
         sync: true,
         stay_awake: false,
         reserve_bytes: 0,
-        answerers: 1,
+        response_threads: 1,
         logins: Default::default(),
     };
     let (handle, threads) = node_thread::spawn(opened.node, shell).expect("threads");
@@ -156,7 +156,7 @@ fn local_calls_are_calls_like_those_of_clients() {
         max_learners: 1,
         ids: Arc::new(RequestIds::new(FIRST_ID)),
     });
-    let options = FrontOptions {
+    let options = FrontendOptions {
         threads: 1,
         max_message_bytes: 2 << 20,
         max_concurrent_streams: 0,
@@ -164,25 +164,25 @@ fn local_calls_are_calls_like_those_of_clients() {
         keepalive_interval: None,
         keepalive_timeout: Duration::from_secs(20),
     };
-    let inboxes = Fronts::inboxes(1);
+    let inboxes = Frontends::inboxes(1);
     handle.register(0, Arc::clone(&inboxes[0]) as Arc<dyn MailBox>);
     let bound = Bound::bind(&Url::parse("http://localhost:0").expect("valid"), Serving::All).expect("a free port");
     let address = bound.address().expect("TCP");
     let node = handle.clone();
-    let tenants = move |front| {
+    let handlers = move |frontend| {
         let watch = WatchService::new(Default::default(), &node.published());
-        let services = Box::new(RpcServices::new(front, node.clone(), Arc::clone(&settings), watch));
-        Tenants { services, http: Rc::new(Tests), watched: Watched::default() }
+        let services = Box::new(RpcServices::new(frontend, node.clone(), Arc::clone(&settings), watch));
+        Handlers { services, http: Rc::new(Tests), observer: RequestObserver::default() }
     };
-    let fronts = Fronts::start(inboxes, &options, vec![bound], tenants).expect("threads start");
+    let frontends = Frontends::start(inboxes, &options, vec![bound], handlers).expect("threads start");
 
     let mut stream = TcpStream::connect(address).expect("connects");
-    stream.set_read_timeout(Some(3 * PATIENCE)).expect("valid");
+    stream.set_read_timeout(Some(3 * TEST_TIMEOUT)).expect("valid");
     stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").expect("open");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("the test ends in time");
-    assert!(answer.ends_with("passed"), "{answer:?}");
-    fronts.stop(PATIENCE);
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("the test ends in time");
+    assert!(response.ends_with("passed"), "{response:?}");
+    frontends.stop(TEST_TIMEOUT);
     handle.stop();
     threads.join().expect("an orderly end");
 }

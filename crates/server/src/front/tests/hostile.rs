@@ -32,7 +32,7 @@ fn a_path_without_its_slash_is_no_call() {
             let mut stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
             let request = [PREFACE, &frame(HEADERS, END_HEADERS, &block), &frame(DATA, END_STREAM, &framed(b"put"))];
             stream.write_all(&request.concat()).await.expect("open");
-            let mut said = Vec::new();
+            let mut received = Vec::new();
             loop {
                 let mut head = [0; 9];
                 stream.read_exact(&mut head).await.expect("an answer");
@@ -40,16 +40,16 @@ fn a_path_without_its_slash_is_no_call() {
                 let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
                 stream.read_exact(&mut payload).await.expect("a whole frame");
                 if kind == DATA {
-                    said.extend(payload);
+                    received.extend(payload);
                 }
                 if id == 1 && (kind == RST_STREAM || kind <= HEADERS && flags & END_STREAM != 0) {
                     break;
                 }
             }
-            assert_eq!(said, if is_call { framed(b"put").to_vec() } else { Vec::new() });
+            assert_eq!(received, if is_call { framed(b"put").to_vec() } else { Vec::new() });
         }
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 /// CVE-2023-45288: endless request headers.
@@ -62,11 +62,11 @@ fn headers_that_never_end_end_the_connection() {
         for headers in [1, 3_000] {
             let block = b"\x00\x01a\x01b".repeat(headers);
             let stream = tokio::net::TcpStream::connect(server.address).await.expect("connects");
-            let (mut answers, mut requests) = stream.into_split();
+            let (mut responses, mut requests) = stream.into_split();
             let ended = tokio::task::spawn_local(async move {
-                let mut answer = Vec::new();
+                let mut response = Vec::new();
                 // If frames were still in flight, the connection ends with a reset.
-                let _ = answers.read_to_end(&mut answer).await;
+                let _ = responses.read_to_end(&mut response).await;
             });
             requests.write_all(&[PREFACE, &frame(HEADERS, 0, &block)].concat()).await.expect("open");
             let more = frame(CONTINUATION, 0, &block);
@@ -81,7 +81,7 @@ fn headers_that_never_end_end_the_connection() {
         let mut other = connect(server.address).await;
         assert_eq!(unary(&mut other, PUT, &[], framed(b"x")).await.status(), ("0", ""));
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }
 
 /// CVE-2023-44487, GHSA-hrxh-6v49-42gf: streams that are reset immediately never count as open.
@@ -103,5 +103,5 @@ fn calls_that_are_reset_at_once_are_let_go() {
         assert_eq!(unary(&mut other, PUT, &[], framed(b"x")).await.status(), ("0", ""));
         cancelled(&mut other, CALLS).await;
     });
-    server.fronts.stop(Duration::from_secs(5));
+    server.frontends.stop(Duration::from_secs(5));
 }

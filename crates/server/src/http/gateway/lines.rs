@@ -24,7 +24,7 @@ struct Lines {
     requests: Option<Pin<Box<dyn Future<Output = ()>>>>,
     /// The line that was read before the headers were sent.
     first: Option<Bytes>,
-    answered: bool,
+    has_response: bool,
     ended: Option<Result<(), Status>>,
 }
 
@@ -36,18 +36,18 @@ pub(super) async fn respond(
     requests: Option<Requests>,
 ) -> Response<Body> {
     let opened = Rc::new(opened);
-    let requests: Pin<Box<dyn Future<Output = ()>>> = Box::pin(hand_on(Rc::clone(&opened), first, requests));
-    let mut lines = Lines { opened, call, requests: Some(requests), first: None, answered: false, ended: None };
+    let requests: Pin<Box<dyn Future<Output = ()>>> = Box::pin(forward_requests(Rc::clone(&opened), first, requests));
+    let mut lines = Lines { opened, call, requests: Some(requests), first: None, has_response: false, ended: None };
     lines.first = std::future::poll_fn(|cx| lines.poll_line(cx)).await;
     match &lines.ended {
         Some(Ok(())) if lines.first.is_none() => Response::new(full(Bytes::new())),
-        Some(Err(status)) if !lines.answered => json(http_status(status), false, Box::pin(lines)),
+        Some(Err(status)) if !lines.has_response => json(http_status(status), false, Box::pin(lines)),
         _ => json(StatusCode::OK, true, Box::pin(lines)),
     }
 }
 
 /// Stops at the first invalid request, but lets the call continue.
-async fn hand_on(opened: Rc<LocalCall>, first: Option<Bytes>, mut requests: Option<Requests>) {
+async fn forward_requests(opened: Rc<LocalCall>, first: Option<Bytes>, mut requests: Option<Requests>) {
     let mut next = first;
     while let Some(message) = next {
         if opened.send(message).await.is_err() {
@@ -74,7 +74,7 @@ impl Lines {
                 let mut line = Vec::new();
                 match self.call.line(&message, &mut line) {
                     Ok(()) => {
-                        self.answered = true;
+                        self.has_response = true;
                         return Poll::Ready(Some(line.into()));
                     }
                     Err(status) => status,

@@ -22,28 +22,32 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
-use super::{of_call, refused, value_max};
-use crate::front::Front;
-use crate::front::http1::{Body, Sender, full};
+use super::{call_metadata, error_response, value_max};
+use crate::front::Frontend;
+use crate::front::http1::{Body, ClientInfo, full};
 use crate::front::local::LocalCall;
 use crate::http::Page;
 
 /// The subprotocol that precedes a token. Browsers cannot set WebSocket headers.
 const BEARER: &str = "Bearer";
-const GOODBYE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(in crate::http) fn is_asked(request: &Request<Incoming>) -> bool {
+pub(in crate::http) fn is_upgrade(request: &Request<Incoming>) -> bool {
     request.headers().get(UPGRADE).is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
 /// Accepts the upgrade and then starts the call. `allowed` says whether CORS permits the origin (H-11).
-pub(in crate::http) fn respond(front: Rc<Front>, mut request: Request<Incoming>, allowed: bool) -> Response<Body> {
+pub(in crate::http) fn respond(
+    frontend: Rc<Frontend>,
+    mut request: Request<Incoming>,
+    allowed: bool,
+) -> Response<Body> {
     if !allowed {
         return Page::text(StatusCode::FORBIDDEN, "Forbidden\n").respond();
     }
     let call = match route("POST", request.uri().path(), false, None) {
         Some(Route::Call(call)) => call,
-        Some(Route::Refused(status)) => return refused(&status),
+        Some(Route::Refused(status)) => return error_response(&status),
         _ => return Page::text(StatusCode::NOT_FOUND, "404 page not found\n").respond(),
     };
     let mut response = match create_response_with_body(&request, || full(Bytes::new())) {
@@ -58,17 +62,17 @@ pub(in crate::http) fn respond(front: Rc<Front>, mut request: Request<Incoming>,
         pairs: token.into_iter().map(|token| ("authorization".to_owned(), token)).collect(),
         ..Metadata::default()
     };
-    let metadata = of_call(metadata, request.extensions().get::<Sender>());
+    let metadata = call_metadata(metadata, request.extensions().get::<ClientInfo>());
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::task::spawn_local(async move {
         let Ok(io) = upgraded.await else { return };
         // Make a graceful shutdown wait for this connection.
-        let _guard = std::future::poll_fn(|cx| Poll::Ready(front.enter_connection(cx.waker()))).await;
-        let value_max = value_max(&front);
+        let _guard = std::future::poll_fn(|cx| Poll::Ready(frontend.register_connection(cx.waker()))).await;
+        let value_max = value_max(&frontend);
         let config = WebSocketConfig::default().max_message_size(Some(value_max)).max_frame_size(Some(value_max));
         let socket = WebSocketStream::from_raw_socket(TokioIo::new(io), Role::Server, Some(config)).await;
-        let opened = front.open_local(call.method(), metadata, None);
-        talk(opened, call, socket, Values::new(value_max)).await;
+        let opened = frontend.open_local(call.method(), metadata, None);
+        run_session(opened, call, socket, Values::new(value_max)).await;
     });
     response
 }
@@ -80,50 +84,50 @@ fn token_of(headers: &HeaderMap) -> Option<Bytes> {
     Some(token.trim().to_owned().into())
 }
 
-async fn talk<S>(opened: LocalCall, call: Call, socket: S, values: Values)
+async fn run_session<S>(opened: LocalCall, call: Call, socket: S, values: Values)
 where
-    S: Stream<Item = Result<Message, Gone>> + Sink<Message, Error = Gone>,
+    S: Stream<Item = Result<Message, SocketError>> + Sink<Message, Error = SocketError>,
 {
     let (mut sink, mut source) = socket.split();
     let ended = {
-        let hearing = pin!(hear(&opened, call, &mut source, values));
-        let telling = pin!(tell(&opened, call, &mut sink));
-        match select(hearing, telling).await {
+        let receiving = pin!(receive_requests(&opened, call, &mut source, values));
+        let sending = pin!(send_responses(&opened, call, &mut sink));
+        match select(receiving, sending).await {
             Either::Left((ended, _)) | Either::Right((ended, _)) => ended,
         }
     };
     drop(opened);
-    let said = match ended {
-        End::Left => return,
+    let sent = match ended {
+        End::Disconnected => return,
         End::Done => Ok(()),
         End::Failed(status) if call.method().kind == Kind::Unary => sink.feed(text(status.body())).await,
         End::Failed(status) => sink.feed(text(status.line())).await,
     };
-    if said.is_ok() && sink.send(Message::Close(None)).await.is_ok() {
+    if sent.is_ok() && sink.send(Message::Close(None)).await.is_ok() {
         // Wait for the client's close frame. Closing earlier could discard data that it has not read.
-        let _ = tokio::time::timeout(GOODBYE, async { while let Some(Ok(_)) = source.next().await {} }).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, async { while let Some(Ok(_)) = source.next().await {} }).await;
     }
 }
 
-type Gone = tokio_tungstenite::tungstenite::Error;
+type SocketError = tokio_tungstenite::tungstenite::Error;
 
 enum End {
-    Left,
+    Disconnected,
     Done,
     Failed(Status),
 }
 
 /// Forwards requests until the client disconnects or sends an invalid one.
-async fn hear(
+async fn receive_requests(
     opened: &LocalCall,
     call: Call,
-    source: &mut (impl Stream<Item = Result<Message, Gone>> + Unpin),
+    source: &mut (impl Stream<Item = Result<Message, SocketError>> + Unpin),
     mut values: Values,
 ) -> End {
-    let mut takes_more = true;
+    let mut accepts_more = true;
     while let Some(Ok(message)) = source.next().await {
         let (Message::Text(_) | Message::Binary(_)) = message else { continue };
-        if !takes_more {
+        if !accepts_more {
             continue;
         }
         // The newline terminates a trailing JSON number.
@@ -135,29 +139,33 @@ async fn hear(
                 Err(status) => return End::Failed(status),
             };
             // `send_responses` reports the call's status.
-            takes_more = opened.send(request.into()).await.is_ok() && call.method().kind == Kind::Bidi;
-            if !takes_more {
+            accepts_more = opened.send(request.into()).await.is_ok() && call.method().kind == Kind::Bidi;
+            if !accepts_more {
                 opened.half_close();
                 break;
             }
         }
     }
-    End::Left
+    End::Disconnected
 }
 
-async fn tell(opened: &LocalCall, call: Call, sink: &mut (impl Sink<Message, Error = Gone> + Unpin)) -> End {
-    while let Some(answer) = opened.next().await {
+async fn send_responses(
+    opened: &LocalCall,
+    call: Call,
+    sink: &mut (impl Sink<Message, Error = SocketError> + Unpin),
+) -> End {
+    while let Some(message) = opened.next().await {
         let mut line = Vec::new();
-        let made = if call.method().kind == Kind::Unary {
-            call.response(&answer).map(|response| line = response)
+        let encoded = if call.method().kind == Kind::Unary {
+            call.response(&message).map(|response| line = response)
         } else {
-            call.line(&answer, &mut line)
+            call.line(&message, &mut line)
         };
-        if let Err(status) = made {
+        if let Err(status) = encoded {
             return End::Failed(status);
         }
         if sink.send(text(line)).await.is_err() {
-            return End::Left;
+            return End::Disconnected;
         }
     }
     match opened.status().await {

@@ -13,7 +13,7 @@ use crate::clock;
 use crate::node_thread::{self, NodeShell, NodeThreads};
 use crate::rpc::RequestIds;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 const MEMBER: u64 = 7;
 const CLUSTER: u64 = 0x48276a8f75b6a87;
 const JSON: &str = "application/json";
@@ -70,12 +70,12 @@ impl TestMember {
             sync: true,
             stay_awake: false,
             reserve_bytes: 0,
-            answerers: 1,
+            response_threads: 1,
             logins: Default::default(),
         };
         let (node, threads) = node_thread::spawn(opened.node, shell).expect("threads");
         while node.published().leader == 0 {
-            node.wait_for_change(PATIENCE);
+            node.wait_for_change(TEST_TIMEOUT);
         }
         let settings = Settings {
             max_request_bytes: 1 << 20,
@@ -94,7 +94,8 @@ impl TestMember {
     fn propose(&self, id: u64, mut request: InternalRaftRequest) {
         request.header = Some(RequestHeader { id, ..Default::default() });
         let request = request.encode_to_vec().into();
-        let reply = self.endpoints.node.ask(|ticket| Event::Propose(vec![Proposal { ticket, id, request }]), PATIENCE);
+        let reply =
+            self.endpoints.node.request(|ticket| Event::Propose(vec![Proposal { ticket, id, request }]), TEST_TIMEOUT);
         assert!(matches!(reply, Some(Reply::Applied(Ok(_)))), "{reply:?}");
     }
 
@@ -109,7 +110,7 @@ impl TestMember {
         }
     }
 
-    fn ask(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Got {
+    fn request(&self, method: &str, path: &str, body: impl Into<Bytes>) -> Got {
         self.send(&Request::builder().method(method).uri(path).body(body.into()).expect("a request"))
     }
 
@@ -123,23 +124,23 @@ impl TestMember {
 #[test]
 fn what_those_who_join_ask_for() {
     let member = TestMember::start();
-    let members = member.ask("GET", "/members", "");
+    let members = member.request("GET", "/members", "");
     assert_eq!(members.text(), (200, "[{\"id\":7,\"peerURLs\":[\"http://127.0.0.1:23800\"],\"name\":\"default\"}]\n"));
     assert_eq!(members.content_type, JSON);
-    let version = member.ask("GET", "/version", "");
+    let version = member.request("GET", "/version", "");
     assert_eq!((version.status, version.content_type.as_str()), (200, JSON));
     assert!(version.text().1.starts_with("{\"etcdserver\":\"3.7.4\",\"etcdcluster\":\"not_decided\""), "{version:?}");
     let response = member.endpoints.respond(&Request::builder().uri("/version").body(Bytes::new()).expect("a request"));
     assert!(response.headers().contains_key(crate::remote::FEATURE_LEVEL_HEADER));
-    let downgrade = member.ask("GET", "/downgrade/enabled", "");
+    let downgrade = member.request("GET", "/downgrade/enabled", "");
     assert_eq!((downgrade.text(), downgrade.content_type.as_str()), ((200, "false"), "text/plain"));
     for (method, path) in
         [("POST", "/members"), ("HEAD", "/version"), ("PUT", "/downgrade/enabled"), ("GET", "/leases")]
     {
-        assert_eq!(member.ask(method, path, "").text(), (405, "Method Not Allowed\n"), "{method} {path}");
+        assert_eq!(member.request(method, path, "").text(), (405, "Method Not Allowed\n"), "{method} {path}");
     }
     for path in ["/", "/members/", "/health", "/leases/other"] {
-        assert_eq!(member.ask("GET", path, "").text(), (404, "404 page not found\n"), "{path}");
+        assert_eq!(member.request("GET", path, "").text(), (404, "404 page not found\n"), "{path}");
     }
     member.stop();
 }
@@ -148,16 +149,16 @@ fn what_those_who_join_ask_for() {
 #[test]
 fn promotions_that_are_refused() {
     let member = TestMember::start();
-    for (path, answer) in [
+    for (path, expected) in [
         ("/members/promote/12", (404, "membership: ID not found\n")),
         ("/members/promote/x", (404, "member x not found in cluster\n")),
         ("/members/promote/+7", (404, "member +7 not found in cluster\n")),
         ("/members/promote/7", (412, "membership: can only promote a learner member\n")),
     ] {
-        let got = member.ask("POST", path, "");
-        assert_eq!(got.text(), answer, "{path}");
+        let got = member.request("POST", path, "");
+        assert_eq!(got.text(), expected, "{path}");
     }
-    assert_eq!(member.ask("GET", "/members/promote/12", "").status, 405);
+    assert_eq!(member.request("GET", "/members/promote/12", "").status, 405);
     member.stop();
 }
 
@@ -165,25 +166,29 @@ fn promotions_that_are_refused() {
 #[test]
 fn hashes_to_compare() {
     let member = TestMember::start();
-    let empty = member.ask("GET", "/members/hashkv", "{\"revision\":0}");
+    let empty = member.request("GET", "/members/hashkv", "{\"revision\":0}");
     assert_eq!(
         empty.text(),
         (200, "{\"header\":{\"revision\":1},\"hash\":1084519789,\"compact_revision\":-1,\"hash_revision\":1}")
     );
     assert_eq!(empty.content_type, JSON);
-    assert_eq!(member.ask("GET", "/members/hashkv", "{}"), empty);
+    assert_eq!(member.request("GET", "/members/hashkv", "{}"), empty);
     let put = PutRequest { key: "a".into(), value: "1".into(), ..Default::default() };
     member.propose(1, InternalRaftRequest { put: Some(put.into()), ..Default::default() });
     assert!(
-        member.ask("GET", "/members/hashkv", "{\"revision\":2}").text().1.starts_with("{\"header\":{\"revision\":2}")
+        member
+            .request("GET", "/members/hashkv", "{\"revision\":2}")
+            .text()
+            .1
+            .starts_with("{\"header\":{\"revision\":2}")
     );
-    for (body, answer) in [
+    for (body, expected) in [
         ("{\"revision\":99}", (400, "mvcc: required revision is a future revision\n")),
         ("", (400, "error unmarshalling request\n")),
         ("{\"revision\":\"2\"}", (400, "error unmarshalling request\n")),
         ("[]", (400, "error unmarshalling request\n")),
     ] {
-        assert_eq!(member.ask("GET", "/members/hashkv", body).text(), answer, "{body}");
+        assert_eq!(member.request("GET", "/members/hashkv", body).text(), expected, "{body}");
     }
     let of = |id: &str| {
         let request = Request::builder().uri("/members/hashkv").header("X-Etcd-Cluster-ID", id);
@@ -199,23 +204,23 @@ fn leases_for_those_who_do_not_lead() {
     let member = TestMember::start();
     let renew = |id| LeaseKeepAliveRequest { id }.encode_to_vec();
     let left = |id, keys| {
-        let asked = Some(LeaseTimeToLiveRequest { id, keys });
-        LeaseInternalRequest { lease_time_to_live_request: asked }.encode_to_vec()
+        let query = Some(LeaseTimeToLiveRequest { id, keys });
+        LeaseInternalRequest { lease_time_to_live_request: query }.encode_to_vec()
     };
-    assert_eq!(member.ask("POST", "/leases", renew(5)).text(), (404, "lease not found\n"));
-    assert_eq!(member.ask("POST", "/leases", "").text(), (404, "lease not found\n"));
-    assert_eq!(member.ask("POST", "/leases/internal", left(5, false)).text(), (404, "lease not found\n"));
-    assert_eq!(member.ask("POST", "/leases", vec![0xff]).text(), (400, "error unmarshalling request\n"));
+    assert_eq!(member.request("POST", "/leases", renew(5)).text(), (404, "lease not found\n"));
+    assert_eq!(member.request("POST", "/leases", "").text(), (404, "lease not found\n"));
+    assert_eq!(member.request("POST", "/leases/internal", left(5, false)).text(), (404, "lease not found\n"));
+    assert_eq!(member.request("POST", "/leases", vec![0xff]).text(), (400, "error unmarshalling request\n"));
 
     let grant = LeaseGrantRequest { id: 5, ttl: 1_000 };
     member.propose(1, InternalRaftRequest { lease_grant: Some(grant.into()), ..Default::default() });
     let put = PutRequest { key: "a".into(), lease: 5, ..Default::default() };
     member.propose(2, InternalRaftRequest { put: Some(put.into()), ..Default::default() });
-    let renewed = member.ask("POST", "/leases", renew(5));
+    let renewed = member.request("POST", "/leases", renew(5));
     assert_eq!((renewed.status, renewed.content_type.as_str()), (200, PROTOBUF));
     let renewed = LeaseKeepAliveResponse::decode(&renewed.body[..]).expect("a response");
     assert_eq!((renewed.id, renewed.ttl), (5, 1_000));
-    let found = member.ask("POST", "/leases/internal", left(5, true));
+    let found = member.request("POST", "/leases/internal", left(5, true));
     let found = LeaseInternalResponse::decode(&found.body[..]).expect("a response").lease_time_to_live_response;
     let found = found.expect("what was asked for");
     assert_eq!((found.id, found.granted_ttl, &found.keys[..]), (5, 1_000, &[Bytes::from("a")][..]));

@@ -8,16 +8,16 @@ use std::time::Instant;
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use crate::peer::frame::{Encoder, Splitter};
 
 /// Accepts all connections and records their messages.
 pub(super) struct Fake {
-    heard: Arc<(Mutex<Heard>, Condvar)>,
+    received: Arc<(Mutex<Received>, Condvar)>,
 }
 
 #[derive(Default)]
-struct Heard {
+struct Received {
     connections: usize,
     messages: Vec<PeerMessage>,
     /// Connections that are not being read yet.
@@ -36,8 +36,8 @@ impl Fake {
 
     fn start(listener: TcpListener, reads: bool) -> Fake {
         listener.set_nonblocking(false).expect("blocking");
-        let heard = Arc::new((Mutex::new(Heard::default()), Condvar::new()));
-        let fake = Fake { heard: heard.clone() };
+        let received = Arc::new((Mutex::new(Received::default()), Condvar::new()));
+        let fake = Fake { received: received.clone() };
         std::thread::spawn(move || {
             while let Ok((mut stream, _)) = listener.accept() {
                 head(&mut stream);
@@ -46,12 +46,12 @@ impl Fake {
                         b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: cetera-peer/1\r\n\r\n",
                     )
                     .expect("answered");
-                let mut all = heard.0.lock().expect("no panic");
+                let mut all = received.0.lock().expect("no panic");
                 all.connections += 1;
-                heard.1.notify_all();
+                received.1.notify_all();
                 if reads {
-                    let heard = heard.clone();
-                    std::thread::spawn(move || read(stream, &heard));
+                    let received = received.clone();
+                    std::thread::spawn(move || read(stream, &received));
                 } else {
                     all.unread.push(stream);
                 }
@@ -64,58 +64,58 @@ impl Fake {
     pub(super) fn dial(&self, hello: &str, address: SocketAddr) -> TcpStream {
         let mut stream = TcpStream::connect(address).expect("listening");
         stream.write_all(hello.as_bytes()).expect("written");
-        let answer = head(&mut stream);
-        assert!(answer.starts_with("HTTP/1.1 101 "), "{answer}");
+        let response = head(&mut stream);
+        assert!(response.starts_with("HTTP/1.1 101 "), "{response}");
         stream
     }
 
-    fn wait<T>(&self, what: &str, mut f: impl FnMut(&mut Heard) -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
-        let mut heard = self.heard.0.lock().expect("no panic");
+    fn wait<T>(&self, what: &str, mut f: impl FnMut(&mut Received) -> Option<T>) -> T {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        let mut received = self.received.0.lock().expect("no panic");
         loop {
-            if let Some(found) = f(&mut heard) {
+            if let Some(found) = f(&mut received) {
                 return found;
             }
             let left = deadline.saturating_duration_since(Instant::now());
             assert!(!left.is_zero(), "no {what}");
-            heard = self.heard.1.wait_timeout(heard, left).expect("no panic").0;
+            received = self.received.1.wait_timeout(received, left).expect("no panic").0;
         }
     }
 
     pub(super) fn wait_for_connections(&self, count: usize) {
-        self.wait("connections", |heard| (heard.connections >= count).then_some(()));
+        self.wait("connections", |received| (received.connections >= count).then_some(()));
     }
 
     pub(super) fn wait_for_messages(&self, count: usize) {
-        self.wait("messages", |heard| (heard.messages.len() >= count).then_some(()));
+        self.wait("messages", |received| (received.messages.len() >= count).then_some(()));
     }
 
     /// Waits for a message of this kind, then clears all messages.
     pub(super) fn wait_for(&self, kind: MessageType) {
-        self.wait("message", |heard| {
-            let found = heard.messages.iter().any(|message| is(message, kind));
-            found.then(|| heard.messages.clear())
+        self.wait("message", |received| {
+            let found = received.messages.iter().any(|message| is(message, kind));
+            found.then(|| received.messages.clear())
         });
     }
 
     /// Starts reading. Returns all messages once one of `kind` has arrived and the connections are idle.
     pub(super) fn read_what_there_is(&self, kind: MessageType) -> Vec<PeerMessage> {
-        let unread = std::mem::take(&mut self.heard.0.lock().expect("no panic").unread);
+        let unread = std::mem::take(&mut self.received.0.lock().expect("no panic").unread);
         for stream in unread {
-            let heard = self.heard.clone();
-            std::thread::spawn(move || read(stream, &heard));
+            let received = self.received.clone();
+            std::thread::spawn(move || read(stream, &received));
         }
-        self.wait("message", |heard| heard.messages.iter().any(|message| is(message, kind)).then_some(()));
+        self.wait("message", |received| received.messages.iter().any(|message| is(message, kind)).then_some(()));
         // A quiet period means that the sender's queue has drained.
         let mut count = 0;
         loop {
-            let heard = self.heard.0.lock().expect("no panic");
-            let (heard, timeout) =
-                self.heard.1.wait_timeout(heard, std::time::Duration::from_millis(300)).expect("no panic");
-            if timeout.timed_out() && heard.messages.len() == count {
-                return heard.messages.clone();
+            let received = self.received.0.lock().expect("no panic");
+            let (received, timeout) =
+                self.received.1.wait_timeout(received, std::time::Duration::from_millis(300)).expect("no panic");
+            if timeout.timed_out() && received.messages.len() == count {
+                return received.messages.clone();
             }
-            count = heard.messages.len();
+            count = received.messages.len();
         }
     }
 }
@@ -124,17 +124,17 @@ fn is(message: &PeerMessage, kind: MessageType) -> bool {
     matches!(&message.body, Some(Body::Raft(raft)) if raft.r#type() == kind)
 }
 
-fn read(mut stream: TcpStream, heard: &(Mutex<Heard>, Condvar)) {
+fn read(mut stream: TcpStream, received: &(Mutex<Received>, Condvar)) {
     let mut splitter = Splitter::default();
     let mut piece = vec![0; 1 << 16];
     while let Ok(count @ 1..) = stream.read(&mut piece) {
         splitter.space().extend_from_slice(&piece[..count]);
-        let mut all = heard.0.lock().expect("no panic");
+        let mut all = received.0.lock().expect("no panic");
         while let Some(message) = splitter.next().expect("good frames") {
             // A member without a history ID sends an empty greeting on every tick.
             if message.body.is_some() {
                 all.messages.push(message);
-                heard.1.notify_all();
+                received.1.notify_all();
             }
         }
     }
@@ -154,7 +154,7 @@ pub(super) fn write(stream: &mut TcpStream, messages: &[PeerMessage]) {
 
 /// Reads an HTTP message: its head and `Content-Length` bytes of body.
 pub(super) fn head(stream: &mut TcpStream) -> String {
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("a timeout");
     let mut text = Vec::new();
     let mut byte = [0];
     let mut length = None;

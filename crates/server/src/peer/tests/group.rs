@@ -19,7 +19,7 @@ use cetera_storage::wal::WalOptions;
 use cetera_tls::Tls;
 use prost::Message as _;
 
-use super::{PATIENCE, wait_for};
+use super::{TEST_TIMEOUT, wait_for};
 use crate::clock;
 use crate::http::peer::PeerEndpoints;
 use crate::node_thread::{NodeHandle, NodeShell, NodeThreads, spawn};
@@ -149,7 +149,7 @@ impl Group {
             sync: true,
             stay_awake: true,
             reserve_bytes: 0,
-            answerers: 1,
+            response_threads: 1,
             logins: Default::default(),
         };
         let (handle, threads) = spawn(opened.node, shell).expect("threads");
@@ -162,8 +162,8 @@ impl Group {
             snapshots: Arc::new(Mutex::new(opened.snapshots)),
             tls: self.tls.clone(),
             dial_timeout: Duration::from_secs(1),
-            read_timeout: PATIENCE,
-            write_timeout: PATIENCE,
+            read_timeout: TEST_TIMEOUT,
+            write_timeout: TEST_TIMEOUT,
         };
         let listener = self.listeners[at].try_clone().expect("a descriptor");
         listener.set_nonblocking(true).expect("nonblocking");
@@ -223,10 +223,11 @@ impl Group {
     /// Waits until all running members agree on a leader.
     pub(super) fn leader(&self) -> usize {
         wait_for("leader", || {
-            let told: Vec<u64> = self.members.iter().flatten().map(|member| member.handle.published().leader).collect();
-            let leader = told[0];
+            let leaders: Vec<u64> =
+                self.members.iter().flatten().map(|member| member.handle.published().leader).collect();
+            let leader = leaders[0];
             let runs = leader != 0 && self.members[leader as usize - 1].is_some();
-            (runs && told.iter().all(|told| *told == leader)).then(|| leader as usize - 1)
+            (runs && leaders.iter().all(|leaders| *leaders == leader)).then(|| leader as usize - 1)
         })
     }
 
@@ -243,14 +244,14 @@ impl Group {
 
     /// Proposes a request, retrying until it is applied.
     fn write(&mut self, at: usize, request: &pb::InternalRaftRequest) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             self.lives += 1;
             let id = (at as u64 + 1) << 48 | 1 << 47 | self.lives;
             let header = Some(pb::RequestHeader { id, ..Default::default() });
             let entry = pb::InternalRaftRequest { header, ..request.clone() }.encode_to_vec().into();
             let propose = |ticket| Event::Propose(vec![Proposal { ticket, id, request: entry }]);
-            match self.member(at).handle.ask(propose, Duration::from_secs(5)) {
+            match self.member(at).handle.request(propose, Duration::from_secs(5)) {
                 Some(Reply::Applied(Ok(_))) => return,
                 other => assert!(Instant::now() < deadline, "{request:?} through {at}: {other:?}"),
             }

@@ -9,24 +9,24 @@ use crate::log;
 use crate::node_thread::NodeHandle;
 
 /// After this the member stops anyway, and the others hold an election.
-const HAND_OVER: Duration = Duration::from_millis(1_000);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Lets the client that requested the removal get its response (etcd's `stopWithDelay`).
-const REMOVED_STAYS: Duration = Duration::from_secs(1);
+const REMOVED_DELAY: Duration = Duration::from_secs(1);
 /// How long a removed member waits for a majority of the others to confirm the removal. Until then they may need its
 /// vote or its commit index. A restart repeats the wait.
-const REMOVED_HELPS: Duration = Duration::from_secs(10);
+const REMOVED_WAIT_MIN: Duration = Duration::from_secs(10);
 /// The same wait in election timeouts, if that is longer. The others may need several elections.
-const REMOVED_HELPS_TIMEOUTS: u32 = 4;
+const REMOVED_WAIT_ELECTIONS: u32 = 4;
 
 /// If this member leads, transfers leadership to the voter that has been connected longest.
-pub(crate) fn hand_over(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> Option<u64>) {
+pub(crate) fn transfer_leadership(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> Option<u64>) {
     let published = node.published();
     let local = log::Hex(published.member_id);
     match successor(&published, connected_since_ms) {
-        Successor::NotNeeded(why) => {
-            log::info!(why, "local-member-id" = local, "current-leader-member-id" = log::Hex(published.leader));
+        Successor::NotNeeded(reason) => {
+            log::info!(reason, "local-member-id" = local, "current-leader-member-id" = log::Hex(published.leader));
         }
-        Successor::Nobody => {
+        Successor::Unavailable => {
             log::warning!(
                 "leadership transfer failed",
                 "local-member-id" = local,
@@ -41,13 +41,13 @@ pub(crate) fn hand_over(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> O
                 "current-leader-member-id" = log::Hex(published.leader),
                 "transferee-member-id" = log::Hex(to),
             );
-            let ask = |to| node.ask(|ticket| Event::Transfer { ticket: Some(ticket), to }, HAND_OVER);
-            let answer = match ask(to) {
+            let transfer = |to| node.request(|ticket| Event::Transfer { ticket: Some(ticket), to }, TRANSFER_TIMEOUT);
+            let reply = match transfer(to) {
                 // The target is fenced, so let the node choose another.
-                Some(Reply::Refused(Refusal::BadLeaderTransferee)) => ask(0),
-                answer => answer,
+                Some(Reply::Refused(Refusal::BadLeaderTransferee)) => transfer(0),
+                reply => reply,
             };
-            match answer {
+            match reply {
                 Some(Reply::Transferred(leader)) => log::info!(
                     "leadership transfer finished",
                     "local-member-id" = local,
@@ -68,7 +68,7 @@ pub(crate) fn hand_over(node: &NodeHandle, connected_since_ms: impl Fn(u64) -> O
 #[derive(Debug, Eq, PartialEq)]
 enum Successor {
     NotNeeded(&'static str),
-    Nobody,
+    Unavailable,
     Member(u64),
 }
 
@@ -83,18 +83,19 @@ fn successor(published: &Published, connected_since_ms: impl Fn(u64) -> Option<u
     }
     let others = voters.into_iter().filter(|id| *id != published.member_id);
     let longest = others.filter_map(|id| Some((connected_since_ms(id)?, id))).min();
-    longest.map_or(Successor::Nobody, |(_, id)| Successor::Member(id))
+    longest.map_or(Successor::Unavailable, |(_, id)| Successor::Member(id))
 }
 
 /// Returns whether a member may exit `known_for` after learning of its removal. `acknowledged` means that the others
 /// know too.
-pub(crate) fn may_leave(known_for: Duration, let_go: bool, election_timeout: Duration) -> bool {
-    known_for >= if let_go { REMOVED_STAYS } else { REMOVED_HELPS.max(election_timeout * REMOVED_HELPS_TIMEOUTS) }
+pub(crate) fn may_exit(known_for: Duration, acknowledged: bool, election_timeout: Duration) -> bool {
+    known_for
+        >= if acknowledged { REMOVED_DELAY } else { REMOVED_WAIT_MIN.max(election_timeout * REMOVED_WAIT_ELECTIONS) }
 }
 
 /// Logs that this member was removed, in etcd's words. After a removal `by_force`, its directory may hold the only copy of
 /// recent writes, so the advice to delete it is replaced.
-pub(crate) fn say_removed(by_force: bool) {
+pub(crate) fn log_removed(by_force: bool) {
     log::warning!("server error", "error" = "the member has been permanently removed from the cluster");
     if by_force {
         log::error!(
@@ -115,12 +116,12 @@ mod tests {
     #[test]
     fn a_removed_member_waits_for_the_others_but_not_for_ever() {
         let ms = Duration::from_millis;
-        let may_leave = |known_for, let_go| may_leave(ms(known_for), let_go, ms(1_000));
-        assert!(!may_leave(0, true) && !may_leave(999, true), "who asked for it gets the answer");
-        assert!(may_leave(1_000, true));
-        assert!(!may_leave(9_999, false));
-        assert!(may_leave(10_000, false));
-        assert!(!super::may_leave(ms(199_999), false, ms(50_000)), "whoever stands next may take that long");
-        assert!(super::may_leave(ms(200_000), false, ms(50_000)));
+        let may_exit = |known_for, acknowledged| may_exit(ms(known_for), acknowledged, ms(1_000));
+        assert!(!may_exit(0, true) && !may_exit(999, true), "who asked for it gets the answer");
+        assert!(may_exit(1_000, true));
+        assert!(!may_exit(9_999, false));
+        assert!(may_exit(10_000, false));
+        assert!(!super::may_exit(ms(199_999), false, ms(50_000)), "whoever stands next may take that long");
+        assert!(super::may_exit(ms(200_000), false, ms(50_000)));
     }
 }

@@ -8,26 +8,26 @@ const SLOW_US: u64 = 100_000;
 
 /// Bucket `n` counts calls that took less than 2^n microseconds.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Took([u64; BUCKETS]);
+pub(crate) struct Latencies([u64; BUCKETS]);
 
 pub(crate) fn bucket(took: Duration) -> usize {
     let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
     ((u64::BITS - us.leading_zeros()) as usize).min(BUCKETS - 1)
 }
 
-impl Took {
+impl Latencies {
     pub(crate) const BUCKETS: usize = BUCKETS;
 
     pub(crate) fn add(&mut self, bucket: usize, count: u64) {
         self.0[bucket] += count;
     }
 
-    pub(crate) fn since(&self, before: &Took) -> Took {
-        Took(std::array::from_fn(|bucket| self.0[bucket].saturating_sub(before.0[bucket])))
+    pub(crate) fn since(&self, before: &Latencies) -> Latencies {
+        Latencies(std::array::from_fn(|bucket| self.0[bucket].saturating_sub(before.0[bucket])))
     }
 
     /// Interpolates linearly within a bucket. Returns 0 if the histogram is empty.
-    pub(crate) fn at_most_us(&self, percent: u64) -> u64 {
+    pub(crate) fn percentile_us(&self, percent: u64) -> u64 {
         let all: u64 = self.0.iter().sum();
         let wanted = (all * percent).div_ceil(100);
         let mut below = 0;
@@ -54,15 +54,18 @@ mod tests {
 
     #[test]
     fn percentiles_lie_in_their_buckets() {
-        let mut took = Took::default();
+        let mut took = Latencies::default();
         for us in 0..1_000 {
             took.add(bucket(Duration::from_micros(us)), 1);
         }
         for percent in [50, 99] {
-            let (told, is) = (took.at_most_us(percent), percent * 10);
-            assert!(told.abs_diff(is) <= is / 20, "{percent} of 100 took {is} us, and {told} is told");
+            let (reported, actual) = (took.percentile_us(percent), percent * 10);
+            assert!(
+                reported.abs_diff(actual) <= actual / 20,
+                "{percent} of 100 took {actual} us, and {reported} is told"
+            );
         }
-        assert_eq!((Took::default().at_most_us(50), took.slow()), (0, 0));
+        assert_eq!((Latencies::default().percentile_us(50), took.slow()), (0, 0));
         let before = took;
         took.add(bucket(Duration::from_secs(1)), 2);
         took.add(bucket(Duration::from_secs(100_000)), 1);
