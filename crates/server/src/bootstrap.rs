@@ -255,18 +255,18 @@ fn first_request_id(member_id: u64, unix_ms: u64) -> u64 {
 fn log_recovery(report: &Report, dir: &std::path::Path) {
     if let Some(torn) = &report.torn {
         log::warning!(
-            "cut a torn tail off the write-ahead log",
+            "truncated a torn write at the end of the write-ahead log",
             "file" = log::Shown(torn.file.display()),
             "offset" = torn.offset,
             "bytes" = torn.bytes,
         );
     }
     for error in &report.damaged_checkpoints {
-        log::warning!("a checkpoint is damaged, and another one takes its place", "error" = error);
+        log::warning!("skipped a corrupt checkpoint; using another one", "error" = error);
     }
     if let Some(damage) = &report.damage {
         log::error!(
-            "what this member stored is damaged; it serves nobody until it has been given the others' state",
+            "this member's data is corrupt; it rejects requests until it is repaired from the leader",
             "error" = damage
         );
     }

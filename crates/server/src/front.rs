@@ -252,7 +252,7 @@ impl Frontend {
             }
         }
         for (id, expired) in ended {
-            let mut call = inner.calls.remove(id).expect("it was found open above");
+            let mut call = inner.calls.remove(id).expect("the call was open above");
             if call.is_finished() {
                 continue;
             }

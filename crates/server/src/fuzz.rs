@@ -160,7 +160,7 @@ impl<S: Services, F: FnMut() -> Vec<Mail>> Pump<S, F> {
                 return;
             }
         }
-        panic!("the connection finds no rest");
+        panic!("the connection never became idle");
     }
 
     fn turn(&mut self) -> bool {

@@ -127,7 +127,7 @@ impl HttpService for Endpoints {
         let future: HttpFuture = if request.method() == Method::OPTIONS {
             Box::pin(std::future::ready(Response::new(full(Bytes::new()))))
         } else if is_forbidden && (route.is_some() || self.gateway && websocket::is_upgrade(&request)) {
-            let page = Page::text(StatusCode::FORBIDDEN, "pages of this origin may not call: name it in --cors\n");
+            let page = Page::text(StatusCode::FORBIDDEN, "this origin is not allowed; add it to --cors\n");
             Box::pin(std::future::ready(page.respond()))
         } else if self.gateway && websocket::is_upgrade(&request) {
             // Browsers do not apply CORS to WebSockets, so the server enforces the origin list.
@@ -152,7 +152,7 @@ fn allow_origin(response: &mut Response<Body>, origin: HeaderValue) {
     let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     for (name, value) in CORS {
-        let name = HeaderName::from_bytes(name.as_bytes()).expect("they are names of headers");
+        let name = HeaderName::from_bytes(name.as_bytes()).expect("a valid header name");
         headers.insert(name, HeaderValue::from_static(value));
     }
 }

@@ -142,7 +142,7 @@ impl Member {
                     Some(since) => since,
                     None => {
                         log::warning!(
-                            "the member was removed from its cluster; it goes on until those that remain know"
+                            "the member was removed from its cluster; waiting for the other members to confirm"
                         );
                         let since = *removed.insert(Instant::now());
                         self.stop_serving_clients();
@@ -183,7 +183,7 @@ impl Member {
         match thread::Builder::new().name("parting".into()).spawn(stop) {
             Ok(thread) => self.background.push(thread),
             // The process is about to exit anyway.
-            Err(error) => log::error!("cannot send clients away", "error" = log::Shown(error)),
+            Err(error) => log::error!("failed to close client connections", "error" = log::Shown(error)),
         }
     }
 

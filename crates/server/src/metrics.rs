@@ -286,6 +286,6 @@ fn store(out: &mut String, published: &Published, metrics: &Metrics) {
     ] {
         metric(out, "gauge", name, help, value);
     }
-    let (name, help) = ("cetera_audit_log_missing_total", "Lines that are missing in the audit log.");
+    let (name, help) = ("cetera_audit_log_missing_total", "The total number of audit log lines dropped.");
     metric(out, "counter", name, help, load(&metrics.audit_missing));
 }

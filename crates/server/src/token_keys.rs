@@ -101,7 +101,7 @@ impl TokenKeys {
         let keys = TokenKeys { signing_key, verifying_key: Verifying::Public(Box::new(public)) };
         match keys.sign(b"one pair") {
             Some(signature) if !keys.is_good(b"one pair", &signature) => {
-                Err("the public key of jwt does not belong to its private key".to_owned())
+                Err("pub-key does not match priv-key".to_owned())
             }
             _ => Ok(keys),
         }
@@ -162,23 +162,21 @@ fn signing(family: &Family, file: &str, method: SignMethod) -> Result<Signing, S
 }
 
 fn key_error(method: SignMethod, error: &KeyRejected) -> String {
-    format!("this is no key for {}: {error}", method.name())
+    format!("not a valid key for {}: {error}", method.name())
 }
 
 /// Returns the contents of the first PEM block whose label ends with `label`.
 fn block(file: &str, label: &str) -> Result<Vec<u8>, String> {
     let blocks = pem::blocks(&pem::read(file.as_ref())?).map_err(|reason| format!("{file}: {reason}"))?;
     match blocks.iter().find(|block| block.label.ends_with(label)) {
-        Some(block) if block.encrypted => {
-            Err(format!("{file}: the key is encrypted; tokens need one without a password"))
-        }
+        Some(block) if block.encrypted => Err(format!("{file}: the key is encrypted; use a key without a password")),
         Some(block) => Ok(block.der.clone()),
         None => {
             let hint = match blocks.iter().any(|block| block.label == "CERTIFICATE") {
-                true => "; `openssl x509 -pubkey -noout` takes one out of a certificate",
+                true => "; extract the public key from a certificate with `openssl x509 -pubkey -noout`",
                 false => "",
             };
-            Err(format!("{file}: there is no {label} in PEM{hint}"))
+            Err(format!("{file}: no PEM {label} block found{hint}"))
         }
     }
 }
@@ -265,7 +263,7 @@ mod tests {
             load(method, Some(&private), Some(&public)).expect("one pair");
             let (_, other) = files.pair("other", method);
             let error = load(method, Some(&private), Some(&other)).err().expect(name);
-            assert!(error.contains("does not belong"), "{error}");
+            assert!(error.contains("does not match"), "{error}");
         }
     }
 
@@ -291,11 +289,11 @@ mod tests {
         let missing = "/nowhere/key".to_owned();
         for (private, public, reason) in [
             (Some(&missing), None, "/nowhere/key: No such file"),
-            (Some(&stranger), None, "no key for ES256"),
-            (Some(&public), None, "there is no PRIVATE KEY"),
+            (Some(&stranger), None, "not a valid key for ES256"),
+            (Some(&public), None, "no PEM PRIVATE KEY block"),
             (Some(&cut), None, "has no end"),
             (None, Some(&certificate), "openssl x509 -pubkey"),
-            (None, Some(&private), "there is no PUBLIC KEY"),
+            (None, Some(&private), "no PEM PUBLIC KEY block"),
         ] {
             let error = load(SignMethod::Es256, private, public).err().expect(reason);
             assert!(error.contains(reason), "{error}");

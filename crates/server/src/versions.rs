@@ -175,7 +175,7 @@ pub(crate) fn all_support(published: &Published, level: u64) -> bool {
     };
     for (member, _) in others.iter().zip(&responses).filter(|(_, response)| !supports(response)) {
         log::warning!(
-            "what was asked for needs all members, and one does not answer or does not know it",
+            "cannot raise the feature level: a member is unreachable or does not support it",
             "remote-member-id" = log::Hex(member.id),
             "feature-level" = level,
         );

@@ -304,7 +304,7 @@ fn a_member_joins_and_once_removed_stays_out() {
     // As long as nobody says that they know it is there for them, for a while.
     drop(members);
     let again = three.start(&["--initial-cluster-state=existing", &all]);
-    again.says("it goes on until those that remain know");
+    again.says("waiting for the other members to confirm");
     let members = [&one, &two].map(|place| place.start(&[]));
     members.iter().for_each(Member::is_ready);
     let (status, log) = again.ended();

@@ -98,7 +98,7 @@ fn the_other_goes_on(restarts: bool) -> Option<()> {
     } else {
         leads
     };
-    leads.says("it goes on until those that remain know");
+    leads.says("waiting for the other members to confirm");
     leads.says("stopped serving client requests");
     connect(&leader.client).expect_err("its clients are to find another member");
     connect(&leader.peer).expect("the other one still needs it");

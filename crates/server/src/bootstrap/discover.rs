@@ -43,7 +43,9 @@ fn name_targets(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Resu
     for target in found {
         match resolve(&target.host, target.port) {
             Ok(address) => addresses.push((address, target)),
-            Err(error) => log::warning!("left out a member without an address", "node" = target.url(), "error" = error),
+            Err(error) => {
+                log::warning!("skipped an SRV target that does not resolve", "node" = target.url(), "error" = error)
+            }
         }
     }
     let is_duplicate = |address: &str| addresses.iter().filter(|(other, _)| other == address).count() > 1;
@@ -53,7 +55,7 @@ fn name_targets(config: &Config, found: &[Target], resolve: Resolve<'_>) -> Resu
             Some(scheme) if *scheme == target.is_secure => config.name.clone(),
             Some(_) => {
                 log::warning!(
-                    "DNS has another scheme for this member than --initial-advertise-peer-urls",
+                    "skipped an SRV record whose scheme differs from --initial-advertise-peer-urls",
                     "node" = target.url()
                 );
                 continue;

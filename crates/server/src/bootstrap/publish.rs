@@ -77,5 +77,5 @@ fn propose_until_applied(proposer: &Proposer, request: impl Fn() -> pb::Internal
     }
 }
 
-const STOPPED: &str = "the node has ended";
+const STOPPED: &str = "the node has stopped";
 const RETRY: Duration = Duration::from_millis(100);

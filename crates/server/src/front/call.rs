@@ -81,7 +81,7 @@ impl Queue {
 
     /// Takes up to `max` bytes from the first piece.
     fn take(&mut self, max: usize) -> Bytes {
-        let first = self.pieces.front_mut().expect("the caller looked");
+        let first = self.pieces.front_mut().expect("the queue is not empty");
         let taken = first.split_to(max.min(first.len()));
         if first.is_empty() {
             self.pieces.pop_front();

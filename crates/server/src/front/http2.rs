@@ -350,7 +350,7 @@ impl Companion {
             self.read(cx);
         }
         if !self.count_unread(over_budget) {
-            let message = "too many requests wait until the answers before them are read".to_string();
+            let message = "too many requests are waiting for clients to read earlier responses".to_string();
             self.frontend.reject(self.call, Status { code: code::RESOURCE_EXHAUSTED, message });
             return Poll::Ready(());
         }

@@ -78,7 +78,7 @@ pub(super) async fn accept(bound: Bound, dispatch: impl Fn(NewConnection)) {
         match listener.accept().await {
             // The kernel assigns the lowest free descriptor, so its number tracks how many are open.
             Ok(socket) if socket.as_raw_fd() as u64 >= fd_limit => {
-                log::warning!("refused a connection: there are too many", "open-files" = socket.as_raw_fd());
+                log::warning!("rejected a client connection: too many open files", "open-files" = socket.as_raw_fd());
                 drop(socket);
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

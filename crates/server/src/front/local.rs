@@ -173,7 +173,7 @@ impl LocalCall {
     /// Waits for the final status, discarding unread responses.
     pub(crate) async fn status(&self) -> Status {
         while self.next().await.is_some() {}
-        self.responses.borrow().status.clone().expect("there are no more answers because it has ended")
+        self.responses.borrow().status.clone().expect("the call has ended")
     }
 }
 

@@ -56,7 +56,7 @@ fn file(file: &'static File, request_headers: &HeaderMap) -> Response<Body> {
         let headers = [(CONTENT_TYPE, file.content_type), (CONTENT_ENCODING, "gzip")];
         with(StatusCode::OK, Bytes::from_static(file.gzip), headers)
     };
-    let etag = HeaderValue::from_str(&file.etag).expect("it is made of digits");
+    let etag = HeaderValue::from_str(&file.etag).expect("an ETag is ASCII");
     response.headers_mut().insert(ETAG, etag);
     response
 }

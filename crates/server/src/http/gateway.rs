@@ -117,7 +117,7 @@ fn json(status: StatusCode, has_response: bool, body: Body) -> Response<Body> {
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if has_response {
         let (name, value) = ANSWERED;
-        let name = HeaderName::from_bytes(name.as_bytes()).expect("it is a header's name");
+        let name = HeaderName::from_bytes(name.as_bytes()).expect("a valid header name");
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
@@ -132,7 +132,7 @@ fn error_response(status: &Status) -> Response<Body> {
 }
 
 fn http_status(status: &Status) -> StatusCode {
-    StatusCode::from_u16(status.http()).expect("all of them have three digits")
+    StatusCode::from_u16(status.http()).expect("a valid HTTP status")
 }
 
 fn redirect(mut path: String, query: Option<&str>) -> Response<Body> {

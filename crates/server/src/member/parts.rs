@@ -115,7 +115,7 @@ pub(super) fn settings(config: &Config, running: &Running) -> Arc<Settings> {
 
 pub(super) fn start_audit_log(config: &Config) -> Result<Option<Arc<AuditLog>>, String> {
     let Some((path, reads)) = &config.audit_log else { return Ok(None) };
-    let failed = |error: std::io::Error| format!("the audit log {} cannot be written: {error}", path.display());
+    let failed = |error: std::io::Error| format!("--audit-log: cannot write to {}: {error}", path.display());
     let file = LogFile::open(path, config.log_rotation.as_ref()).map_err(failed)?;
     let log = AuditLog::new(*reads);
     log.start(file).map_err(failed)?;

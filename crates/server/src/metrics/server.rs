@@ -15,7 +15,7 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
     labelled(out, "gauge", "etcd_server_id", "Server or member ID in hexadecimal format.", &id, 1);
     labelled(out, "gauge", "etcd_server_version", "Which version is running.", &version, 1);
     let build = format!("server_go_version=\"{GIT_SHA}\"");
-    labelled(out, "gauge", "etcd_server_go_version", "What the server was built as.", &build, 1);
+    labelled(out, "gauge", "etcd_server_go_version", "The build identifier of the server.", &build, 1);
     if let Some((minor, _)) = published.cluster_version.rsplit_once('.') {
         let labels = format!("cluster_version=\"{minor}\"");
         labelled(out, "gauge", "etcd_cluster_version", "Which version is running.", &labels, 1);
@@ -50,7 +50,7 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
         ),
         (
             "cetera_server_disk_low",
-            "Whether the disk is nearly full, and what grows the store is refused. 1 if so, 0 otherwise.",
+            "Whether writes that grow the store are rejected because the disk is nearly full. 1 if so, 0 otherwise.",
             u64::from(metrics.disk_low.load(Ordering::Relaxed)),
         ),
         (

@@ -110,7 +110,10 @@ impl Awake {
             let until = Arc::clone(&until);
             move || match set_idle_policy() {
                 Ok(()) => stay_awake(epoch, &until),
-                Err(error) => log::info!("no processor is kept awake", "error" = log::Shown(error)),
+                Err(error) => log::info!(
+                    "--stay-awake is disabled: cannot set the idle scheduling policy",
+                    "error" = log::Shown(error)
+                ),
             }
         };
         let thread = (wanted && PROCESSORS.contains(&processors()))

@@ -316,10 +316,13 @@ impl NodeHandle {
             let guard = self.0.node.lock();
             lock(&self.0.input).inbox.set_next(false);
             let Ok(mut guard) = guard else {
-                return Err(Fatal("a thread that stepped the node panicked".into()));
+                return Err(Fatal("a thread panicked while stepping the node".into()));
             };
             let Some((stepper, process)) = guard.as_mut() else {
-                return Err(lock(&self.0.input).fatal.take().unwrap_or_else(|| Fatal("the node is gone".into())));
+                return Err(lock(&self.0.input)
+                    .fatal
+                    .take()
+                    .unwrap_or_else(|| Fatal("the node stopped unexpectedly".into())));
             };
             if !stopping
                 && self.is_idle()

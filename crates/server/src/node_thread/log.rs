@@ -86,7 +86,7 @@ impl Log {
     /// Releases the segments that a checkpoint at `index` covers.
     pub(super) fn release(&self, index: u64) {
         if let Err(error) = lock(&self.writer).release(index, &self.room) {
-            log::warning!("releasing log segments failed", "error" = log::Shown(error));
+            log::warning!("failed to release write-ahead log segments", "error" = log::Shown(error));
         }
     }
 
@@ -98,7 +98,7 @@ impl Log {
 
     pub(super) fn install(&self, prepared: Prepared) {
         if let Err(error) = lock(&self.writer).install(prepared, &self.room, clock::now_ms()) {
-            log::warning!("preparing a log segment failed", "error" = log::Shown(error));
+            log::warning!("failed to preallocate a write-ahead log segment", "error" = log::Shown(error));
         }
     }
 
@@ -117,7 +117,7 @@ impl Log {
         }
         if let Some(error) = written.error {
             log::error!(
-                "the write-ahead log failed; this member acknowledges nothing until it is started anew",
+                "the write-ahead log failed; this member acknowledges no writes until it is restarted",
                 "error" = log::Shown(error)
             );
         }
@@ -171,9 +171,9 @@ impl Log {
                 None => {}
             }
             if full && !was_full {
-                log::warning!("the disk is full; the write-ahead log waits for room");
+                log::warning!("the disk is full; the write-ahead log is waiting for free space");
             } else if was_full && !full {
-                log::info!("the write-ahead log has room again");
+                log::info!("disk space is available; the write-ahead log has resumed");
             }
             if full && self.ended.load(Ordering::Acquire) {
                 return;

@@ -27,12 +27,12 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
 fn log_fence(before: &Published, now: &Published) {
     match (before.fenced, now.fenced) {
         (false, true) => log::error!(
-            "the state of this member is damaged or not what a majority has; it serves nobody until it has been given theirs",
+            "the state of this member is damaged or not what a majority has; rejecting requests until it is repaired",
             "applied-index" = now.applied_index,
             "revision" = now.view.revision()
         ),
         (true, false) => log::warning!(
-            "the state of this member was replaced by the leader's; it serves again",
+            "the state of this member was replaced by the leader's; accepting requests again",
             "applied-index" = now.applied_index,
             "revision" = now.view.revision()
         ),

@@ -70,7 +70,11 @@ impl Outside for Process {
     fn disk_low(&mut self, low: bool, reserve_bytes: u64) {
         self.handle.set_disk_low(low);
         METRICS.set_disk_low(low);
-        log::warning!("the reserve of free disk", "reserve-bytes" = reserve_bytes, "used-up" = low);
+        log::warning!(
+            "free disk space crossed the reserve threshold",
+            "reserve-bytes" = reserve_bytes,
+            "used-up" = low
+        );
     }
 
     fn heartbeats_late(&mut self, count: u64) {

@@ -220,7 +220,7 @@ impl AuditLog {
             queue = self.filled.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
         }
         if !queue.drained {
-            log::error!("the end of the audit log is missing: it takes too long to write it");
+            log::error!("timed out flushing the audit log; its last lines may be missing");
         }
     }
 
@@ -266,7 +266,10 @@ impl Writer {
             Ok(()) => self.missing = 0,
             Err(error) => {
                 if !was_torn {
-                    log::error!("the audit log cannot be written; calls go on", "error" = log::Shown(error));
+                    log::error!(
+                        "failed to write the audit log; dropping lines and continuing to serve",
+                        "error" = log::Shown(error)
+                    );
                 }
                 METRICS.audit_missing(self.lines);
                 self.missing += self.lines;

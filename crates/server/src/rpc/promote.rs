@@ -81,7 +81,7 @@ pub(crate) fn promote_at_leader(
     };
     if let Err(error) = std::thread::Builder::new().name("cetera-promote".into()).spawn(run) {
         IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
-        log::warning!("a thread could not be started", "error" = log::Shown(error));
+        log::warning!("failed to start a thread to forward a promotion", "error" = log::Shown(error));
     }
 }
 
@@ -103,7 +103,7 @@ fn forward_to_leader(node: &NodeHandle, until: Instant, member: u64) -> Result<V
                                 return end;
                             }
                         }
-                        Err(error) => log::warning!("asking the leader for a promotion failed", "error" = error),
+                        Err(error) => log::warning!("failed to forward a promotion to the leader", "error" = error),
                     }
                 }
             }
