@@ -24,11 +24,11 @@ pub(crate) const DATA: &str = "/data";
 const STEPS_MAX: usize = 10_000;
 
 /// How a member is started: small files, so that much happens to them.
-pub(crate) fn start(founders: u64) -> Start {
+pub(crate) fn start(initial_members: u64) -> Start {
     let founder =
         |n| StateMember { id: MEMBER + n, peer_urls: vec![format!("http://m{n}:2380")], ..Default::default() };
     Start {
-        founders: (0..founders).map(founder).collect(),
+        initial_members: (0..initial_members).map(founder).collect(),
         member_id: MEMBER,
         cluster_id: CLUSTER,
         nonce: 1,
@@ -119,7 +119,7 @@ impl Member {
     pub(crate) fn propose(&mut self, id: u64, request: InternalRaftRequest) {
         let header = Some(RequestHeader { id, ..Default::default() });
         let request: Bytes = InternalRaftRequest { header, ..request }.encode_to_vec().into();
-        self.events.push(Event::Propose(vec![Proposal { ticket: Ticket { front: 9, slot: id }, id, request }]));
+        self.events.push(Event::Propose(vec![Proposal { ticket: Ticket { frontend: 9, slot: id }, id, request }]));
     }
 
     /// As the only member: leads, and decides the cluster's version.

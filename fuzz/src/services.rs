@@ -12,13 +12,13 @@ use cetera_node::{Fatal, Published};
 use cetera_proto::etcdserverpb::{self as pb, PutRequest, RangeRequest, RangeResponse};
 use cetera_proto::services::{Kind, METHODS, Method, MethodId};
 use cetera_proto::{ceterapb, health, v3electionpb, v3lockpb};
-use cetera_server::front::memory::MemoryFront;
+use cetera_server::front::memory::MemoryFrontend;
 use cetera_server::log;
 use cetera_server::node_thread::{Work, WorkKind};
 use cetera_server::rpc::status::Error;
 use cetera_server::rpc::watch::WatchService;
 use cetera_server::rpc::{NodeAccess, RequestIds, RpcServices, Settings};
-use cetera_server::seam::{CallId, CallMetadata, Mail};
+use cetera_server::transport::{CallId, CallMetadata, Mail};
 use cetera_storage::vfs::MemoryVfs;
 use prost::Message;
 
@@ -47,7 +47,7 @@ impl NodeAccess for Access {
         Arc::clone(&self.0.borrow().member.published)
     }
 
-    fn want_changes(&self, _: u16, wanted: bool) {
+    fn subscribe_changes(&self, _: u16, wanted: bool) {
         self.0.borrow_mut().wants_changes = wanted;
     }
 
@@ -60,7 +60,7 @@ impl NodeAccess for Access {
     }
 
     fn promote_at_leader(&self, ticket: Ticket, _: u64, _: std::time::Duration) {
-        self.run_job(WorkKind::Answer, ticket, Box::new(|_| Err(Error::NotLeader.into())));
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotLeader.into())));
     }
 
     fn connected_since_ms(&self, _: u64) -> Option<u64> {
@@ -127,7 +127,7 @@ impl Access {
 
 struct Harness {
     access: Access,
-    front: MemoryFront<RpcServices<Access>>,
+    front: MemoryFrontend<RpcServices<Access>>,
     now_ms: u64,
 }
 
@@ -156,7 +156,7 @@ impl Harness {
 pub(crate) fn run(data: &[u8]) {
     let mut input = Input::new(data);
     let access = Access::new();
-    let front = MemoryFront::new(access.services());
+    let front = MemoryFrontend::new(access.services());
     let mut harness = Harness { access, front, now_ms: 0 };
     let mut calls: Vec<(CallId, &'static Method, bool)> = Vec::new();
     while !input.is_empty() {
@@ -214,7 +214,7 @@ pub(crate) fn run(data: &[u8]) {
 
 /// Whether a call has ended: a front passes on nothing more of it.
 fn is_cancelled(harness: &Harness, call: CallId) -> bool {
-    harness.front.answer(call).status.is_some()
+    harness.front.response(call).status.is_some()
 }
 
 fn metadata(input: &mut Input<'_>) -> CallMetadata {
@@ -227,7 +227,7 @@ fn metadata(input: &mut Input<'_>) -> CallMetadata {
 const CODES: std::ops::RangeInclusive<u32> = 1..=16;
 
 fn check(harness: &Harness, call: CallId, method: &Method, cancelled: bool) {
-    let answer = harness.front.answer(call);
+    let answer = harness.front.response(call);
     for message in &answer.messages {
         decodes(method.id, message).unwrap_or_else(|error| panic!("an answer of {method} does not decode: {error}"));
     }
@@ -246,12 +246,12 @@ fn check(harness: &Harness, call: CallId, method: &Method, cancelled: bool) {
 fn still_serves(harness: &mut Harness) {
     let put = PutRequest { key: "after all".into(), value: "v".into(), ..Default::default() };
     let call = harness.call(MethodId::Put, &put);
-    let status = harness.front.answer(call).status.clone().expect("a put is answered");
+    let status = harness.front.response(call).status.clone().expect("a put is answered");
     // An alarm, a quota or a downgrade may refuse it, but in words.
     assert!(status.code == 0 || !status.message.is_empty());
     let range = RangeRequest { key: "after all".into(), serializable: true, ..Default::default() };
     let call = harness.call(MethodId::Range, &range);
-    let answer = harness.front.answer(call);
+    let answer = harness.front.response(call);
     assert_eq!(answer.status.as_ref().map(|status| status.code), Some(0));
     let found = RangeResponse::decode(answer.messages[0].clone()).expect("a response");
     assert!(status.code != 0 || found.kvs[0].value == "v");

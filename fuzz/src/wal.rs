@@ -254,7 +254,7 @@ fn goes_on(mut wal: Wal, mut expected: Vec<WalEntry>, disk: &Arc<dyn Vfs>, after
     let (wal, again) = match Wal::open(disk.clone(), Path::new(DIR), options(), after) {
         Ok(again) => again,
         // The open before took the last epoch there can be.
-        Err(WalError::Damaged { .. }) if mended => return,
+        Err(WalError::Corrupt { .. }) if mended => return,
         Err(error) => panic!("what was just opened opens again: {error}"),
     };
     assert_eq!(entries(&wal, after), expected);
@@ -264,7 +264,7 @@ fn goes_on(mut wal: Wal, mut expected: Vec<WalEntry>, disk: &Arc<dyn Vfs>, after
 
 fn check_refusal(error: &WalError) {
     match error {
-        WalError::Damaged { file, offset, .. } => {
+        WalError::Corrupt { file, offset, .. } => {
             assert!(file.starts_with(DIR), "{error}");
             assert!(*offset < 1 << 32, "{error}");
         }

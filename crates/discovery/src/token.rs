@@ -159,21 +159,21 @@ impl Registry<'_> {
             *is_written = true;
         }
         // Other members may have registered in the meantime.
-        let (mut founders, revision) = self.read(&client, urls).await?;
-        if !founders.is_complete() {
+        let (mut initial_members, revision) = self.read(&client, urls).await?;
+        if !initial_members.is_complete() {
             // This wait has no timeout.
             let watch = self.client.watch(format!("{}/members/", self.prefix)).prefix();
             let mut comers = watch.from_revision(revision + 1).only_puts().await?;
-            while !founders.is_complete() {
-                (self.say)(&Notice::Waits { size: founders.size, found: &founders.values() });
+            while !initial_members.is_complete() {
+                (self.say)(&Notice::Waits { size: initial_members.size, found: &initial_members.values() });
                 match comers.try_next().await? {
-                    Some(Event::Put(entry)) => founders.take(&entry, self.say),
+                    Some(Event::Put(entry)) => initial_members.take(&entry, self.say),
                     Some(Event::Delete(_)) => {}
                     None => return Err(Failure::Error(Error::WatchCanceled)),
                 }
             }
         }
-        Ok(founders.values().join(","))
+        Ok(initial_members.values().join(","))
     }
 
     /// Returns the registered members and the registry's revision.
@@ -185,17 +185,18 @@ impl Registry<'_> {
             return refuse("size key is bad");
         };
         let entries: GetResponse = client.get(format!("{}/members/", self.prefix)).prefix().await?;
-        let mut founders = Founders { size, entries: Vec::new() };
-        entries.iter().for_each(|entry| founders.take(entry, self.say));
-        let is_there = founders.entries.iter().take(size).any(|entry| entry.key == self.own);
-        if founders.is_complete() && !is_there {
+        let mut initial_members = Founders { size, entries: Vec::new() };
+        entries.iter().for_each(|entry| initial_members.take(entry, self.say));
+        let is_there = initial_members.entries.iter().take(size).any(|entry| entry.key == self.own);
+        if initial_members.is_complete() && !is_there {
             return refuse("cluster is full");
         }
         let name = urls.split('=').next().unwrap_or_default();
-        if let Some(other) = founders.entries.iter().find(|entry| entry.key != self.own && entry.name() == name) {
+        if let Some(other) = initial_members.entries.iter().find(|entry| entry.key != self.own && entry.name() == name)
+        {
             return refuse(&format!("{name:?} is also the name of {}; give each member its own --name", other.value));
         }
-        Ok((founders, entries.revision()))
+        Ok((initial_members, entries.revision()))
     }
 }
 

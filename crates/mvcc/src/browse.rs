@@ -147,13 +147,13 @@ impl View {
         let end = prefix_end(prefix);
         let mut found = Found::default();
         let mut lower = Vec::new();
-        let mut looked = 0;
+        let mut examined = 0;
         let all = &mut self.index.range(start.max(prefix), key_end(end.as_ref()));
         let stopped = all.try_for_each(|(key, entry)| {
-            if looked == keys_max || found.keys.len() == found_max {
+            if examined == keys_max || found.keys.len() == found_max {
                 return ControlFlow::Break(key.to_vec());
             }
-            looked += 1;
+            examined += 1;
             if entry.is_live() && needle.is_in(key, &mut lower) {
                 found.keys.push(key.to_vec());
             }

@@ -74,7 +74,7 @@ impl View {
             }
             Cursor::End => None,
         };
-        let mut looked = 0;
+        let mut examined = 0;
         while let Some(from) = start.take() {
             for (key, _) in self.index.range(&from, key_end(end.as_ref())) {
                 path.leave(key);
@@ -91,8 +91,8 @@ impl View {
                     start = path.end();
                     break;
                 }
-                looked += 1;
-                if looked == keys_max {
+                examined += 1;
+                if examined == keys_max {
                     found.rest = Some(key.to_vec());
                     return found;
                 }

@@ -37,12 +37,12 @@ impl View {
         let mut events = Vec::new();
         let mut next = from.max(self.current + 1);
         let mut arena = BytesMut::with_capacity(max_bytes.min(ARENA_BYTES));
-        let mut answered = 0;
+        let mut result_bytes = 0;
         let mut read = 0usize;
         let mut at = None;
         self.log.scan(Revision::new(from, 0), &mut |_, record| {
             let main = record.revision.main;
-            let full = answered >= max_bytes || read >= max_bytes.saturating_mul(SCAN_FACTOR);
+            let full = result_bytes >= max_bytes || read >= max_bytes.saturating_mul(SCAN_FACTOR);
             if main > self.current {
                 return ControlFlow::Break(());
             }
@@ -55,7 +55,7 @@ impl View {
             let key = key_of_payload(record.payload);
             if matches(key) {
                 let event = self.event(&record, key, &mut arena);
-                answered += event.event.len();
+                result_bytes += event.event.len();
                 events.push(event);
             }
             ControlFlow::Continue(())

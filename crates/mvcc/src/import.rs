@@ -31,7 +31,7 @@ pub enum ImportError {
         /// The record's revision.
         revision: Revision,
         /// The reason why it is invalid.
-        flaw: &'static str,
+        reason: &'static str,
     },
 }
 
@@ -39,8 +39,8 @@ impl fmt::Display for ImportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Log(error) => error.fmt(f),
-            Self::Record { revision: Revision { main, sub }, flaw } => {
-                write!(f, "revision {main}, change {sub}: {flaw}")
+            Self::Record { revision: Revision { main, sub }, reason } => {
+                write!(f, "revision {main}, change {sub}: {reason}")
             }
         }
     }
@@ -66,7 +66,7 @@ impl StoreImport {
     /// and only raises the revision of a restored store (`etcdutl snapshot restore --bump-revision`).
     pub fn record<'a>(&mut self, record: &Record<'a>) -> Result<KeyValueRef<'a>, ImportError> {
         let Record { revision, tombstone, payload } = *record;
-        let pair = self.check(record).map_err(|flaw| ImportError::Record { revision, flaw })?;
+        let pair = self.check(record).map_err(|reason| ImportError::Record { revision, reason })?;
         let (created, version) = match payload {
             _ if tombstone => (0, 0),
             [] => (revision.main, 1),

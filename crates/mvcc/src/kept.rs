@@ -56,8 +56,8 @@ impl KeptRecords {
                 *passed += 1;
                 stay
             };
-            let goes_on = !stay || take(record).is_continue();
-            more = !goes_on || bytes >= bytes_max;
+            let continues = !stay || take(record).is_continue();
+            more = !continues || bytes >= bytes_max;
             if more { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         if !more {

@@ -48,7 +48,7 @@ pub use self::{
     kept::KeptRecords,
     past::{KeyRevision, KeyRevision as LiveKey},
     query::{RangeQuery, SortOrder, SortTarget, UnknownSortOption},
-    range::{ANSWER_BYTES_MAX, RangeTotals},
+    range::{RESPONSE_BYTES_MAX, RangeTotals},
     store::{Store, StoreRewrite},
     tree::{KeyEnd, Records, Totals},
     txn::WriteTxn,

@@ -31,7 +31,7 @@ const LOOKAHEAD: usize = 16;
 const RESERVE_BYTES: u64 = 64 << 20;
 /// Maximum size of a gRPC message. Pairs beyond it are omitted, and the caller must fail the request instead of sending
 /// the response.
-pub const ANSWER_BYTES_MAX: usize = i32::MAX as usize;
+pub const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// A summary of a range response.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -203,7 +203,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
                 totals.more = true;
                 break;
             }
-            if out.len() <= ANSWER_BYTES_MAX {
+            if out.len() <= RESPONSE_BYTES_MAX {
                 self.put_pair(query, key, &found, out)?;
             }
             totals.kvs += 1;
@@ -241,7 +241,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let more = rows.len() > limit;
         rows.truncate(limit);
         for row in &rows {
-            if out.len() > ANSWER_BYTES_MAX {
+            if out.len() > RESPONSE_BYTES_MAX {
                 break;
             }
             if query.sort_target == SortTarget::Value {

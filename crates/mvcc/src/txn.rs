@@ -83,7 +83,7 @@ impl WriteTxn<'_> {
     }
 
     /// Decodes the payload at a location obtained from this transaction and passes it to `f`.
-    pub fn look<R>(&self, location: Location, f: impl FnOnce(KeyValueRef<'_>) -> R) -> Result<R, LogError> {
+    pub fn with_key_value<R>(&self, location: Location, f: impl FnOnce(KeyValueRef<'_>) -> R) -> Result<R, LogError> {
         self.noted(self.store.log.read(location, |record| f(KeyValueRef::of_payload(record.payload))))
     }
 

@@ -122,17 +122,17 @@ fn a_snapshot_that_is_read_once_is_given_back_on_the_way() {
     drop(snapshot);
 
     let settled = HELD.get();
-    let (mut read, mut most) = (0, 0);
+    let (mut read, mut limit) = (0, 0);
     for leaf in tree.clone().into_leaves() {
         let before = read;
         read += leaf.iter().inspect(|(key, _)| assert!(!key.is_empty())).count() as u64;
         drop(leaf);
         // Meanwhile the writer changes a tenth of the keys, in no order: most leaves have one of them.
         change(&mut tree, read / 10 - before / 10);
-        most = most.max(HELD.get() - settled);
+        limit = limit.max(HELD.get() - settled);
     }
     assert_eq!(read, KEYS);
-    assert!(most < settled * 40 / 100, "{most} of {settled} bytes were copied");
+    assert!(limit < settled * 40 / 100, "{limit} of {settled} bytes were copied");
     tree.check_invariants();
     let left = HELD.get() - settled;
     assert!(left < settled / 50, "{left} of {settled} bytes are still held");

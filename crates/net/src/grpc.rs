@@ -4,8 +4,8 @@ use std::io::Read as _;
 
 use bytes::{Buf, Bytes, BytesMut};
 use cetera_proto::wire::grpc_unit_ns;
-use cetera_services::seam::Status;
-pub use cetera_services::seam::{PREFIX_BYTES, prefix};
+use cetera_services::transport::Status;
+pub use cetera_services::transport::{PREFIX_BYTES, prefix};
 use flate2::read::MultiGzDecoder;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 

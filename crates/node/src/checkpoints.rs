@@ -25,7 +25,7 @@ pub(crate) struct Checkpoints {
     log_bytes_set: Option<u64>,
     /// Write-ahead log bytes applied since the last checkpoint started.
     log_bytes: u64,
-    making: Making,
+    phase: CheckpointPhase,
     /// Size of the last checkpoint. With a long history, it far exceeds the estimate from the key count.
     last_bytes: u64,
     /// Index of the last durable checkpoint written or installed since startup.
@@ -39,8 +39,8 @@ pub(crate) struct Checkpoints {
 
 /// The phase of the checkpoint in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-enum Making {
-    Nothing,
+enum CheckpointPhase {
+    Idle,
     /// A job is syncing the revision log.
     Syncing,
     /// The revision log is synced, and the state must be written next.
@@ -48,16 +48,16 @@ enum Making {
     /// A job is writing the state.
     Writing,
     /// The state was replaced while a job was running, so its result will be discarded.
-    Void,
+    Stale,
 }
 
 /// The phase of the rewrite in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Rewrite {
-    Nothing,
+    Idle,
     Copying,
     /// The state was replaced while the job was running, so its result will be discarded.
-    Void,
+    Stale,
 }
 
 impl Checkpoints {
@@ -66,11 +66,11 @@ impl Checkpoints {
         Self {
             log_bytes_set,
             log_bytes: replayed_bytes,
-            making: Making::Nothing,
+            phase: CheckpointPhase::Idle,
             last_bytes: 0,
             index: 0,
             log,
-            rewrite: Rewrite::Nothing,
+            rewrite: Rewrite::Idle,
             pause_until_ms: 0,
         }
     }
@@ -96,8 +96,8 @@ impl Checkpoints {
     }
 
     /// Returns whether a checkpoint is in progress.
-    pub(crate) fn is_making(&self) -> bool {
-        self.making != Making::Nothing
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.phase != CheckpointPhase::Idle
     }
 
     /// Returns whether a checkpoint should start now.
@@ -106,19 +106,19 @@ impl Checkpoints {
     /// would free as many bytes of retired segments, or if retired segments block further rewrites. Without writes,
     /// nothing else would ever free them.
     pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
-        if self.is_making() {
+        if self.is_in_progress() {
             return false;
         }
         let due = self.due_bytes(view);
-        let rests = self.rewrite == Rewrite::Nothing && !store.is_relocating();
-        let worth = if store.log().is_short_of_room() { 1 } else { due };
+        let rests = self.rewrite == Rewrite::Idle && !store.is_relocating();
+        let worth = if store.log().is_low_on_space() { 1 } else { due };
         now_ms >= self.pause_until_ms
             && (self.log_bytes >= due
                 || (rests && (store.log().reclaimable_bytes() >= worth || store.log().waits_for_checkpoint())))
     }
 
     /// Makes the next checkpoint due immediately.
-    pub(crate) fn hurry(&mut self, view: &View) {
+    pub(crate) fn expedite(&mut self, view: &View) {
         self.log_bytes = self.due_bytes(view);
     }
 
@@ -132,33 +132,33 @@ impl Checkpoints {
 
     /// Records that the revision log sync for a checkpoint has started.
     pub(crate) fn begun(&mut self) {
-        self.making = Making::Syncing;
+        self.phase = CheckpointPhase::Syncing;
         self.log_bytes = 0;
     }
 
     /// Records that the sync has finished. Returns false if the state was replaced, in which case no checkpoint
     /// follows.
     pub(crate) fn log_synced(&mut self) -> bool {
-        let counts = self.making != Making::Void;
-        self.making = if counts { Making::Synced } else { Making::Nothing };
+        let counts = self.phase != CheckpointPhase::Stale;
+        self.phase = if counts { CheckpointPhase::Synced } else { CheckpointPhase::Idle };
         counts
     }
 
     /// Returns whether the state should be written now.
-    pub(crate) fn is_to_be_written(&self) -> bool {
-        self.making == Making::Synced
+    pub(crate) fn should_write(&self) -> bool {
+        self.phase == CheckpointPhase::Synced
     }
 
     /// Records that the state is being written.
     pub(crate) fn writing(&mut self) {
-        self.making = Making::Writing;
+        self.phase = CheckpointPhase::Writing;
         self.log_bytes = 0;
     }
 
     /// Records that the checkpoint at `index` is durable. Returns false if the state was replaced in the meantime.
-    pub(crate) fn made(&mut self, index: u64, bytes: u64) -> bool {
-        let counts = self.making != Making::Void;
-        self.making = Making::Nothing;
+    pub(crate) fn finished(&mut self, index: u64, bytes: u64) -> bool {
+        let counts = self.phase != CheckpointPhase::Stale;
+        self.phase = CheckpointPhase::Idle;
         if counts {
             (self.index, self.last_bytes) = (index, bytes);
         }
@@ -167,14 +167,14 @@ impl Checkpoints {
 
     /// Records a failed checkpoint. It is retried after a pause, even if there are no new writes.
     pub(crate) fn failed(&mut self, view: &View, now_ms: u64) {
-        self.making = Making::Nothing;
-        self.hurry(view);
+        self.phase = CheckpointPhase::Idle;
+        self.expedite(view);
         self.pause(now_ms);
     }
 
     /// Returns whether a rewrite may be planned.
     pub(crate) fn may_rewrite(&self, now_ms: u64) -> bool {
-        self.rewrite == Rewrite::Nothing && now_ms >= self.pause_until_ms
+        self.rewrite == Rewrite::Idle && now_ms >= self.pause_until_ms
     }
 
     /// Records that a rewrite has started.
@@ -184,12 +184,12 @@ impl Checkpoints {
 
     /// Records that the rewritten segments are durable. Returns false if the state was replaced in the meantime.
     pub(crate) fn rewritten(&mut self) -> bool {
-        std::mem::replace(&mut self.rewrite, Rewrite::Nothing) != Rewrite::Void
+        std::mem::replace(&mut self.rewrite, Rewrite::Idle) != Rewrite::Stale
     }
 
     /// Records a failed rewrite.
     pub(crate) fn rewrite_failed(&mut self, now_ms: u64) {
-        self.rewrite = Rewrite::Nothing;
+        self.rewrite = Rewrite::Idle;
         self.pause(now_ms);
     }
 
@@ -201,9 +201,9 @@ impl Checkpoints {
     /// Records that the state was replaced by the checkpoint at `index` over revision log `log`. Returns true if this
     /// ends a checkpoint that was between its two jobs, because no job result will report that.
     pub(crate) fn state_replaced(&mut self, index: u64, log: u32) -> bool {
-        let ends = self.making == Making::Synced;
-        self.making = if ends || !self.is_making() { Making::Nothing } else { Making::Void };
-        self.rewrite = if self.rewrite == Rewrite::Nothing { Rewrite::Nothing } else { Rewrite::Void };
+        let ends = self.phase == CheckpointPhase::Synced;
+        self.phase = if ends || !self.is_in_progress() { CheckpointPhase::Idle } else { CheckpointPhase::Stale };
+        self.rewrite = if self.rewrite == Rewrite::Idle { Rewrite::Idle } else { Rewrite::Stale };
         (self.index, self.log, self.log_bytes) = (index, log, 0);
         ends
     }

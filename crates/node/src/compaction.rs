@@ -2,9 +2,9 @@
 
 use cetera_mvcc::{LogError, Store};
 
-use crate::event::{Refusal, Reply, Ticket};
+use crate::event::{Rejection, Reply, Ticket};
 use crate::limits;
-use crate::replies::{Replies, refuse_all};
+use crate::replies::{Replies, reject_all};
 
 /// The state of background compaction.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub(crate) struct Compaction {
     /// Hash jobs in flight. They finish in the order in which they started.
     hashing: usize,
     /// How many of the oldest hash jobs belong to a state that has since been replaced.
-    void_hashes: usize,
+    stale_hashes: usize,
     /// Slices completed since compaction last triggered a publish.
     hidden_slices: u32,
 }
@@ -23,8 +23,8 @@ impl Compaction {
     /// entries, so publishing periodically spreads out that cost.
     pub(crate) fn slice(&mut self, store: &mut Store) -> Result<bool, LogError> {
         self.hidden_slices += 1;
-        let goes_on = store.compaction_step(limits::COMPACTION_SLICE_RECORDS)?;
-        let shows = !goes_on || self.hidden_slices == limits::HIDDEN_SLICES;
+        let continues = store.compaction_step(limits::COMPACTION_SLICE_RECORDS)?;
+        let shows = !continues || self.hidden_slices == limits::HIDDEN_SLICES;
         if shows {
             self.hidden_slices = 0;
         }
@@ -44,12 +44,12 @@ impl Compaction {
         if !is_compacting {
             replies.extend(self.waiting.drain(..).map(|ticket| (ticket, Reply::Settled)));
         } else if is_stuck {
-            self.refuse(Refusal::Corrupt, replies);
+            self.reject(Rejection::Corrupt, replies);
         }
     }
 
-    pub(crate) fn refuse(&mut self, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.waiting.drain(..), refusal, replies);
+    pub(crate) fn reject(&mut self, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.waiting.drain(..), rejection, replies);
     }
 
     /// Records that a hash job has started.
@@ -60,13 +60,13 @@ impl Compaction {
     /// Records that a hash job finished or failed. Returns whether it belongs to the current state.
     pub(crate) fn hashed(&mut self) -> bool {
         self.hashing -= 1;
-        let is_void = self.void_hashes > 0;
-        self.void_hashes -= usize::from(is_void);
+        let is_void = self.stale_hashes > 0;
+        self.stale_hashes -= usize::from(is_void);
         !is_void
     }
 
     /// Invalidates the hash jobs in flight, because the state was replaced.
     pub(crate) fn state_replaced(&mut self) {
-        self.void_hashes = self.hashing;
+        self.stale_hashes = self.hashing;
     }
 }

@@ -23,7 +23,7 @@ use crate::tally::Tally;
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket {
     /// Index of the frontend thread.
-    pub front: u16,
+    pub frontend: u16,
     /// The frontend's ID for the waiting request.
     pub slot: u64,
 }
@@ -47,7 +47,7 @@ pub struct Change {
     /// The change. Its `id` identifies the waiter and comes from the same sequence as proposal IDs.
     pub change: raftpb::ConfChange,
     /// Whether the change promotes a learner. Only the leader accepts it, and only once the learner has nearly caught
-    /// up (C-6). Other members reject it with [`Refusal::NotLeader`], and the caller forwards it.
+    /// up (C-6). Other members reject it with [`Rejection::NotLeader`], and the caller forwards it.
     pub promotes: bool,
 }
 
@@ -62,7 +62,7 @@ pub struct Renewal {
 
 /// A query that only the leader's lessor can serve.
 #[derive(Copy, Clone, Debug)]
-pub enum LeaseQuestion {
+pub enum LeaseQuery {
     /// The remaining TTL of a lease (L-9).
     TimeToLive {
         /// The lease ID.
@@ -115,7 +115,7 @@ pub enum Event {
     /// Keep-alives.
     Renew(Vec<Renewal>),
     /// A query for the lessor.
-    Lease(Ticket, LeaseQuestion),
+    Lease(Ticket, LeaseQuery),
     /// Lease permission checks. The node responds immediately with [`Reply::Checked`], using its local state.
     CheckLeases(Vec<LeaseCheck>),
     /// Waits until compaction has finished and its hash is known.
@@ -161,7 +161,7 @@ pub enum Event {
 
 /// The reason that the node did not complete a request. `E:` names the corresponding etcd error.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum Refusal {
+pub enum Rejection {
     /// E: NoLeader.
     NoLeader,
     /// E: LeaderChanged.
@@ -187,7 +187,7 @@ pub enum Refusal {
     LearnerNotReady,
     /// Another membership change is in progress, or the remaining voters need the member being removed to repair their
     /// state. Nothing was logged.
-    ChangeUnderWay,
+    ChangeInProgress,
     /// E: BadLeaderTransferee (M-7).
     BadLeaderTransferee,
     /// E: Unhealthy. This member's state is corrupt or has diverged, and it rejects requests until it is repaired.
@@ -232,8 +232,8 @@ pub enum Reply {
     Checked(Result<(), AuthError>),
     /// Lease IDs, ordered by expiry.
     Leases(Vec<i64>),
-    /// The request was rejected or timed out. The [`Refusal`] says whether its outcome is known.
-    Refused(Refusal),
+    /// The request was rejected or timed out. The [`Rejection`] says whether its outcome is known.
+    Rejected(Rejection),
 }
 
 /// The changes of one apply batch, for the watch hubs: whole revisions, in order. A gap after the previous batch means
@@ -264,7 +264,7 @@ pub struct WalWrite {
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The second half of the step will be slow, so a thread with other duties should leave it to the node thread.
-    pub takes_long: bool,
+    pub is_slow: bool,
     /// Log writes to append in order. Several may share one fsync. The step never waits for them.
     pub wal: Vec<WalWrite>,
     /// Messages that may be sent immediately. The node holds back any that must wait for an fsync.

@@ -138,10 +138,10 @@ pub fn set_aside(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: u32) -> io:
 pub(crate) fn finish_repair(vfs: &dyn Vfs, checkpoints: &Path, index: u64, log: u32) -> io::Result<Option<PathBuf>> {
     let member = member_of(checkpoints)?;
     let mut last = None;
-    for wrong in marked(vfs, member)?.into_iter().filter(|number| *number < log) {
+    for faulty in marked(vfs, member)?.into_iter().filter(|number| *number < log) {
         // Already saved, unless an older release began this repair.
-        last = Some(save(vfs, checkpoints, wrong, None)?);
-        unmark(vfs, member, wrong)?;
+        last = Some(save(vfs, checkpoints, faulty, None)?);
+        unmark(vfs, member, faulty)?;
     }
     checkpoint::remove_older(vfs, checkpoints, index, log).map_err(io::Error::other)?;
     datadir::remove_logs(vfs, member, |number| number < log).map_err(io::Error::other)?;

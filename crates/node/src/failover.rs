@@ -40,17 +40,17 @@ impl Failover {
     }
 
     /// Returns whether an early election is in progress and has not timed out.
-    pub(crate) fn is_under_way(&self, now_ms: u64) -> bool {
+    pub(crate) fn is_in_progress(&self, now_ms: u64) -> bool {
         self.election.is_some_and(|election| now_ms < election.until_ms)
     }
 
     /// Returns whether an early election was started and has not been ended.
-    pub(crate) fn is_begun(&self) -> bool {
+    pub(crate) fn is_started(&self) -> bool {
         self.election.is_some()
     }
 
     /// Returns when this member will campaign, unless a leader emerges first.
-    pub(crate) fn stands_at_ms(&self) -> Option<u64> {
+    pub(crate) fn campaign_at_ms(&self) -> Option<u64> {
         self.election.map(|election| election.at_ms)
     }
 
@@ -67,14 +67,14 @@ impl Failover {
         self.election.map(|election| election.round_ms)
     }
 
-    /// Schedules a campaign at least `after_ms` from now, after the `before_me` voters with lower IDs have had their
+    /// Schedules a campaign at least `after_ms` from now, after the `lower_voters` voters with lower IDs have had their
     /// turn.
-    pub(crate) fn stand_later(&mut self, after_ms: u64, before_me: u64, now_ms: u64) {
+    pub(crate) fn schedule_campaign(&mut self, after_ms: u64, lower_voters: u64, now_ms: u64) {
         let Some(election) = &mut self.election else { return };
         let random = self.rng.within(1, limits::FAILOVER_STEP_MS);
         // Widen the spacing with each round. Members that campaign within one network delay of each other split the
         // vote.
-        let spread = before_me * (limits::FAILOVER_STEP_MS + after_ms) + random;
+        let spread = lower_voters * (limits::FAILOVER_STEP_MS + after_ms) + random;
         election.at_ms = election.at_ms.max(now_ms + after_ms + spread);
     }
 }

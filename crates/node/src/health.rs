@@ -31,9 +31,9 @@ use crate::limits;
 pub enum Trust {
     /// No problem is known.
     #[default]
-    Sound,
+    Healthy,
     /// The state differs from the majority's, or contains corrupt data.
-    Wrong,
+    Faulty,
     /// An entry could not be applied because of corruption. Only membership changes are applied from then on.
     Broken,
 }
@@ -42,9 +42,9 @@ pub enum Trust {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Finding {
     /// No action.
-    Sound,
+    Healthy,
     /// This member must fence itself.
-    Wrong,
+    Faulty,
     /// All writes must stop, because states differ and no majority agrees.
     Undecided,
 }
@@ -54,7 +54,7 @@ pub(crate) enum Finding {
 pub(crate) struct Health {
     trust: Trust,
     /// A compaction or rewrite is blocked by a corrupt record.
-    met_damage: bool,
+    hit_corruption: bool,
     reports: Reports,
     verified: Verified,
     /// When states were first found to differ without a majority.
@@ -65,7 +65,7 @@ impl Health {
     pub(crate) fn new(trust: Trust) -> Self {
         Self {
             trust,
-            met_damage: false,
+            hit_corruption: false,
             reports: Reports::default(),
             verified: Verified::default(),
             undecided_since_ms: None,
@@ -74,7 +74,7 @@ impl Health {
 
     /// Returns whether this member is fenced.
     pub(crate) fn is_fenced(&self) -> bool {
-        self.trust != Trust::Sound
+        self.trust != Trust::Healthy
     }
 
     /// Returns whether the state is unreadable, in which case requests are not applied and no checkpoint is written.
@@ -83,26 +83,26 @@ impl Health {
     }
 
     /// Returns whether corruption is blocking background work.
-    pub(crate) fn has_met_damage(&self) -> bool {
-        self.met_damage
+    pub(crate) fn has_hit_corruption(&self) -> bool {
+        self.hit_corruption
     }
 
     /// Records that background work hit a corrupt record.
-    pub(crate) fn meet_damage(&mut self) {
-        self.met_damage = true;
+    pub(crate) fn record_corruption(&mut self) {
+        self.hit_corruption = true;
     }
 
     /// Fences this member. The next report is sent immediately, because peers would otherwise keep relying on the last
     /// one.
     pub(crate) fn fence(&mut self, trust: Trust) {
         self.trust = trust;
-        self.reports.hurry();
+        self.reports.expedite();
     }
 
     /// Resets the health after a state from the leader was installed.
     pub(crate) fn state_replaced(&mut self, now_ms: u64) {
-        *self = Self::new(Trust::Sound);
-        self.reports.put_off(now_ms);
+        *self = Self::new(Trust::Healthy);
+        self.reports.postpone(now_ms);
     }
 
     /// Records the state after an entry was applied.
@@ -126,39 +126,41 @@ impl Health {
     }
 
     /// Stores a report from another member.
-    pub(crate) fn hear(&mut self, member: u64, report: StateReport) {
-        self.reports.hear(member, report);
+    pub(crate) fn record_report(&mut self, member: u64, report: StateReport) {
+        self.reports.record_report(member, report);
     }
 
     /// Returns whether a report has arrived since the last call.
-    pub(crate) fn has_heard(&mut self) -> bool {
-        self.reports.has_heard()
+    pub(crate) fn take_has_new_report(&mut self) -> bool {
+        self.reports.take_has_new_report()
     }
 
-    /// Evaluates the reports received so far. `is_there` says whether a member was heard from recently.
-    pub(crate) fn judge(
+    /// Evaluates the reports received so far. `is_running` says whether a member was heard from recently.
+    pub(crate) fn evaluate(
         &mut self,
         member_id: u64,
         state: &State,
-        is_there: impl Fn(u64) -> bool,
+        is_running: impl Fn(u64) -> bool,
         now_ms: u64,
     ) -> Finding {
-        let (voters, is_damaged) = (state.conf_state().voters, state.store().log().is_damaged());
+        let (voters, is_corrupt) = (state.conf_state().voters, state.store().log().is_corrupt());
         // Fence only if another healthy voter is running that can lead and repair this member.
-        if (self.met_damage || is_damaged) && self.reports.sound().any(|it| voters.contains(&it) && is_there(it)) {
-            return Finding::Wrong;
+        if (self.hit_corruption || is_corrupt)
+            && self.reports.healthy().any(|it| voters.contains(&it) && is_running(it))
+        {
+            return Finding::Faulty;
         }
         match self.reports.compare(member_id, &voters) {
             Verdict::Equal => self.undecided_since_ms = None,
-            Verdict::Wrong => return Finding::Wrong,
-            Verdict::Undecided { all_spoke } => {
+            Verdict::Faulty => return Finding::Faulty,
+            Verdict::Undecided { all_reported } => {
                 let since_ms = *self.undecided_since_ms.get_or_insert(now_ms);
-                if all_spoke || now_ms >= since_ms + limits::UNDECIDED_MS_MAX {
+                if all_reported || now_ms >= since_ms + limits::UNDECIDED_MS_MAX {
                     return Finding::Undecided;
                 }
             }
         }
-        Finding::Sound
+        Finding::Healthy
     }
 
     /// Returns the compaction revision that `member` reported at or before log index `through`, or -1.
@@ -167,8 +169,8 @@ impl Health {
     }
 
     /// Updates the list of unverified members. Returns whether it changed.
-    pub(crate) fn verify(&mut self, is_there: impl Fn(u64) -> bool, now_ms: u64) -> bool {
-        let comparable = self.reports.sound().filter(|member| self.trust == Trust::Sound && is_there(*member));
+    pub(crate) fn verify(&mut self, is_running: impl Fn(u64) -> bool, now_ms: u64) -> bool {
+        let comparable = self.reports.healthy().filter(|member| self.trust == Trust::Healthy && is_running(*member));
         self.verified.update(comparable.map(|member| (member, self.reports.confirmation(member))), now_ms)
     }
 
@@ -184,12 +186,12 @@ impl Health {
 
     /// Returns all fenced members, and those that reported being fenced since the last call, for the leader to repair.
     /// Returns `None` while this member's own state might be the wrong one.
-    pub(crate) fn take_asking(&mut self) -> Option<(BTreeSet<u64>, Vec<u64>)> {
+    pub(crate) fn take_repair_requests(&mut self) -> Option<(BTreeSet<u64>, Vec<u64>)> {
         if self.undecided_since_ms.is_some() {
             return None;
         }
-        let asking = self.reports.take_asking();
-        Some((self.reports.fenced().clone(), asking))
+        let needs_repair = self.reports.take_repair_requests();
+        Some((self.reports.fenced().clone(), needs_repair))
     }
 
     /// Discards the reports of former members.

@@ -27,7 +27,7 @@ use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 
 /// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.
-const LOOK_BYTES: u64 = 8 << 20;
+const SCRUB_BYTES: u64 = 8 << 20;
 
 /// A background job.
 pub enum Job {
@@ -54,9 +54,9 @@ pub enum Job {
     CatchUp(CatchUp),
     /// Scrubs the next part of the revision log, starting at this revision. The log itself records any corruption
     /// found.
-    LookForDamage(LogReader, Revision),
+    Scrub(LogReader, Revision),
     /// Marks the state with this revision log as bad, for the next startup.
-    MarkWrong {
+    MarkFaulty {
         /// Directory number of the revision log.
         log: u32,
     },
@@ -92,7 +92,7 @@ pub struct FetchEntries {
 
 /// A replacement state that needs entries that are no longer in memory.
 pub struct CatchUp {
-    pub(crate) given: Box<PreparedSnapshot>,
+    pub(crate) replacement: Box<PreparedSnapshot>,
     pub(crate) wal: WalReader,
     /// The last entry to apply.
     pub(crate) through: u64,
@@ -114,9 +114,9 @@ impl fmt::Debug for Job {
             Self::Rewrite(_) => f.write_str("Rewrite"),
             Self::CompactionHash(_) => f.write_str("CompactionHash"),
             Self::FetchEntries(fetch) => write!(f, "FetchEntries({}..{})", fetch.low, fetch.high),
-            Self::CatchUp(job) => write!(f, "CatchUp({:?} through {})", job.given, job.through),
-            Self::LookForDamage(..) => f.write_str("LookForDamage"),
-            Self::MarkWrong { log } => write!(f, "MarkWrong({log})"),
+            Self::CatchUp(job) => write!(f, "CatchUp({:?} through {})", job.replacement, job.through),
+            Self::Scrub(..) => f.write_str("Scrub"),
+            Self::MarkFaulty { log } => write!(f, "MarkFaulty({log})"),
             Self::Quarantine(_) => f.write_str("Quarantine"),
             Self::RemoveOlder { index, log, .. } => write!(f, "RemoveOlder({index}, {log})"),
         }
@@ -135,7 +135,7 @@ pub enum Work {
     /// Bringing a replacement state up to date.
     CatchUp,
     /// Scrubbing the revision log.
-    LookForDamage,
+    Scrub,
     /// Marking a bad state, or moving its files aside.
     KeepEvidence,
     /// Saving the state of a fenced member.
@@ -150,7 +150,7 @@ impl Work {
             Self::Rewrite => "rewrite",
             Self::CompactionHash => "compaction hash",
             Self::CatchUp => "applying the log to a new state",
-            Self::LookForDamage => "checking the revision log for corruption",
+            Self::Scrub => "checking the revision log for corruption",
             Self::KeepEvidence => "marking or quarantining a bad state",
             Self::Quarantine => "saving this member's state before it is repaired",
         }
@@ -194,7 +194,7 @@ pub enum JobDone {
     /// A repair is complete. The replaced state remains in this directory.
     Repaired(PathBuf),
     /// A scrub job finished. Holds the position to resume from, or `None` at the end of the log.
-    Looked(Option<(LogReader, Revision)>),
+    Scrubbed(Option<(LogReader, Revision)>),
     /// The job failed and changed nothing. A failed checkpoint or rewrite is retried later.
     Failed {
         /// The kind of job.
@@ -212,12 +212,12 @@ impl fmt::Debug for JobDone {
             Self::Rewrite(_) => f.write_str("Rewrite"),
             Self::CompactionHash(hash) => write!(f, "CompactionHash({})", hash.hash_revision),
             Self::Fetched { low, entries } => write!(f, "Fetched({low}, {:?})", entries.as_ref().map(Vec::len)),
-            Self::CaughtUp(given) => write!(f, "CaughtUp({given:?})"),
+            Self::CaughtUp(replacement) => write!(f, "CaughtUp({replacement:?})"),
             Self::Removed => f.write_str("Removed"),
             Self::Marked => f.write_str("Marked"),
             Self::Quarantined(_) => f.write_str("Quarantined"),
             Self::Repaired(_) => f.write_str("Repaired"),
-            Self::Looked(_) => f.write_str("Looked"),
+            Self::Scrubbed(_) => f.write_str("Scrubbed"),
             Self::Failed { what, error } => write!(f, "Failed({}: {error})", what.name()),
         }
     }
@@ -227,7 +227,7 @@ impl Job {
     /// Returns the lane in which the job runs.
     pub fn lane(&self) -> Lane {
         match self {
-            Self::FetchEntries(_) | Self::LookForDamage(..) => Lane::Reads,
+            Self::FetchEntries(_) | Self::Scrub(..) => Lane::Reads,
             _ => Lane::Work,
         }
     }
@@ -247,14 +247,14 @@ impl Job {
             }
             Self::FetchEntries(fetch) => JobDone::Fetched { low: fetch.low, entries: fetch.run() },
             Self::CatchUp(job) => match job.run() {
-                Ok(given) => JobDone::CaughtUp(given),
+                Ok(replacement) => JobDone::CaughtUp(replacement),
                 Err(error) => JobDone::Failed { what: Work::CatchUp, error },
             },
-            Self::LookForDamage(log, from) => match log.scrub(from, LOOK_BYTES) {
-                Ok(next) => JobDone::Looked(next.map(|next| (log, next))),
-                Err(error) => JobDone::Failed { what: Work::LookForDamage, error: error.to_string() },
+            Self::Scrub(log, from) => match log.scrub(from, SCRUB_BYTES) {
+                Ok(next) => JobDone::Scrubbed(next.map(|next| (log, next))),
+                Err(error) => JobDone::Failed { what: Work::Scrub, error: error.to_string() },
             },
-            Self::MarkWrong { log } => {
+            Self::MarkFaulty { log } => {
                 match checkpoints.parent().map_or(Ok(()), |member| evidence::mark(vfs.as_ref(), member, log)) {
                     Ok(()) => JobDone::Marked,
                     Err(error) => JobDone::Failed { what: Work::KeepEvidence, error: error.to_string() },
@@ -324,9 +324,11 @@ impl FetchEntries {
 
 impl CatchUp {
     fn run(mut self) -> Result<Box<PreparedSnapshot>, String> {
-        let next = self.given.state().applied_index() + 1;
-        each_logged(&self.wal, next, self.through, |entry| self.given.apply(entry).map_err(|error| error.to_string()))?;
-        Ok(self.given)
+        let next = self.replacement.state().applied_index() + 1;
+        each_logged(&self.wal, next, self.through, |entry| {
+            self.replacement.apply(entry).map_err(|error| error.to_string())
+        })?;
+        Ok(self.replacement)
     }
 }
 

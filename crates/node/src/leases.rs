@@ -13,8 +13,8 @@
 //! - No renewal is acknowledged while the log records less than the full TTL.
 //! - After a process pause, nothing expires until the renewals that waited during the pause have been processed.
 
-mod asks;
 mod due;
+mod forward;
 mod lessor;
 mod records;
 
@@ -25,14 +25,14 @@ use cetera_proto::ceterapb::{LeaseAnswer, LeaseAsk, LeaseReply};
 use cetera_state::LeaseEffect;
 use cetera_state::lease::LeaseTable;
 
-use self::asks::Asks;
-pub(crate) use self::asks::wanted;
+use self::forward::Forwarder;
+pub(crate) use self::forward::decode_request;
 use self::lessor::{Lessor, Renewed};
 use self::records::Records;
-use crate::event::{LeaseQuestion, Refusal, Reply, Ticket};
+use crate::event::{LeaseQuery, Rejection, Reply, Ticket};
 use crate::limits;
-use crate::read::{Asker, LeaseWant};
-use crate::replies::{Replies, refuse_all};
+use crate::read::{LeaseRequest, Requester};
+use crate::replies::{Replies, reject_all};
 
 /// This member's lease state.
 pub(crate) struct Leases {
@@ -43,9 +43,9 @@ pub(crate) struct Leases {
     /// Keep-alives that wait for a log entry about their lease to be applied.
     delayed: BTreeMap<i64, Vec<Delayed>>,
     /// Requests from this member's clients that are being forwarded to the leader.
-    asks: Asks,
+    forwarder: Forwarder,
     /// Responses to forwarded requests, by member. Sent at the end of the step.
-    answers: BTreeMap<u64, Vec<LeaseReply>>,
+    responses: BTreeMap<u64, Vec<LeaseReply>>,
     /// The request timeout.
     timeout_ms: u64,
     /// Renewals not yet reported to the metrics.
@@ -55,7 +55,7 @@ pub(crate) struct Leases {
 /// A keep-alive that waits for the Raft log.
 #[derive(Copy, Clone, Debug)]
 struct Delayed {
-    asker: Asker,
+    requester: Requester,
     deadline_ms: u64,
 }
 
@@ -66,8 +66,8 @@ impl Leases {
             records: Records::default(),
             revocations: HashMap::new(),
             delayed: BTreeMap::new(),
-            asks: Asks::new(nonce),
-            answers: BTreeMap::new(),
+            forwarder: Forwarder::new(nonce),
+            responses: BTreeMap::new(),
             timeout_ms,
             renewed: 0,
         }
@@ -93,25 +93,25 @@ impl Leases {
     pub(crate) fn demote(
         &mut self,
         has_successor: bool,
-        in_rounds: Vec<(u64, Asker, LeaseWant)>,
+        in_rounds: Vec<(u64, Requester, LeaseRequest)>,
         replies: &mut Replies,
     ) {
         self.lessor.demote();
         self.forget_proposed();
         for (lease, delayed) in std::mem::take(&mut self.delayed) {
-            for Delayed { asker, deadline_ms } in delayed {
-                match asker {
-                    Asker::Client(ticket) => self.asks.push(ticket, LeaseWant::Renew(lease), deadline_ms),
-                    Asker::Member { .. } => self.refuse(asker, Refusal::NotPrimaryLessor, replies),
+            for Delayed { requester, deadline_ms } in delayed {
+                match requester {
+                    Requester::Client(ticket) => self.forwarder.push(ticket, LeaseRequest::Renew(lease), deadline_ms),
+                    Requester::Member { .. } => self.reject(requester, Rejection::NotPrimaryLessor, replies),
                 }
             }
         }
-        for (deadline_ms, asker, want) in in_rounds {
-            match asker {
-                Asker::Client(ticket) if has_successor || matches!(want, LeaseWant::Ask(_)) => {
-                    self.asks.push(ticket, want, deadline_ms);
+        for (deadline_ms, requester, request) in in_rounds {
+            match requester {
+                Requester::Client(ticket) if has_successor || matches!(request, LeaseRequest::Query(_)) => {
+                    self.forwarder.push(ticket, request, deadline_ms);
                 }
-                _ => self.refuse(asker, Refusal::NotPrimaryLessor, replies),
+                _ => self.reject(requester, Rejection::NotPrimaryLessor, replies),
             }
         }
     }
@@ -135,16 +135,16 @@ impl Leases {
                 self.lessor.revoked(*id);
                 // A later entry that clears this lease's record finds no lease and reports no effect.
                 self.records.forget(*id);
-                for Delayed { asker, .. } in self.delayed.remove(id).unwrap_or_default() {
-                    self.reply(asker, Reply::Renewed { ttl: 0 }, replies);
+                for Delayed { requester, .. } in self.delayed.remove(id).unwrap_or_default() {
+                    self.reply(requester, Reply::Renewed { ttl: 0 }, replies);
                 }
             }
             LeaseEffect::Checkpointed(recorded) => {
                 for (id, _) in recorded.iter().filter(|(_, left)| *left == 0) {
                     self.records.cleared(*id);
                     self.lessor.record_cleared(*id, now_ms);
-                    for Delayed { asker, .. } in self.delayed.remove(id).unwrap_or_default() {
-                        self.renew(asker, *id, leads, now_ms, replies);
+                    for Delayed { requester, .. } in self.delayed.remove(id).unwrap_or_default() {
+                        self.renew(requester, *id, leads, now_ms, replies);
                     }
                 }
             }
@@ -152,28 +152,28 @@ impl Leases {
     }
 
     /// Renews a lease. Leadership must have been confirmed after the keep-alive arrived.
-    pub(crate) fn renew(&mut self, asker: Asker, lease: i64, leads: bool, now_ms: u64, replies: &mut Replies) {
+    pub(crate) fn renew(&mut self, requester: Requester, lease: i64, leads: bool, now_ms: u64, replies: &mut Replies) {
         if !self.lessor.is_primary() || !leads {
-            return self.refuse(asker, Refusal::NotPrimaryLessor, replies);
+            return self.reject(requester, Rejection::NotPrimaryLessor, replies);
         }
         let renewed = self.lessor.renew(lease, now_ms);
-        self.renewed += u32::from(matches!(renewed, Renewed::For(_)));
+        self.renewed += u32::from(matches!(renewed, Renewed::Ttl(_)));
         match renewed {
-            Renewed::For(ttl) if !self.lessor.is_recorded(lease) => {
-                self.reply(asker, Reply::Renewed { ttl }, replies);
+            Renewed::Ttl(ttl) if !self.lessor.is_recorded(lease) => {
+                self.reply(requester, Reply::Renewed { ttl }, replies);
             }
-            Renewed::Unknown => self.reply(asker, Reply::Renewed { ttl: 0 }, replies),
+            Renewed::Unknown => self.reply(requester, Reply::Renewed { ttl: 0 }, replies),
             renewed => {
-                if renewed != Renewed::Ending {
+                if renewed != Renewed::Expiring {
                     self.records.clear(lease);
                 }
                 let delayed = self.delayed.entry(lease).or_default();
                 // A request that another member retried replaces its earlier copy.
-                delayed.retain(|it| it.asker != asker);
+                delayed.retain(|it| it.requester != requester);
                 if delayed.len() >= limits::DELAYED_PER_LEASE_MAX {
-                    return self.refuse(asker, Refusal::TooManyRequests, replies);
+                    return self.reject(requester, Rejection::TooManyRequests, replies);
                 }
-                delayed.push(Delayed { asker, deadline_ms: now_ms + self.timeout_ms });
+                delayed.push(Delayed { requester, deadline_ms: now_ms + self.timeout_ms });
             }
         }
     }
@@ -184,18 +184,18 @@ impl Leases {
     }
 
     /// Responds to a query after a confirmation round.
-    pub(crate) fn answer(
+    pub(crate) fn serve_query(
         &mut self,
-        asker: Asker,
-        question: LeaseQuestion,
+        requester: Requester,
+        query: LeaseQuery,
         table: &LeaseTable,
         now_ms: u64,
         replies: &mut Replies,
     ) {
-        let reply = match question {
-            _ if !self.lessor.is_primary() => Reply::Refused(Refusal::NotPrimaryLessor),
-            LeaseQuestion::Leases => Reply::Leases(self.lessor.by_expiry()),
-            LeaseQuestion::TimeToLive { lease, keys } => match self.lessor.time_left(lease, now_ms) {
+        let reply = match query {
+            _ if !self.lessor.is_primary() => Reply::Rejected(Rejection::NotPrimaryLessor),
+            LeaseQuery::Leases => Reply::Leases(self.lessor.by_expiry()),
+            LeaseQuery::TimeToLive { lease, keys } => match self.lessor.time_left(lease, now_ms) {
                 None => Reply::TimeToLive { ttl: -1, granted: 0, keys: Vec::new() },
                 Some((ttl, granted)) => {
                     let keys = if keys { keys_of(table, lease) } else { Vec::new() };
@@ -203,7 +203,7 @@ impl Leases {
                 }
             },
         };
-        self.reply(asker, reply, replies);
+        self.reply(requester, reply, replies);
     }
 
     /// Fails the keep-alives that timed out waiting for the Raft log.
@@ -213,79 +213,79 @@ impl Leases {
             over.extend(delayed.extract_if(.., |it| it.deadline_ms <= now_ms));
             !delayed.is_empty()
         });
-        for Delayed { asker, .. } in over {
-            self.refuse(asker, Refusal::Timeout, replies);
+        for Delayed { requester, .. } in over {
+            self.reject(requester, Rejection::Timeout, replies);
         }
     }
 
     /// Rejects all keep-alives that are waiting for the Raft log.
-    pub(crate) fn refuse_delayed(&mut self, refusal: Refusal, replies: &mut Replies) {
-        for Delayed { asker, .. } in std::mem::take(&mut self.delayed).into_values().flatten() {
-            self.refuse(asker, refusal, replies);
+    pub(crate) fn reject_delayed(&mut self, rejection: Rejection, replies: &mut Replies) {
+        for Delayed { requester, .. } in std::mem::take(&mut self.delayed).into_values().flatten() {
+            self.reject(requester, rejection, replies);
         }
     }
 
     /// Responds to a local client, or queues the response to another member for the end of the step.
-    fn reply(&mut self, asker: Asker, reply: Reply, replies: &mut Replies) {
-        match asker {
-            Asker::Client(ticket) => replies.push((ticket, reply)),
-            Asker::Member { member, number } => {
-                if let Some(answer) = asks::answer(number, reply) {
-                    self.answers.entry(member).or_default().push(answer);
+    fn reply(&mut self, requester: Requester, reply: Reply, replies: &mut Replies) {
+        match requester {
+            Requester::Client(ticket) => replies.push((ticket, reply)),
+            Requester::Member { member, number } => {
+                if let Some(response) = forward::encode_reply(number, reply) {
+                    self.responses.entry(member).or_default().push(response);
                 }
             }
         }
     }
 
-    pub(crate) fn refuse(&mut self, asker: Asker, refusal: Refusal, replies: &mut Replies) {
-        self.reply(asker, Reply::Refused(refusal), replies);
+    pub(crate) fn reject(&mut self, requester: Requester, rejection: Rejection, replies: &mut Replies) {
+        self.reply(requester, Reply::Rejected(rejection), replies);
     }
 
     /// Takes the queued responses to other members.
-    pub(crate) fn take_answers(&mut self) -> impl Iterator<Item = (u64, LeaseAnswer)> + use<> {
-        std::mem::take(&mut self.answers).into_iter().map(|(member, replies)| (member, LeaseAnswer { replies }))
+    pub(crate) fn take_responses(&mut self) -> impl Iterator<Item = (u64, LeaseAnswer)> + use<> {
+        std::mem::take(&mut self.responses).into_iter().map(|(member, replies)| (member, LeaseAnswer { replies }))
     }
 }
 
 /// Forwarding of lease requests to the leader.
 impl Leases {
-    pub(crate) fn ask(&mut self, ticket: Ticket, want: LeaseWant, now_ms: u64, replies: &mut Replies) {
-        if self.asks.len() >= limits::WAITING_READS_MAX {
-            refuse_all([ticket], Refusal::TooManyRequests, replies);
+    pub(crate) fn forward(&mut self, ticket: Ticket, request: LeaseRequest, now_ms: u64, replies: &mut Replies) {
+        if self.forwarder.len() >= limits::WAITING_READS_MAX {
+            reject_all([ticket], Rejection::TooManyRequests, replies);
         } else {
-            self.asks.push(ticket, want, now_ms + self.timeout_ms);
+            self.forwarder.push(ticket, request, now_ms + self.timeout_ms);
         }
     }
 
     /// Takes all forwarded requests, with their deadlines.
-    pub(crate) fn take_asks(&mut self) -> impl Iterator<Item = (Ticket, LeaseWant, u64)> + use<> {
-        self.asks.take()
+    pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = (Ticket, LeaseRequest, u64)> + use<> {
+        self.forwarder.take()
     }
 
-    pub(crate) fn refuse_asks(&mut self, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.asks.take().map(|(ticket, ..)| ticket), refusal, replies);
+    pub(crate) fn reject_forwarded(&mut self, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.forwarder.take().map(|(ticket, ..)| ticket), rejection, replies);
     }
 
     /// Fails the forwarded requests that have timed out.
-    pub(crate) fn expire_asks(&mut self, now_ms: u64, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.asks.expire(now_ms), refusal, replies);
+    pub(crate) fn expire_forwarded(&mut self, now_ms: u64, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.forwarder.expire(now_ms), rejection, replies);
     }
 
     /// Makes all forwarded requests due immediately if the leader or term has changed. Returns whether it has.
-    pub(crate) fn turn_to(&mut self, term: u64, leader: u64) -> bool {
-        self.asks.len() > 0 && self.asks.turn_to(term, leader)
+    pub(crate) fn set_leader(&mut self, term: u64, leader: u64) -> bool {
+        self.forwarder.len() > 0 && self.forwarder.set_leader(term, leader)
     }
 
     /// Returns the next batch of requests for the leader, if any are due.
-    pub(crate) fn next_ask(&mut self, now_ms: u64) -> Option<LeaseAsk> {
-        let questions = self.asks.questions(now_ms);
+    pub(crate) fn next_forward_batch(&mut self, now_ms: u64) -> Option<LeaseAsk> {
+        let questions = self.forwarder.due_requests(now_ms);
         (!questions.is_empty()).then_some(LeaseAsk { questions })
     }
 
     /// Processes the leader's responses.
-    pub(crate) fn answered(&mut self, answer: LeaseAnswer, now_ms: u64, replies: &mut Replies) {
-        for LeaseReply { number, reply } in answer.replies {
-            replies.extend(self.asks.answered(number, reply, now_ms));
+    pub(crate) fn on_response(&mut self, response: LeaseAnswer, now_ms: u64, replies: &mut Replies) {
+        for LeaseReply { number, reply } in response.replies {
+            replies.extend(self.forwarder.on_response(number, reply, now_ms));
         }
     }
 }

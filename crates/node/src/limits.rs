@@ -21,11 +21,12 @@ pub const WAITING_READS_MAX: usize = 1 << 20;
 pub const DB_PAGE_BYTES: u64 = 4_096;
 /// The reported size of an empty store, which matches etcd's empty database file.
 pub const DB_EMPTY_BYTES: u64 = 5 * DB_PAGE_BYTES;
-/// A NOSPACE alarm clears only when 1/`ROOM_SHARE` of the quota is free. With less, it would soon be raised again.
-pub const ROOM_SHARE: u64 = 10;
+/// A NOSPACE alarm clears only when 1/`NOSPACE_FREE_DIVISOR` of the quota is free. With less, it would soon be raised
+/// again.
+pub const NOSPACE_FREE_DIVISOR: u64 = 10;
 /// How long that space must stay free, so that an operator who compacts and disarms manually, as with etcd, still finds
 /// the alarm.
-pub const ROOM_LASTS_MS: u64 = 2_000;
+pub const NOSPACE_CLEAR_DELAY_MS: u64 = 2_000;
 /// Records that a compaction slice processes between two batches.
 pub const COMPACTION_SLICE_RECORDS: usize = 128;
 /// Compaction slices after which the state is published even without a write.
@@ -45,7 +46,7 @@ pub const CHECKPOINT_LOG_BYTES_MAX: u64 = 512 << 20;
 /// change many leases expire together, and applying their revocations blocks all other work.
 pub const EXPIRIES_PER_APPEND_MAX: usize = 4_096;
 /// The same limit for all proposed but unapplied revocations, because they may commit together.
-pub const EXPIRIES_UNDER_WAY_MAX: usize = 4 * EXPIRIES_PER_APPEND_MAX;
+pub const EXPIRIES_IN_FLIGHT_MAX: usize = 4 * EXPIRIES_PER_APPEND_MAX;
 /// Maximum number of remaining TTLs recorded or cleared in one entry (L-13).
 pub const RECORDS_PER_ENTRY_MAX: usize = 1_000;
 /// Maximum number of remaining TTLs recorded in one step.
@@ -62,11 +63,11 @@ pub const REVOKE_RETRY_MS: u64 = 7_000;
 /// Maximum number of keep-alives per lease that wait for the log.
 pub const DELAYED_PER_LEASE_MAX: usize = 1_024;
 /// Maximum number of lease requests in one message to the leader.
-pub const LEASE_QUESTIONS_PER_MESSAGE_MAX: usize = 4_096;
+pub const LEASE_REQUESTS_PER_MESSAGE_MAX: usize = 4_096;
 /// Delay before a forwarded lease request without a response is retried.
-pub const LEASE_ASK_RETRY_MS: u64 = 500;
+pub const LEASE_FORWARD_RETRY_MS: u64 = 500;
 /// Delay before a forwarded lease request is retried if the receiver was not the leader (L-6).
-pub const LEASE_REASK_MS: u64 = 50;
+pub const LEASE_NOT_LEADER_RETRY_MS: u64 = 50;
 /// Spacing between the campaigns of the surviving voters, in ID order, after the leader exits. It exceeds a pre-vote
 /// round trip on a local network, so the second candidate does not disrupt the first.
 pub const FAILOVER_STEP_MS: u64 = 5;
@@ -110,7 +111,7 @@ pub const SNAPSHOT_RETRY_MS: u64 = 1_000;
 /// Consecutive failed snapshots to one member after which the leader scrubs its revision log for corruption.
 pub const SNAPSHOT_FAILURES: u32 = 3;
 /// Minimum interval between such scrubs.
-pub const LOOK_AGAIN_MS: u64 = 10 * 60 * 1_000;
+pub const SCRUB_INTERVAL_MS: u64 = 10 * 60 * 1_000;
 /// How long a snapshot is kept for reuse after it was last needed.
 pub const SNAPSHOT_REUSE_MS: u64 = 30_000;
 /// Bytes of unsynced entries above which a follower drops appends from the leader.
@@ -121,4 +122,4 @@ pub const HELD_FORWARDED_BYTES_MAX: usize = 16 << 20;
 pub const LONG_DELETIONS: u64 = 1_000;
 /// How long a new commit index waits for an append to carry it to the followers. This bounds the extra latency for
 /// watchers on followers.
-pub const COMMIT_RIDES_MS: u64 = 2;
+pub const COMMIT_PIGGYBACK_MS: u64 = 2;

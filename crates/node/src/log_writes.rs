@@ -15,7 +15,7 @@ use crate::event::{Reply, WalWrite};
 pub(crate) struct LogWrites {
     hard_state: raftpb::HardState,
     /// The number and size of each write, in order. `bytes` is their total size.
-    under_way: VecDeque<(u64, usize)>,
+    in_flight: VecDeque<(u64, usize)>,
     bytes: usize,
     /// Responses to applied membership changes, as (write that makes the change durable, request ID, response).
     changes: VecDeque<(u64, u64, Reply)>,
@@ -23,7 +23,7 @@ pub(crate) struct LogWrites {
 
 impl LogWrites {
     pub(crate) fn new(hard_state: raftpb::HardState) -> Self {
-        Self { hard_state, under_way: VecDeque::new(), bytes: 0, changes: VecDeque::new() }
+        Self { hard_state, in_flight: VecDeque::new(), bytes: 0, changes: VecDeque::new() }
     }
 
     /// Returns the log write that `ready` requires, if any.
@@ -35,7 +35,7 @@ impl LogWrites {
             return None;
         }
         let bytes = ready.entries.iter().map(|entry| entry.data.len()).sum();
-        self.under_way.push_back((ready.number, bytes));
+        self.in_flight.push_back((ready.number, bytes));
         self.bytes += bytes;
         let batch = WalBatch {
             entries: encode_entries(&ready.entries),
@@ -47,7 +47,7 @@ impl LogWrites {
 
     /// Records that write `number` and all earlier ones are durable.
     pub(crate) fn persisted(&mut self, number: u64) {
-        while let Some((_, bytes)) = self.under_way.pop_front_if(|(write, _)| *write <= number) {
+        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(write, _)| *write <= number) {
             self.bytes -= bytes;
         }
     }
@@ -60,14 +60,14 @@ impl LogWrites {
     /// Holds the response to membership change `id` until the change would survive a power loss on this member. An
     /// operator may wipe a removed member as soon as the response arrives, and a group that forgot the removal might
     /// need its vote.
-    pub(crate) fn answer_when_durable(&mut self, id: u64, reply: Reply) {
-        let write = self.under_way.back().map_or(0, |(write, _)| *write);
+    pub(crate) fn reply_when_durable(&mut self, id: u64, reply: Reply) {
+        let write = self.in_flight.back().map_or(0, |(write, _)| *write);
         self.changes.push_back((write, id, reply));
     }
 
     /// Takes the next held response whose write is durable, with its request ID.
     pub(crate) fn next_durable(&mut self) -> Option<(u64, Reply)> {
-        let written = self.under_way.front().map_or(u64::MAX, |(write, _)| *write);
+        let written = self.in_flight.front().map_or(u64::MAX, |(write, _)| *write);
         self.changes.pop_front_if(|(write, ..)| *write < written).map(|(_, id, reply)| (id, reply))
     }
 }

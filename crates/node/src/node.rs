@@ -25,12 +25,12 @@ mod config;
 mod failover;
 mod history;
 mod input;
+mod install;
 mod leases;
+mod nospace;
 mod propose;
 mod publish;
 mod reads;
-mod room;
-mod take_over;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ use cetera_proto::raftpb::{self, MessageType};
 use cetera_raft::{Entry, Group, Ready, Role};
 use cetera_state::State;
 
-use self::publish::{Outlook, published_state};
+use self::publish::{NodeStatus, published_state};
 use crate::checkpoints::Checkpoints;
 use crate::compaction::Compaction;
 use crate::event::{Effects, Event, Fatal};
@@ -53,12 +53,12 @@ use crate::health::Health;
 use crate::history::Peers;
 use crate::leases::Leases;
 use crate::log_writes::LogWrites;
+use crate::nospace::SpaceMonitor;
 use crate::plants;
 use crate::proposals::Proposals;
 use crate::published::{MemberProgress, Published};
 use crate::read::Reads;
 use crate::retention::Retention;
-use crate::room::Room;
 use crate::snapshot::{IncomingSnapshots, OutgoingSnapshots};
 use crate::transfers::Transfers;
 
@@ -86,15 +86,15 @@ pub struct Node {
     leader_since_ms: u64,
     /// This leader was paused for so long that another may have been elected. Writes are held until leadership is
     /// confirmed, because a deposed leader would lose them.
-    unsure: bool,
+    leadership_unconfirmed: bool,
     /// When each member was last heard from.
-    heard_ms: BTreeMap<u64, u64>,
+    last_contact_ms: BTreeMap<u64, u64>,
     transfers: Transfers,
     /// A pending `MsgTimeoutNow`, with which the leader transfers leadership to this member.
-    told_to_stand: Option<raftpb::Message>,
+    pending_timeout_now: Option<raftpb::Message>,
     failover: Failover,
     /// When to broadcast the commit index, unless an append carries it first.
-    tell_ms: Option<u64>,
+    commit_broadcast_ms: Option<u64>,
 
     proposals: Proposals,
     reads: Reads,
@@ -108,7 +108,7 @@ pub struct Node {
     compaction: Compaction,
     checkpoints: Checkpoints,
     retention: Retention,
-    room: Room,
+    space_monitor: SpaceMonitor,
     outgoing: OutgoingSnapshots,
     incoming: IncomingSnapshots,
 
@@ -164,7 +164,7 @@ impl Node {
         let mut peers = Peers::new(disk.history, disk.history_file, &state, &unapplied);
         peers.decide_from_log(&state);
         group.bar(health.is_fenced());
-        let outlook = Outlook {
+        let status = NodeStatus {
             leader: group.leader(),
             leader_since_ms: now_ms,
             mode: Mode::Running,
@@ -173,7 +173,7 @@ impl Node {
             history: peers.status(),
             unverified: Arc::default(),
         };
-        let published = Arc::new(published_state(&config, &group, &mut state, outlook)?);
+        let published = Arc::new(published_state(&config, &group, &mut state, status)?);
         let (member_id, nonce) = (config.member_id, config.nonce);
         Ok(Self {
             mode: Mode::Running,
@@ -184,12 +184,12 @@ impl Node {
             applied_at_tick: 0,
             leadership: Leadership::of(&group),
             leader_since_ms: now_ms,
-            unsure: false,
-            heard_ms: BTreeMap::new(),
+            leadership_unconfirmed: false,
+            last_contact_ms: BTreeMap::new(),
             transfers: Transfers::default(),
-            told_to_stand: None,
+            pending_timeout_now: None,
             failover: Failover::new(nonce ^ member_id),
-            tell_ms: None,
+            commit_broadcast_ms: None,
             proposals: Proposals::new(member_id, nonce),
             reads: Reads::new(member_id, nonce),
             leases: Leases::new(nonce, config.request_timeout_ms()),
@@ -200,7 +200,7 @@ impl Node {
             compaction: Compaction::default(),
             checkpoints: Checkpoints::new(config.checkpoint_log_bytes, disk.replayed_bytes, disk.log),
             retention: Retention::new(disk.wal, disk.silent_bytes, disk.following_bytes),
-            room: Room::new(config.room_below),
+            space_monitor: SpaceMonitor::new(config.nospace_clear_below),
             outgoing: OutgoingSnapshots::new(member_id ^ nonce.rotate_left(21)),
             incoming: IncomingSnapshots::default(),
             published,
@@ -240,8 +240,8 @@ impl Node {
     }
 
     /// Sets whether the disk is nearly full. If so, the store collects garbage that it would otherwise leave.
-    pub fn set_short_of_room(&mut self, short: bool) {
-        self.state.store_mut().set_short_of_room(short);
+    pub fn set_low_on_space(&mut self, short: bool) {
+        self.state.store_mut().set_low_on_space(short);
     }
 
     /// Starts an election immediately. Used by a sole voter, which has no reason to wait.
@@ -282,13 +282,13 @@ impl Node {
         }
         self.take_replacement(effects)?;
         // A member that is about to take over leadership does not forward proposals to the outgoing leader.
-        if self.told_to_stand.is_none() {
+        if self.pending_timeout_now.is_none() {
             self.propose(effects);
         }
         // A single ready holds a limited number of committed entries.
-        while self.order(effects)? {}
-        if self.tell_before_long(effects) {
-            self.order(effects)?;
+        while self.process_ready(effects)? {}
+        if self.broadcast_commit_before_slow_apply(effects) {
+            self.process_ready(effects)?;
         }
         self.peers.save().map_err(fatal)
     }
@@ -307,8 +307,8 @@ impl Node {
         //
         // Apply first: the group does not campaign while a committed membership change is unapplied.
         self.advance(effects)?;
-        self.stand_as_told();
-        self.stand(effects);
+        self.campaign_if_requested();
+        self.campaign_if_due(effects);
         // A new cluster's first request is its history ID. Client proposals are held until that is applied.
         if self.propose_history_id() {
             self.advance(effects)?;
@@ -324,14 +324,14 @@ impl Node {
         if self.confirm_reads() {
             self.advance(effects)?;
         }
-        let was_unsure = self.unsure;
-        self.answer_reads(effects);
+        let was_unconfirmed = self.leadership_unconfirmed;
+        self.complete_reads(effects);
         // The round confirmed leadership after a pause, so the writes held since then can be proposed.
-        if was_unsure && !self.unsure {
+        if was_unconfirmed && !self.leadership_unconfirmed {
             self.propose(effects);
             self.advance(effects)?;
         }
-        // Expire leases only after `answer_reads` has processed the confirmed renewals.
+        // Expire leases only after `complete_reads` has processed the confirmed renewals.
         if self.expire_leases() {
             self.advance(effects)?;
         }
@@ -342,11 +342,11 @@ impl Node {
         }
         // Send the lease responses from all the stages above, in one message per member.
         self.exchange_leases(effects);
-        if self.end_alarms() {
+        if self.clear_alarms() {
             self.advance(effects)?;
         }
         // The appends above carry the commit index, so a separate broadcast is needed only if there were none.
-        if self.tell_commit(effects) {
+        if self.broadcast_commit(effects) {
             self.advance(effects)?;
         }
         // Compare before serving snapshots: a member that fences itself here must not send its state, and the leader
@@ -356,7 +356,7 @@ impl Node {
         }
         // This `advance` turns an offered snapshot into a transfer. `replace_states` then creates a new snapshot only
         // for the members that are still waiting.
-        if self.help_to_catch_up(effects) {
+        if self.serve_lagging_members(effects) {
             self.advance(effects)?;
         }
         self.replace_states(effects)?;
@@ -378,24 +378,24 @@ impl Node {
     pub fn advance(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         loop {
             self.apply_committed(effects)?;
-            if !self.order(effects)? {
+            if !self.process_ready(effects)? {
                 break;
             }
         }
-        self.notice_leadership(effects);
+        self.check_leadership_change(effects);
         Ok(())
     }
 
     /// Handles a change of role, term or leader.
-    fn notice_leadership(&mut self, effects: &mut Effects) {
+    fn check_leadership_change(&mut self, effects: &mut Effects) {
         let now = Leadership::of(&self.group);
         if now == self.leadership {
             return;
         }
         let is_new_leader = now.leader != self.leadership.leader;
-        self.unsure = false;
+        self.leadership_unconfirmed = false;
         if now.role != Role::Leader {
-            self.lead_no_more(effects);
+            self.on_step_down(effects);
         }
         if is_planted(Bug::ProposalSentAgain) && is_new_leader && now.leader != 0 {
             plants::propose_again(self.config.member_id, &self.proposals, &mut self.group);
@@ -410,11 +410,11 @@ impl Node {
 
     /// Processes one ready: adds its log writes and messages to `effects` and queues its committed entries. Returns
     /// whether there was a ready.
-    fn order(&mut self, effects: &mut Effects) -> Result<bool, Fatal> {
+    fn process_ready(&mut self, effects: &mut Effects) -> Result<bool, Fatal> {
         let ready = self.group.ready();
         let wants = ready.is_some();
         if let Some(ready) = ready {
-            self.carry_out(ready, effects)?;
+            self.dispatch_ready(ready, effects)?;
         }
         if let Some(why) = self.group.broken() {
             return Err(Fatal(why.to_owned()));
@@ -428,10 +428,10 @@ impl Node {
         Ok(wants)
     }
 
-    fn carry_out(&mut self, mut ready: Ready, effects: &mut Effects) -> Result<(), Fatal> {
+    fn dispatch_ready(&mut self, mut ready: Ready, effects: &mut Effects) -> Result<(), Fatal> {
         // The snapshot must be durable before any log write or message that refers to it.
         if let Some(metadata) = &ready.snapshot {
-            self.take_over(metadata, effects)?;
+            self.install_snapshot(metadata, effects)?;
         }
         effects.wal.extend(self.writes.write(&mut ready));
         for message in ready.messages {
@@ -466,7 +466,7 @@ impl Node {
 }
 
 /// Set in request IDs from frontends and clear in the node's own, so that the two never collide.
-pub const FRONT_REQUEST_BIT: u64 = 1 << 47;
+pub const FRONTEND_REQUEST_BIT: u64 = 1 << 47;
 /// Approximate size of an entry in the log, excluding its data.
 const ENTRY_LOG_OVERHEAD_BYTES: u64 = 32;
 

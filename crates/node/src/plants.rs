@@ -6,13 +6,13 @@ use cetera_state::lease::LeaseTable;
 use crate::event::Reply;
 use crate::leases::Leases;
 use crate::proposals::Proposals;
-use crate::read::LeaseWant;
+use crate::read::LeaseRequest;
 use crate::replies::Replies;
 
 /// Acknowledges forwarded keep-alives without the leader's confirmation, and drops the other forwarded requests.
-pub(crate) fn answer_renewals(leases: &mut Leases, table: &LeaseTable, replies: &mut Replies) {
-    for (ticket, want, _) in leases.take_asks() {
-        if let LeaseWant::Renew(lease) = want
+pub(crate) fn acknowledge_renewals(leases: &mut Leases, table: &LeaseTable, replies: &mut Replies) {
+    for (ticket, request, _) in leases.take_forwarded() {
+        if let LeaseRequest::Renew(lease) = request
             && let Some(lease) = table.get(lease)
         {
             replies.push((ticket, Reply::Renewed { ttl: lease.ttl }));

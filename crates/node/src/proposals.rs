@@ -21,8 +21,8 @@ use prost::Message as _;
 
 use self::held::Held;
 use self::waiters::Waiters;
-use crate::event::{Change, Proposal, Refusal, Reply, Ticket};
-use crate::replies::{Replies, refuse_all};
+use crate::event::{Change, Proposal, Rejection, Reply, Ticket};
+use crate::replies::{Replies, reject_all};
 
 /// The pending proposals of this member.
 pub(crate) struct Proposals {
@@ -63,16 +63,22 @@ impl Proposals {
         !self.arrived.is_empty() || !self.arrived_changes.is_empty()
     }
 
-    /// Holds the new proposals until `deadline_ms` at the latest. Rejects them instead if `refusal` is set or more than
-    /// `most` bytes would be pending.
-    pub(crate) fn admit(&mut self, refusal: Option<Refusal>, most: usize, deadline_ms: u64, replies: &mut Replies) {
+    /// Holds the new proposals until `deadline_ms` at the latest. Rejects them instead if `rejection` is set or more
+    /// than `limit` bytes would be pending.
+    pub(crate) fn admit(
+        &mut self,
+        rejection: Option<Rejection>,
+        limit: usize,
+        deadline_ms: u64,
+        replies: &mut Replies,
+    ) {
         let proposals = std::mem::take(&mut self.arrived);
         let changes = std::mem::take(&mut self.arrived_changes);
         let bytes: usize = proposals.iter().map(|proposal| proposal.request.len()).sum();
         let waiting = self.waiters.bytes() + self.held.bytes + bytes;
-        if let Some(refusal) = refusal.or((waiting > most).then_some(Refusal::TooManyRequests)) {
+        if let Some(rejection) = rejection.or((waiting > limit).then_some(Rejection::TooManyRequests)) {
             let changes = changes.into_iter().map(|change| change.ticket);
-            refuse_all(proposals.into_iter().map(|proposal| proposal.ticket).chain(changes), refusal, replies);
+            reject_all(proposals.into_iter().map(|proposal| proposal.ticket).chain(changes), rejection, replies);
             return;
         }
         self.held.bytes += bytes;
@@ -116,29 +122,29 @@ impl Proposals {
     }
 
     /// Shortens the deadline of proposals from before `term` to `deadline_ms`, when they fail with `LeaderFailed`.
-    pub(crate) fn hurry(&mut self, term: u64, deadline_ms: u64) {
-        self.waiters.hurry(term, deadline_ms);
+    pub(crate) fn expedite(&mut self, term: u64, deadline_ms: u64) {
+        self.waiters.expedite(term, deadline_ms);
     }
 
     /// Fails the proposals that have timed out.
     pub(crate) fn expire(&mut self, now_ms: u64, replies: &mut Replies) {
         let expired = self.waiters.expire(now_ms).into_iter();
-        replies.extend(expired.map(|(ticket, refusal)| (ticket, Reply::Refused(refusal))));
-        refuse_all(self.held.expire(now_ms), Refusal::DeadlineExceeded, replies);
+        replies.extend(expired.map(|(ticket, rejection)| (ticket, Reply::Rejected(rejection))));
+        reject_all(self.held.expire(now_ms), Rejection::DeadlineExceeded, replies);
     }
 
     /// Fails all proposals that were sent. Their outcome is unknown.
-    pub(crate) fn refuse_proposed(&mut self, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.waiters.drain(), refusal, replies);
+    pub(crate) fn reject_proposed(&mut self, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.waiters.drain(), rejection, replies);
     }
 
     /// Rejects all held proposals. They were never sent.
-    pub(crate) fn refuse_held(&mut self, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.held.drain(), refusal, replies);
+    pub(crate) fn reject_held(&mut self, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.held.drain(), rejection, replies);
     }
 
     /// Assigns an ID to one of the node's own requests and encodes it. The ID starts with the usual two bytes of the
-    /// member ID (ID-5) and has [`crate::node::FRONT_REQUEST_BIT`] clear. The request bypasses permission checks.
+    /// member ID (ID-5) and has [`crate::node::FRONTEND_REQUEST_BIT`] clear. The request bypasses permission checks.
     pub(crate) fn own_request(&mut self, request: pb::InternalRaftRequest) -> (u64, Bytes) {
         self.own_requests += 1;
         let id = self.own_prefix | (self.own_requests & 0xffff_ffff);

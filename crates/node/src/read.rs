@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use cetera_plant::{Bug, is_planted};
 
-use crate::event::{LeaseQuestion, Ticket};
+use crate::event::{LeaseQuery, Ticket};
 use crate::limits::READ_RETRY_MS;
 
 /// A request that waits for a confirmation round.
@@ -23,23 +23,23 @@ pub(crate) enum Waiting {
     Read(Ticket),
     /// A lease request. The round confirms leadership after its arrival, and ensures that any grant acknowledged by
     /// another member is applied here.
-    Lease(Asker, LeaseWant),
+    Lease(Requester, LeaseRequest),
     /// This member's own leadership check after a pause.
     Leadership,
 }
 
 /// A request for the lessor.
 #[derive(Copy, Clone, Debug)]
-pub(crate) enum LeaseWant {
+pub(crate) enum LeaseRequest {
     /// A keep-alive.
     Renew(i64),
     /// A query.
-    Ask(LeaseQuestion),
+    Query(LeaseQuery),
 }
 
 /// The source of a lease request.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Asker {
+pub(crate) enum Requester {
     /// A client of this member.
     Client(Ticket),
     /// Another member.
@@ -121,12 +121,12 @@ impl Reads {
     }
 
     /// Takes the lease requests from all stages, with their deadlines.
-    pub(crate) fn take_leases(&mut self) -> Vec<(u64, Asker, LeaseWant)> {
+    pub(crate) fn take_leases(&mut self) -> Vec<(u64, Requester, LeaseRequest)> {
         let mut taken = Vec::new();
         let mut take = |list: &mut Vec<(u64, Waiting)>| {
             list.retain(|(deadline, waiting)| match waiting {
-                Waiting::Lease(asker, want) => {
-                    taken.push((*deadline, *asker, *want));
+                Waiting::Lease(requester, request) => {
+                    taken.push((*deadline, *requester, *request));
                     false
                 }
                 Waiting::Read(_) | Waiting::Leadership => true,
@@ -198,29 +198,29 @@ impl Reads {
 mod tests {
     use super::*;
 
-    const ANSWER_MS: u64 = 3 * READ_RETRY_MS / 2;
+    const RESPONSE_MS: u64 = 3 * READ_RETRY_MS / 2;
 
     /// This happens with members on different continents or an overloaded leader.
     #[test]
     fn an_answer_that_is_slower_than_the_questions_counts() {
         let mut reads = Reads::new(1, 2);
-        let read = |slot| Waiting::Read(Ticket { front: 0, slot });
+        let read = |slot| Waiting::Read(Ticket { frontend: 0, slot });
         reads.push(read(1), u64::MAX);
-        let mut asked = VecDeque::new();
-        for now_ms in 0..=ANSWER_MS {
-            asked.extend(reads.begin(now_ms).map(|context| (now_ms + ANSWER_MS, context)));
+        let mut pending = VecDeque::new();
+        for now_ms in 0..=RESPONSE_MS {
+            pending.extend(reads.begin(now_ms).map(|context| (now_ms + RESPONSE_MS, context)));
             if now_ms == 1 {
                 reads.push(read(2), u64::MAX);
             }
-            if asked.front().is_some_and(|(at_ms, _)| *at_ms <= now_ms) {
-                reads.confirmed(&asked.pop_front().expect("seen").1, 7);
+            if pending.front().is_some_and(|(at_ms, _)| *at_ms <= now_ms) {
+                reads.confirmed(&pending.pop_front().expect("seen").1, 7);
             }
         }
-        assert!(!asked.is_empty(), "it was asked for again meanwhile");
+        assert!(!pending.is_empty(), "it was asked for again meanwhile");
         let free = reads.ready(7);
         assert!(matches!(free[..], [Waiting::Read(Ticket { slot: 1, .. })]), "the other one came later: {free:?}");
-        let next = reads.begin(ANSWER_MS + 1).expect("a round for the other one");
-        asked.into_iter().for_each(|(_, context)| reads.confirmed(&context, 8));
+        let next = reads.begin(RESPONSE_MS + 1).expect("a round for the other one");
+        pending.into_iter().for_each(|(_, context)| reads.confirmed(&context, 8));
         assert!(reads.ready(8).is_empty(), "an answer to the round before");
         reads.confirmed(&next, 8);
         assert_eq!(reads.ready(8).len(), 1);

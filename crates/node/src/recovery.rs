@@ -25,9 +25,9 @@
 //! - A joiner never replays the log onto a state that lacks restored data (see `identity::first_offered`).
 
 mod alone;
-mod given;
 mod identity;
 pub mod ownership;
+mod restored;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -49,13 +49,13 @@ use cetera_storage::wal::{Recovered, TornTail, Wal, WalBatch, WalEntry, WalOptio
 use prost::Message as _;
 
 pub use self::alone::Forced;
-pub use self::given::make;
+pub use self::restored::create_restored;
 use crate::event::Fatal;
 use crate::evidence;
 use crate::history::HistoryFile;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
-use crate::replay::{apply_again, decode, each_logged};
+use crate::replay::{decode, each_logged, replay_entry};
 use crate::snapshot::SnapshotReceiver;
 
 /// Startup parameters.
@@ -63,7 +63,7 @@ use crate::snapshot::SnapshotReceiver;
 pub struct Start {
     /// The initial members of a new cluster sorted by ID, including this one. Empty when joining an existing cluster.
     /// Like the two IDs, this is ignored if the directory already has a log (F-9).
-    pub founders: Vec<Member>,
+    pub initial_members: Vec<Member>,
     /// This member's ID.
     pub member_id: u64,
     /// The cluster ID.
@@ -88,8 +88,8 @@ pub struct Start {
     pub checkpoint_log_bytes: Option<u64>,
     /// See [`limits::LONG_DELETIONS`].
     pub long_deletions: u64,
-    /// See [`NodeConfig::room_below`].
-    pub room_below: Option<u64>,
+    /// See [`NodeConfig::nospace_clear_below`].
+    pub nospace_clear_below: Option<u64>,
     /// Checkpointed write-ahead log bytes that may be retained for lagging members. If `None`, a fraction of the log's
     /// size limit is used.
     pub laggard_log_bytes: Option<u64>,
@@ -106,7 +106,7 @@ impl Default for Start {
     /// Returns the default flag values, with no initial members.
     fn default() -> Self {
         Self {
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             member_id: 0,
             cluster_id: 0,
             limits: StateLimits::default(),
@@ -119,7 +119,7 @@ impl Default for Start {
             now_ms: 0,
             checkpoint_log_bytes: None,
             long_deletions: limits::LONG_DELETIONS,
-            room_below: None,
+            nospace_clear_below: None,
             laggard_log_bytes: None,
             keep: Keep::default(),
             wal: WalOptions::default(),
@@ -154,7 +154,7 @@ pub struct Report {
     /// Applied index of the checkpoint used.
     pub checkpoint: Option<u64>,
     /// Whether the log was reset because it did not continue from the checkpoint.
-    pub begins_anew: bool,
+    pub log_was_reset: bool,
     /// Number of entries replayed.
     pub replayed: u64,
     /// Term and index of the last log entry, whether applied or not. Entries up to this one may have been acknowledged.
@@ -166,9 +166,9 @@ pub struct Report {
     /// The changes made by `--force-new-cluster`.
     pub forced: Option<Forced>,
     /// Corrupt checkpoints that were skipped in favor of another.
-    pub damaged_checkpoints: Vec<String>,
+    pub corrupt_checkpoints: Vec<String>,
     /// The corruption found, if the member starts fenced and waits for a replacement state.
-    pub damage: Option<String>,
+    pub corruption: Option<String>,
     /// Whether this member has applied its own removal. Its only remaining job is to help the others learn of it.
     pub removed: bool,
 }
@@ -215,7 +215,7 @@ fn state(error: impl fmt::Display) -> StartError {
 /// # Errors
 /// [`StartError`]. Acknowledged data is never discarded silently.
 pub fn open(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Opened, StartError> {
-    let opened = open_or_make(vfs, dir, start, true)?;
+    let opened = open_or_create(vfs, dir, start, true)?;
     Ok(opened.expect("a missing member is created when make is true"))
 }
 
@@ -225,17 +225,17 @@ pub fn open(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Opened, Star
 /// # Errors
 /// As [`open`].
 pub fn reopen(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Option<Opened>, StartError> {
-    open_or_make(vfs, dir, start, false)
+    open_or_create(vfs, dir, start, false)
 }
 
-fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Result<Option<Opened>, StartError> {
+fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Result<Option<Opened>, StartError> {
     let data_dir = ownership::open(vfs, dir)?;
     let checkpoints = data_dir.checkpoint_dir();
     let reader = checkpoint::open_newest(vfs.clone(), &checkpoints).map_err(storage)?;
     let checkpoint = reader.as_ref().map(|reader| (reader.index(), reader.log()));
     let index = checkpoint.map(|(index, _)| index);
     let skipped = reader.iter().flat_map(CheckpointReader::skipped);
-    let damaged_checkpoints = skipped.map(ToString::to_string).collect();
+    let corrupt_checkpoints = skipped.map(ToString::to_string).collect();
     // Open the write-ahead log before truncating the revision log, so that nothing is changed if the two do not line
     // up.
     let Some((mut wal, recovered, first_start)) = open_wal(vfs, &data_dir.wal_dir(), &start, index, make)? else {
@@ -243,11 +243,11 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     };
     ownership::bind(vfs.as_ref(), dir, dir, wal.epoch(), start.nonce)?;
     let metadata = Metadata::decode(recovered.metadata.clone()).map_err(storage)?;
-    let mut damaged = Damage { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
-    let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut damaged)?;
+    let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
+    let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut corrupt)?;
     let (restored, restored_term) = (applied_state.applied_index(), applied_state.applied_term());
-    let begins_anew = !wal.continues(restored, restored_term);
-    if begins_anew {
+    let log_was_reset = !wal.continues(restored, restored_term);
+    if log_was_reset {
         wal.restart(restored).map_err(storage)?;
     }
     let hard_state = match recovered.state {
@@ -260,8 +260,8 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
         hard_state = raftpb::HardState { term: restored_term, vote: 0, ..hard_state };
     }
     let reader = wal.reader();
-    let founding = identity::founding_end(&reader).min(hard_state.commit);
-    let mut replayed_bytes = replay(&mut applied_state, &reader, founding, &mut damaged)?;
+    let bootstrapping = identity::bootstrap_end(&reader).min(hard_state.commit);
+    let mut replayed_bytes = replay(&mut applied_state, &reader, bootstrapping, &mut corrupt)?;
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
     let found = identity::Found { member_id: metadata.node_id, log: &reader, hard_state, checkpoint };
     let mut history = found.identify(&history_file, &applied_state, start.nonce)?;
@@ -271,7 +271,7 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
         forced = Some(alone::commit_all(metadata.node_id, &undecided, &mut hard_state));
     }
     let commit = if is_planted(Bug::UncommittedApplied) { u64::MAX } else { hard_state.commit };
-    replayed_bytes += replay(&mut applied_state, &reader, commit, &mut damaged)?;
+    replayed_bytes += replay(&mut applied_state, &reader, commit, &mut corrupt)?;
     let replayed = applied_state.applied_index() - restored;
     history = found.after_replay(history, &history_file, &applied_state)?;
     if let Some(forced) = &mut forced {
@@ -312,14 +312,14 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
     let report = Report {
         first_start,
         checkpoint: index,
-        begins_anew,
+        log_was_reset,
         replayed,
         last,
         torn: recovered.torn,
         sole_voter: group.is_sole_voter(),
         forced,
-        damaged_checkpoints,
-        damage: damaged.found.as_ref().map(ToString::to_string),
+        corrupt_checkpoints,
+        corruption: corrupt.found.as_ref().map(ToString::to_string),
         removed,
     };
     let config = NodeConfig {
@@ -330,22 +330,22 @@ fn open_or_make(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Res
         nonce: start.nonce,
         checkpoint_log_bytes: start.checkpoint_log_bytes,
         long_deletions: start.long_deletions,
-        room_below: start.room_below,
+        nospace_clear_below: start.nospace_clear_below,
     };
     let log = checkpoint.map_or(0, |(_, log)| log);
-    let is_broken = damaged.found.is_some();
-    if let Some(error) = damaged.found {
+    let is_broken = corrupt.found.is_some();
+    if let Some(error) = corrupt.found {
         // The replay removed the other voters, so none can repair this member.
         if group.is_sole_voter() {
             return Err(error);
         }
         evidence::mark(vfs.as_ref(), data_dir.member_dir(), log).map_err(storage)?;
     }
-    let wrong = look_at_evidence(vfs.as_ref(), &data_dir, checkpoint, group.is_sole_voter())?;
-    let trust = match wrong {
-        false => Trust::Sound,
+    let faulty = check_quarantine(vfs.as_ref(), &data_dir, checkpoint, group.is_sole_voter())?;
+    let trust = match faulty {
+        false => Trust::Healthy,
         true if is_broken => Trust::Broken,
-        true => Trust::Wrong,
+        true => Trust::Faulty,
     };
     let next_log = remove_leftovers(vfs.as_ref(), &data_dir, checkpoint)?;
     let snapshots = SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, next_log);
@@ -407,7 +407,7 @@ fn restore(
     data_dir: &DataDir,
     start: &Start,
     reader: Option<CheckpointReader>,
-    damaged: &mut Damage,
+    corrupt: &mut Corruption,
 ) -> Result<State, StartError> {
     let dir = data_dir.log_dir(reader.as_ref().map_or(0, CheckpointReader::log));
     let Some(mut reader) = reader else {
@@ -423,21 +423,21 @@ fn restore(
     let restored =
         parts.finish(start.limits, |manifest| RevLog::open(vfs.clone(), &dir, start.log, manifest)).map_err(state)?;
     match restored.store().log().reader().verify(VERIFY_AT_START_BYTES) {
-        Err(error) if error.is_damage() => damaged.note(&restored, storage(error))?,
+        Err(error) if error.is_corruption() => corrupt.note(&restored, storage(error))?,
         verified => drop(verified.map_err(storage)?),
     }
     Ok(restored)
 }
 
 /// Corruption found at startup. A member with other voters starts fenced and receives their state.
-struct Damage {
+struct Corruption {
     found: Option<StartError>,
     member_id: u64,
     /// No repair is possible, because `--force-new-cluster` is removing the other members.
     is_final: bool,
 }
 
-impl Damage {
+impl Corruption {
     fn note(&mut self, state: &State, error: StartError) -> Result<(), StartError> {
         if self.is_final || !has_other_voter(state, self.member_id) {
             return Err(error);
@@ -454,7 +454,7 @@ const VERIFY_AT_START_BYTES: u64 = 256 << 20;
 /// only an empty hard state, which marks the log as initialized.
 fn begin(wal: &mut Wal, recovered: &mut Recovered, start: &Start) -> Result<(), StartError> {
     let mut entries = Vec::new();
-    for (at, member) in start.founders.iter().enumerate() {
+    for (at, member) in start.initial_members.iter().enumerate() {
         let change = raftpb::ConfChange {
             r#type: raftpb::ConfChangeType::ConfChangeAddNode as i32,
             node_id: member.id,
@@ -465,7 +465,7 @@ fn begin(wal: &mut Wal, recovered: &mut Recovered, start: &Start) -> Result<(), 
         let entry = Entry { index, term: 1, kind: EntryKind::ConfChange, data: change.encode_to_vec().into() };
         entries.push(WalEntry { index, term: 1, data: entry.to_wire().encode_to_vec().into() });
     }
-    let hard_state = match start.founders.len() as u64 {
+    let hard_state = match start.initial_members.len() as u64 {
         0 => raftpb::HardState::default(),
         commit => raftpb::HardState { term: 1, vote: 0, commit },
     };
@@ -499,7 +499,7 @@ fn reach(reader: &WalReader, lowest: u64) -> Option<(u64, Terms)> {
 
 /// Returns whether the current state is marked as bad, and completes any repair that was interrupted. A sole voter has
 /// no other state to use or compare with, so its marker is removed.
-fn look_at_evidence(
+fn check_quarantine(
     vfs: &dyn Vfs,
     data_dir: &DataDir,
     checkpoint: Option<(u64, u32)>,
@@ -510,11 +510,11 @@ fn look_at_evidence(
     if marked.iter().any(|log| *log < present) {
         evidence::set_aside(vfs, &data_dir.checkpoint_dir(), index, present).map_err(storage)?;
     }
-    let wrong = marked.contains(&present);
-    if wrong && is_alone {
+    let faulty = marked.contains(&present);
+    if faulty && is_alone {
         evidence::unmark(vfs, data_dir.member_dir(), present).map_err(storage)?;
     }
-    Ok(wrong && !is_alone)
+    Ok(faulty && !is_alone)
 }
 
 /// Removes files that no checkpoint references: logs of snapshots that were never installed, and replaced states.
@@ -535,17 +535,22 @@ fn remove_leftovers(vfs: &dyn Vfs, data_dir: &DataDir, checkpoint: Option<(u64, 
 
 /// Applies the committed entries after the checkpoint and returns their size. If the state is corrupt and another voter
 /// can repair it, applies only membership changes, because the member must still know its peers.
-fn replay(state_machine: &mut State, log: &WalReader, commit: u64, damaged: &mut Damage) -> Result<u64, StartError> {
+fn replay(
+    state_machine: &mut State,
+    log: &WalReader,
+    commit: u64,
+    corrupt: &mut Corruption,
+) -> Result<u64, StartError> {
     let (next, through) = (state_machine.applied_index() + 1, commit.min(log.range().1));
     let mut bytes = 0;
     each_logged(log, next, through, |entry| {
         bytes += log_bytes(entry);
-        if entry.kind == EntryKind::Normal && damaged.found.is_some() {
+        if entry.kind == EntryKind::Normal && corrupt.found.is_some() {
             state_machine.skip(entry.index, entry.term, &entry.data);
             return Ok(());
         }
-        match apply_again(state_machine, entry) {
-            Err(error) if error.is_damage() => damaged.note(state_machine, state(error)),
+        match replay_entry(state_machine, entry) {
+            Err(error) if error.is_corruption() => corrupt.note(state_machine, state(error)),
             applied => applied.map_err(state),
         }
     })?;

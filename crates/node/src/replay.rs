@@ -42,7 +42,7 @@ pub(crate) fn decode(entry: WalEntry) -> Result<Entry, String> {
 ///
 /// # Errors
 /// As [`State::apply`].
-pub(crate) fn apply_again(state: &mut State, entry: &Entry) -> Result<(), Fatal> {
+pub(crate) fn replay_entry(state: &mut State, entry: &Entry) -> Result<(), Fatal> {
     let malformed = |what: String| Fatal::Malformed { index: entry.index, what };
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => state.apply_empty(entry.index, entry.term),

@@ -22,7 +22,7 @@ use cetera_storage::wal::WalContents;
 use prost::Message as _;
 
 use self::source::{Source, failed};
-use crate::replay::{apply_again, each_logged};
+use crate::replay::{each_logged, replay_entry};
 
 /// Options of [`salvage`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -187,7 +187,7 @@ fn replay(
             || state.store().revision() < last_revision
             || state.conf_state().voters == [member_id];
         if entry.index == applied + 1 && (is_committed || !options.committed_only) {
-            apply_again(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", entry.index))?;
+            replay_entry(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", entry.index))?;
             applied = entry.index;
         }
         Ok::<(), String>(())
@@ -195,7 +195,7 @@ fn replay(
     if replayed.is_err() {
         // The failed entry may have been applied in part.
         *state = load(source)?;
-        each_logged(&wal.reader, start + 1, applied, |entry| apply_again(state, entry).map_err(text))?;
+        each_logged(&wal.reader, start + 1, applied, |entry| replay_entry(state, entry).map_err(text))?;
         return replayed;
     }
     if through > last {

@@ -2,11 +2,11 @@
 //! threads or clock.
 //!
 //! The server drives this code with real threads, and the simulator with simulated events. Both only implement the
-//! individual operations of [`Outside`] and make no decisions. The parts are:
+//! individual operations of [`Environment`] and make no decisions. The parts are:
 //!
 //! - [`Inbox`] queues events, and decides whether the delivering thread steps the node itself or wakes the node thread.
 //! - [`Stepper`] runs a turn: it takes all queued events as one batch, steps the node and performs the effects.
-//! - [`LogWriter`] and [`LogRoom`] write the write-ahead log and track its free space.
+//! - [`LogWriter`] and [`LogSpace`] write the write-ahead log and track its free space.
 //!
 //! # Order
 //!
@@ -33,7 +33,7 @@ mod disk;
 mod due;
 mod inbox;
 mod log;
-mod log_room;
+mod log_space;
 mod stepper;
 
 use std::sync::Arc;
@@ -42,10 +42,10 @@ use std::time::Duration;
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_state::auth::TokenEffect;
 
-pub use self::disk::DiskLook;
+pub use self::disk::DiskSpace;
 pub use self::inbox::{Inbox, Next};
-pub use self::log::{Appended, DiskSteps, LogWriter, ROOM_RETRY, Written, put_back};
-pub use self::log_room::{LogRoom, write_bytes};
+pub use self::log::{Appended, DISK_FULL_RETRY, DiskSteps, LogWriter, Written, put_back};
+pub use self::log_space::{LogSpace, write_bytes};
 pub use self::stepper::{Options, Stepper};
 use crate::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use crate::job::Job;
@@ -56,17 +56,17 @@ use crate::tally::Tally;
 
 /// The thread that steps the node.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum By {
+pub enum SteppedBy {
     /// The node thread. It also monitors disk space, runs background slices, and may wait for an fsync in a
     /// single-member cluster.
-    Its,
+    NodeThread,
     /// A thread that delivered an event.
-    Another,
+    OtherThread,
 }
 
 /// The operations that a turn delegates to the server or the simulator. None may block, except
-/// [`Outside::write_inline`].
-pub trait Outside {
+/// [`Environment::write_inline`].
+pub trait Environment {
     /// Returns the monotonic time since an arbitrary fixed point.
     fn now(&self) -> Duration;
 
@@ -79,14 +79,14 @@ pub trait Outside {
     /// Returns whether no events are queued.
     fn is_idle(&self) -> bool;
 
-    /// See [`LogRoom::is_at_hand`].
-    fn has_room_at_hand(&self, bytes: u64) -> bool;
+    /// See [`LogSpace::is_preallocated`].
+    fn has_preallocated_space(&self, bytes: u64) -> bool;
 
-    /// See [`LogRoom::has`].
-    fn has_room(&mut self, bytes: u64) -> bool;
+    /// See [`LogSpace::has`].
+    fn has_log_space(&mut self, bytes: u64) -> bool;
 
     /// Returns the disk's free space.
-    fn look_at_disk(&self) -> DiskLook;
+    fn check_disk_space(&self) -> DiskSpace;
 
     /// Reports that free disk space fell below the reserve of `reserve_bytes`, or recovered.
     fn disk_low(&mut self, low: bool, reserve_bytes: u64);
@@ -118,7 +118,7 @@ pub trait Outside {
     fn changed(&mut self, batch: Arc<EventBatch>);
 
     /// Delivers replies to waiting requests.
-    fn answer(&mut self, replies: Vec<(Ticket, Reply)>);
+    fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>);
 
     /// Releases log entries through `index` on a background thread, because the log is locked during an fsync. Returns
     /// false if that thread has exited.

@@ -62,20 +62,20 @@ pub enum SnapshotError {
         error: io::Error,
     },
     /// The header or a chunk is invalid.
-    Nonsense(&'static str),
+    Invalid(&'static str),
     /// The chunk is not the next one. The sender must request the position and resume there.
     OutOfOrder,
     /// The received data is corrupt or does not match its header.
-    Damaged(String),
+    Corrupt(String),
 }
 
 impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { path, error } => write!(f, "snapshot: {}: {error}", path.display()),
-            Self::Nonsense(what) => write!(f, "snapshot: {what}"),
+            Self::Invalid(what) => write!(f, "snapshot: {what}"),
             Self::OutOfOrder => f.write_str("snapshot: chunk is out of order"),
-            Self::Damaged(what) => write!(f, "snapshot: {what}"),
+            Self::Corrupt(what) => write!(f, "snapshot: {what}"),
         }
     }
 }

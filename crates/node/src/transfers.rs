@@ -4,8 +4,8 @@
 //! that fails, for example because the target is down, the library gives up after an election timeout and the request
 //! fails.
 
-use crate::event::{Refusal, Reply, Ticket};
-use crate::replies::{Replies, refuse_all};
+use crate::event::{Rejection, Reply, Ticket};
+use crate::replies::{Replies, reject_all};
 
 /// The pending transfer requests.
 #[derive(Debug, Default)]
@@ -34,11 +34,11 @@ impl Transfers {
         replies: &mut Replies,
     ) {
         self.0.retain(|&Transfer { ticket, to, deadline_ms }| {
-            let given_up = leader == member_id && transferring != Some(to);
+            let abandoned = leader == member_id && transferring != Some(to);
             let reply = if leader == to {
                 Reply::Transferred(leader)
-            } else if given_up || deadline_ms <= now_ms {
-                Reply::Refused(Refusal::Timeout)
+            } else if abandoned || deadline_ms <= now_ms {
+                Reply::Rejected(Rejection::Timeout)
             } else {
                 return true;
             };
@@ -47,7 +47,7 @@ impl Transfers {
         });
     }
 
-    pub(crate) fn refuse(&mut self, refusal: Refusal, replies: &mut Replies) {
-        refuse_all(self.0.drain(..).map(|transfer| transfer.ticket), refusal, replies);
+    pub(crate) fn reject(&mut self, rejection: Rejection, replies: &mut Replies) {
+        reject_all(self.0.drain(..).map(|transfer| transfer.ticket), rejection, replies);
     }
 }

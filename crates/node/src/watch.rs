@@ -164,12 +164,12 @@ pub struct Hub {
     /// Streams that have parked watchers and can accept output again.
     resumable: Vec<u32>,
     /// Streams whose progress request is waiting for changes in flight or for a watcher to catch up.
-    asking: Vec<u32>,
+    progress_requests: Vec<u32>,
     /// The time of each stream's next progress notification.
     notify: BTreeSet<(u64, u32)>,
     now_ms: u64,
     turn: u64,
-    drawn: u64,
+    jitter_count: u64,
     slow: usize,
     responses: u64,
     events: u64,
@@ -183,7 +183,7 @@ impl Hub {
         let groups = (LIVE..=*PAST.end()).map(|_| Group { next: head, ..Group::default() }).collect();
         Hub {
             ring: Ring::new(options.ring_bytes, options.ring_batches),
-            drawn: options.seed,
+            jitter_count: options.seed,
             options,
             view,
             origin,
@@ -195,7 +195,7 @@ impl Hub {
             streams: Slab::default(),
             watchers: Slab::default(),
             resumable: Vec::new(),
-            asking: Vec::new(),
+            progress_requests: Vec::new(),
             notify: BTreeSet::new(),
             now_ms: 0,
             turn: 0,
@@ -234,8 +234,8 @@ impl Hub {
     pub fn open(&mut self) -> StreamKey {
         // Add up to 10% jitter, so that clients that connected together are not notified together.
         let base = self.options.notify_ms.max(NOTIFY_MS_MIN);
-        self.drawn = self.drawn.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
-        let notify_every_ms = base + (self.drawn >> 33) % (base / 10);
+        self.jitter_count = self.jitter_count.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
+        let notify_every_ms = base + (self.jitter_count >> 33) % (base / 10);
         StreamKey(self.streams.insert(Stream { notify_every_ms, ..Stream::default() }))
     }
 
@@ -252,18 +252,18 @@ impl Hub {
         if closed.resuming {
             self.resumable.retain(|other| *other != stream.0);
         }
-        if closed.asked.is_some() {
-            self.asking.retain(|other| *other != stream.0);
+        if closed.progress_revision.is_some() {
+            self.progress_requests.retain(|other| *other != stream.0);
         }
     }
 
     /// Creates a watcher and sends the confirmation, or sends a rejection (W-1 to W-6).
     pub fn create(&mut self, stream: StreamKey, create: Create, sink: &mut impl Sink) {
         if create.start_revision < 0 {
-            return self.refuse(stream, COMPACTED, sink);
+            return self.reject(stream, COMPACTED, sink);
         }
         let Some(keys) = watched(&create.key, &create.range_end) else {
-            return self.refuse(stream, EMPTY_RANGE, sink);
+            return self.reject(stream, EMPTY_RANGE, sink);
         };
         let owner = self.streams.at_mut(stream.0);
         let id = match create.watch_id {
@@ -274,7 +274,7 @@ impl Hub {
                 owner.next_id += 1;
                 owner.next_id - 1
             }
-            id if owner.watchers.contains_key(&id) => return self.refuse(stream, DUPLICATE_ID, sink),
+            id if owner.watchers.contains_key(&id) => return self.reject(stream, DUPLICATE_ID, sink),
             id => id,
         };
         let flags = [
@@ -312,14 +312,14 @@ impl Hub {
         let created = Head::new(&self.origin, self.view.revision()).id(id).created();
         self.control(stream.0, &created, sink);
         if from < self.view.compacted() {
-            self.tell_compacted(watcher, sink);
+            self.send_compacted(watcher, sink);
         } else {
             self.place(watcher);
         }
     }
 
     /// Rejects a create request (W-7).
-    pub fn refuse(&mut self, stream: StreamKey, reason: &str, sink: &mut impl Sink) {
+    pub fn reject(&mut self, stream: StreamKey, reason: &str, sink: &mut impl Sink) {
         let head = Head::new(&self.origin, self.view.revision()).id(NO_WATCHER).created().canceled().reason(reason);
         self.control(stream.0, &head, sink);
     }
@@ -333,7 +333,7 @@ impl Hub {
         let head = Head::new(&self.origin, self.view.revision()).id(watch_id).canceled();
         self.control(stream.0, &head, sink);
         // A pending progress request may have been waiting for this watcher.
-        self.answer_progress(sink);
+        self.serve_progress_requests(sink);
     }
 
     /// Sends a progress response once every watcher of the stream has all changes so far (W-15). Sends nothing if the
@@ -349,11 +349,11 @@ impl Hub {
         }
         let owner = self.streams.at_mut(stream.0);
         if owner.slow == 0 && revision < self.head {
-            self.tell_progress(stream.0, sink);
-        } else if owner.asked.replace(revision).is_none() {
+            self.send_progress(stream.0, sink);
+        } else if owner.progress_revision.replace(revision).is_none() {
             // Changes up to this revision have not yet reached the hub or a watcher that is catching up. They must be
             // sent before the response.
-            self.asking.push(stream.0);
+            self.progress_requests.push(stream.0);
         }
     }
 
@@ -424,12 +424,12 @@ impl Hub {
         !owner.watchers.is_empty() && owner.watchers.values().all(begun)
     }
 
-    fn tell_progress(&mut self, stream: u32, sink: &mut impl Sink) {
+    fn send_progress(&mut self, stream: u32, sink: &mut impl Sink) {
         let head = Head::new(&self.origin, self.head - 1).id(NO_WATCHER);
         self.control(stream, &head, sink);
     }
 
-    fn tell_compacted(&mut self, watcher: u32, sink: &mut impl Sink) {
+    fn send_compacted(&mut self, watcher: u32, sink: &mut impl Sink) {
         self.transition(watcher, State::Compacted);
         let Watcher { id, stream, .. } = *self.watchers.at(watcher);
         let head = Head::new(&self.origin, 0).id(id).canceled().compact_revision(self.view.compacted());

@@ -13,9 +13,10 @@ use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
 use cetera_storage::wal::{WalBatch, WalEntry};
 use prost::Message as _;
 
-fn start(founders: &[u64], member_id: u64) -> Start {
-    let founders = founders.iter().map(|id| Member { id: *id, name: format!("m{id}"), ..Default::default() }).collect();
-    Start { founders, member_id, cluster_id: 77, tick_ms: 10, election_ms: 100, nonce: 1, ..Start::default() }
+fn start(initial_members: &[u64], member_id: u64) -> Start {
+    let initial_members =
+        initial_members.iter().map(|id| Member { id: *id, name: format!("m{id}"), ..Default::default() }).collect();
+    Start { initial_members, member_id, cluster_id: 77, tick_ms: 10, election_ms: 100, nonce: 1, ..Start::default() }
 }
 
 const DIR: &str = "/data";

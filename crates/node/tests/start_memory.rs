@@ -36,7 +36,7 @@ fn a_long_log_is_never_in_memory() {
     let dir = tempfile::tempdir().expect("a place for files");
     let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);
     let start = Start {
-        founders: vec![Member { id: 1, ..Default::default() }],
+        initial_members: vec![Member { id: 1, ..Default::default() }],
         member_id: 1,
         wal: WalOptions { segment_bytes: SEGMENT_BYTES, ..Default::default() },
         ..Start::default()
@@ -49,7 +49,7 @@ fn a_long_log_is_never_in_memory() {
     }
     opened.wal.sync().expect("a good disk");
     drop(opened);
-    let (opened, most) = most_held(|| recovery::open(&vfs, dir.path(), start).expect("a good disk"));
+    let (opened, limit) = most_held(|| recovery::open(&vfs, dir.path(), start).expect("a good disk"));
     assert_eq!((opened.report.replayed, opened.node.published().view.revision()), (PUTS + 1, PUTS as i64 + 1));
-    assert!(most < MOST_BYTES, "{most} bytes held for a log of {}", PUTS as usize * VALUE_BYTES);
+    assert!(limit < MOST_BYTES, "{limit} bytes held for a log of {}", PUTS as usize * VALUE_BYTES);
 }

@@ -171,8 +171,8 @@ mod tests {
             client_urls: client_urls.iter().map(|url| url.to_string()).collect(),
             ..Default::default()
         };
-        let founders = [member(1, &[]), member(2, &[])];
-        let inquiry = Inquiry::new(2, 0xc, &founders, true);
+        let initial_members = [member(1, &[]), member(2, &[])];
+        let inquiry = Inquiry::new(2, 0xc, &initial_members, true);
         let judge = |cluster_id: u64, members: &[Member]| inquiry.judge("http://h:1", cluster_id, members);
         // The others are also bootstrapping, or waiting for a quorum.
         assert_eq!(judge(0xc, &[member(1, &["http://c"]), member(2, &[])]), Ok(()));
@@ -188,6 +188,6 @@ mod tests {
         }
         let before = [member(8, &["http://c"]), member(9, &["http://c"])];
         assert!(inquiry.replaces(0xd, &before));
-        assert!(!Inquiry::new(2, 0xc, &founders, false).replaces(0xd, &before), "nobody has decided that");
+        assert!(!Inquiry::new(2, 0xc, &initial_members, false).replaces(0xd, &before), "nobody has decided that");
     }
 }

@@ -126,7 +126,7 @@ pub(super) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, 
 /// Deletes an interrupted transfer after [`KEPT_FOR`] unless it resumes, because it can be as large as the store.
 pub(super) async fn forget(receiver: Receiver) {
     let of_look = Arc::clone(&receiver);
-    if let Ok(Some(stood)) = blocking(move || Ok(lock(&of_look).stands())).await {
+    if let Ok(Some(stood)) = blocking(move || Ok(lock(&of_look).position())).await {
         tokio::time::sleep(KEPT_FOR).await;
         let _ = tokio::task::spawn_blocking(move || lock(&receiver).abandon(stood)).await;
     }

@@ -16,7 +16,7 @@ const FAR: u64 = 1 << 62;
 
 /// Returns the reason to drop `message`, or `None` if it is safe. `settled` is true if this member may campaign, which
 /// implies that all of its log writes are durable.
-pub(crate) fn refusal(raw: &RawNode<MemoryLog>, settled: bool, message: &Message) -> Option<&'static str> {
+pub(crate) fn rejection(raw: &RawNode<MemoryLog>, settled: bool, message: &Message) -> Option<&'static str> {
     let raft = &raw.raft;
     if message.from == raft::INVALID_ID || message.from == raft.id {
         return Some("invalid sender ID");

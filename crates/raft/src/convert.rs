@@ -134,7 +134,7 @@ fn message_type_out(kind: eraftpb::MessageType) -> raftpb::MessageType {
 /// The library includes the sender's commit index and its term in such a rejection, so that a candidate with the same
 /// entry learns that it is committed. On the wire, that term uses `log_term`, which etcd leaves empty and ignores in
 /// these responses.
-pub(crate) fn refuses_vote(message: &eraftpb::Message) -> bool {
+pub(crate) fn rejects_vote(message: &eraftpb::Message) -> bool {
     use eraftpb::MessageType::{MsgRequestPreVoteResponse, MsgRequestVoteResponse};
     message.reject && matches!(message.msg_type, MsgRequestPreVoteResponse | MsgRequestVoteResponse)
 }
@@ -174,7 +174,7 @@ pub(crate) fn message_in(message: raftpb::Message) -> Option<eraftpb::Message> {
         context: message.context,
         ..Default::default()
     };
-    if refuses_vote(&out) {
+    if rejects_vote(&out) {
         (out.commit_term, out.log_term) = (out.log_term, 0);
     }
     if let Some(snapshot) = message.snapshot {
@@ -203,7 +203,7 @@ pub(crate) fn message_out(message: &eraftpb::Message) -> raftpb::Message {
         ..Default::default()
     };
     out.set_type(message_type_out(message.msg_type));
-    if refuses_vote(message) {
+    if rejects_vote(message) {
         out.log_term = message.commit_term;
     }
     if message.has_snapshot() {

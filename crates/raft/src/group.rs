@@ -17,9 +17,9 @@ use cetera_rng::Rng;
 use raft::{RawNode, StateRole, eraftpb};
 
 pub use self::catch_up::Progress;
-use self::catch_up::Unanswered;
-pub use self::commit_notice::CommitNews;
-use self::commit_notice::Told;
+use self::catch_up::Unacknowledged;
+pub use self::commit_notice::CommitNotice;
+use self::commit_notice::SentCommit;
 pub use self::members::ConfProposal;
 use crate::admission;
 use crate::convert;
@@ -144,8 +144,8 @@ pub struct Group {
     rng: Rng,
     config: Config,
     /// The term and role for which the election timeout was chosen, and the chosen timeout.
-    drawn_for: (u64, StateRole),
-    drawn: usize,
+    timeout_chosen_for: (u64, StateRole),
+    election_timeout: usize,
     /// Numbers of the latest ready, the latest ready that must become durable, and the latest durable ready.
     newest: u64,
     issued: u64,
@@ -155,14 +155,14 @@ pub struct Group {
     /// The reason that this member must stop.
     broken: Option<String>,
     released: Vec<raftpb::Message>,
-    told: Told,
+    sent_commit: SentCommit,
     /// Whether this member is barred from leading, and how many ticks it has been without a leader.
     barred: bool,
     leaderless: usize,
-    /// See [`Group::begin_anew_for_lagging`].
-    unanswered: Unanswered,
-    /// See [`Group::hold_back`].
-    answered: BTreeSet<u64>,
+    /// See [`Group::restart_stalled_replication`].
+    unacknowledged: Unacknowledged,
+    /// See [`Group::suspend_replication`].
+    responded: BTreeSet<u64>,
     /// The term and vote as of the latest ready.
     voted: (u64, u64),
 }
@@ -184,7 +184,7 @@ impl Group {
         );
         log.keep(recovered.keep);
         if let Some((first, terms)) = recovered.on_disk {
-            log.reach_back(first, terms);
+            log.extend_back(first, terms);
         }
         let settings = raft::Config {
             id: config.id,
@@ -211,8 +211,8 @@ impl Group {
             raw,
             outbox: Outbox::default(),
             rng: Rng::new(config.seed),
-            drawn_for: (u64::MAX, StateRole::Follower),
-            drawn: 0,
+            timeout_chosen_for: (u64::MAX, StateRole::Follower),
+            election_timeout: 0,
             config,
             newest: 0,
             issued: 0,
@@ -220,13 +220,13 @@ impl Group {
             awaited: (0, 0),
             broken: None,
             released: Vec::new(),
-            told: Told::default(),
+            sent_commit: SentCommit::default(),
             barred: false,
             leaderless: 0,
-            unanswered: Unanswered::new(),
-            answered: BTreeSet::new(),
+            unacknowledged: Unacknowledged::new(),
+            responded: BTreeSet::new(),
         };
-        group.draw_election_timeout();
+        group.randomize_election_timeout();
         Ok(group)
     }
 
@@ -234,7 +234,7 @@ impl Group {
     pub fn tick(&mut self) {
         let is_led = self.leader() != raft::INVALID_ID && !self.leader_is_silent();
         self.leaderless = if is_led { 0 } else { self.leaderless + 1 };
-        self.answered.clear();
+        self.responded.clear();
         if !self.may_campaign() && self.would_campaign() {
             // This member may not campaign, but must still treat the leader as silent so that it grants votes to
             // others.
@@ -243,9 +243,9 @@ impl Group {
             return;
         }
         self.raw.tick();
-        self.begin_anew_for_lagging();
+        self.restart_stalled_replication();
         self.watch_disk();
-        self.draw_election_timeout();
+        self.randomize_election_timeout();
     }
 
     /// Proposes a batch of requests as one message.
@@ -262,7 +262,7 @@ impl Group {
         if let Some(mut message) = convert::message_in(message)
             && self.may_step(&message)
         {
-            self.learn_from_refusal(&message);
+            self.commit_from_vote_rejection(&message);
             if message.msg_type == eraftpb::MessageType::MsgPropose {
                 // Proposals get no response. One that is forwarded again after a leader change must name this member as
                 // its sender, because the receiver may be the member that first proposed it.
@@ -271,14 +271,14 @@ impl Group {
             // The library fails here only if the sender is not a member or a proposal is dropped. The sender times out,
             // as it would for a lost message.
             let (proposes, last) = (message.msg_type == eraftpb::MessageType::MsgPropose, self.last_index());
-            let held = self.hold_back(&message);
+            let held = self.suspend_replication(&message);
             let _ = self.raw.step(message);
-            self.let_go(held);
+            self.resume_replication(held);
             if proposes && self.last_index() > last {
-                self.note_told();
+                self.mark_commit_sent();
                 self.await_last();
             }
-            self.draw_election_timeout();
+            self.randomize_election_timeout();
         }
     }
 
@@ -403,14 +403,14 @@ impl Group {
         };
         self.raw.step(message).map_err(|_| ProposeError::Dropped)?;
         if self.role() == Role::Leader {
-            self.note_told();
+            self.mark_commit_sent();
         }
         Ok(())
     }
 
     /// Returns whether the library can safely process `message`.
     fn may_step(&mut self, message: &eraftpb::Message) -> bool {
-        if admission::refusal(&self.raw, self.may_campaign(), message).is_some() {
+        if admission::rejection(&self.raw, self.may_campaign(), message).is_some() {
             return false;
         }
         match message.msg_type {

@@ -29,4 +29,4 @@ pub mod log;
 pub mod outbox;
 
 pub use entry::{Entry, EntryKind};
-pub use group::{CommitNews, ConfProposal, Config, Group, Progress, ProposeError, ReadState, Ready, Recovered, Role};
+pub use group::{CommitNotice, ConfProposal, Config, Group, Progress, ProposeError, ReadState, Ready, Recovered, Role};

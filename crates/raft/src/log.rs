@@ -3,8 +3,8 @@
 //! This module does not handle durability: entries are added before they are on disk, and the library is notified
 //! separately once they are. Applied, durable entries may be dropped from memory at any time. They remain part of the
 //! log while the disk has them: their terms stay here ([`Terms`]), and the entries are requested
-//! ([`MemoryLog::take_wants`]), read by the caller and supplied a few MiB at a time ([`MemoryLog::fetched`]). A request
-//! for entries that the disk has released returns `Compacted`, which makes the leader send a snapshot.
+//! ([`MemoryLog::take_fetch_requests`]), read by the caller and supplied a few MiB at a time ([`MemoryLog::fetched`]).
+//! A request for entries that the disk has released returns `Compacted`, which makes the leader send a snapshot.
 //!
 //! Invariant: entries that a snapshot replaced are never applied, sent or used in a vote again.
 
@@ -56,22 +56,22 @@ pub struct MemoryLog {
     disk_first: u64,
     terms: Terms,
     fetched: VecDeque<Chunk>,
-    asked: RefCell<Asked>,
+    pending: RefCell<PendingRequests>,
     /// Snapshots available for sending, by member.
     offers: BTreeMap<u64, Snapshot>,
 }
 
 /// Requests from the library that could not be served immediately.
 #[derive(Debug, Default)]
-struct Asked {
-    wants: Vec<Want>,
+struct PendingRequests {
+    fetches: Vec<FetchRequest>,
     /// Members that need a snapshot.
     snapshots: Vec<u64>,
 }
 
 /// A request to read entries from disk.
 #[derive(Debug)]
-struct Want {
+struct FetchRequest {
     low: u64,
     contexts: Vec<GetEntriesContext>,
     /// Whether the read is in flight.
@@ -152,7 +152,7 @@ impl MemoryLog {
             disk_first: before.0 + 1,
             terms,
             fetched: VecDeque::new(),
-            asked: RefCell::default(),
+            pending: RefCell::default(),
             offers: BTreeMap::new(),
         }
     }
@@ -163,7 +163,7 @@ impl MemoryLog {
 
     /// Extends the log back to index `first` on disk. `terms` covers the entries from `first - 1` up to the in-memory
     /// log.
-    pub(crate) fn reach_back(&mut self, first: u64, terms: Terms) {
+    pub(crate) fn extend_back(&mut self, first: u64, terms: Terms) {
         assert!(
             first > 0 && first <= self.before.0 + 1,
             "log starts at {first} on disk, {} in memory",
@@ -239,18 +239,18 @@ impl MemoryLog {
     }
 
     /// Returns the start indexes of new disk reads. Requests that `may` rejects are dropped; the library repeats them.
-    pub(crate) fn take_wants(&mut self, mut may: impl FnMut(&Self, u64) -> bool) -> Vec<u64> {
-        let mut asked = std::mem::take(&mut self.asked).into_inner();
+    pub(crate) fn take_fetch_requests(&mut self, mut may: impl FnMut(&Self, u64) -> bool) -> Vec<u64> {
+        let mut pending = std::mem::take(&mut self.pending).into_inner();
         let mut new = Vec::new();
-        asked.wants.retain_mut(|want| {
-            let wanted = want.reading || may(self, want.low);
-            if wanted && !want.reading {
-                want.reading = true;
-                new.push(want.low);
+        pending.fetches.retain_mut(|fetch| {
+            let wanted = fetch.reading || may(self, fetch.low);
+            if wanted && !fetch.reading {
+                fetch.reading = true;
+                new.push(fetch.low);
             }
             wanted
         });
-        self.asked = RefCell::new(asked);
+        self.pending = RefCell::new(pending);
         new
     }
 
@@ -271,9 +271,9 @@ impl MemoryLog {
             // Members that need entries older than those in memory get a snapshot.
             None => self.released(self.before.0),
         }
-        let wants = &mut self.asked.get_mut().wants;
-        let at = wants.iter().position(|want| want.low == low);
-        at.map(|at| wants.swap_remove(at).contexts).unwrap_or_default()
+        let fetches = &mut self.pending.get_mut().fetches;
+        let at = fetches.iter().position(|fetch| fetch.low == low);
+        at.map(|at| fetches.swap_remove(at).contexts).unwrap_or_default()
     }
 
     /// Returns the start of the cached read that ends just before `low`, if any.
@@ -282,7 +282,7 @@ impl MemoryLog {
     }
 
     /// Frees the entries of cached reads that contain none of the members' `next` indexes, keeping only their ranges.
-    pub(crate) fn let_go_of_sent(&mut self, next: impl Iterator<Item = u64> + Clone) {
+    pub(crate) fn free_sent_entries(&mut self, next: impl Iterator<Item = u64> + Clone) {
         for chunk in &mut self.fetched {
             if !next.clone().any(|index| chunk.holds(index)) {
                 chunk.entries = Vec::new();
@@ -300,8 +300,8 @@ impl MemoryLog {
     }
 
     /// Returns the members for which the library has requested a snapshot since the last call.
-    pub(crate) fn take_snapshot_wants(&mut self) -> Vec<u64> {
-        std::mem::take(&mut self.asked.get_mut().snapshots)
+    pub(crate) fn take_snapshot_requests(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.pending.get_mut().snapshots)
     }
 
     /// Sets the snapshot that the library gets for `member`. `None` withdraws it.
@@ -316,12 +316,12 @@ impl MemoryLog {
         self.before.0 + self.entries.len() as u64
     }
 
-    fn ask(&self, low: u64, context: GetEntriesContext) {
-        let wants = &mut self.asked.borrow_mut().wants;
-        match wants.iter_mut().find(|want| want.low == low) {
-            Some(want) if want.contexts.len() < WAITING_MAX => want.contexts.push(context),
+    fn request_fetch(&self, low: u64, context: GetEntriesContext) {
+        let fetches = &mut self.pending.borrow_mut().fetches;
+        match fetches.iter_mut().find(|fetch| fetch.low == low) {
+            Some(fetch) if fetch.contexts.len() < WAITING_MAX => fetch.contexts.push(context),
             Some(_) => {}
-            None => wants.push(Want { low, contexts: vec![context], reading: false }),
+            None => fetches.push(FetchRequest { low, contexts: vec![context], reading: false }),
         }
     }
 }
@@ -368,7 +368,7 @@ impl Storage for MemoryLog {
         }
         // Only unapplied entries are needed synchronously, and those are always in memory.
         assert!(context.can_async(), "entry {low} is needed synchronously, but memory starts after {}", self.before.0);
-        self.ask(low, context);
+        self.request_fetch(low, context);
         Err(Error::Store(StorageError::LogTemporarilyUnavailable))
     }
 
@@ -394,7 +394,7 @@ impl Storage for MemoryLog {
         if let Some(snapshot) = self.offers.get(&to).filter(|offer| offer.get_metadata().index >= request_index) {
             return Ok(snapshot.clone());
         }
-        let snapshots = &mut self.asked.borrow_mut().snapshots;
+        let snapshots = &mut self.pending.borrow_mut().snapshots;
         if !snapshots.contains(&to) {
             snapshots.push(to);
         }
@@ -445,34 +445,34 @@ mod tests {
     fn what_is_not_in_memory_is_asked_for_once_and_then_there() {
         let mut log = log(0, 40, 1 << 20);
         log.trim(40);
-        let asks = |log: &MemoryLog, low| log.entries(low, 41, Some(3 << 20), GetEntriesContext::empty(true));
+        let fetch = |log: &MemoryLog, low| log.entries(low, 41, Some(3 << 20), GetEntriesContext::empty(true));
         for _ in 0..3 {
-            assert_eq!(asks(&log, 5).unwrap_err(), Error::Store(StorageError::LogTemporarilyUnavailable));
+            assert_eq!(fetch(&log, 5).unwrap_err(), Error::Store(StorageError::LogTemporarilyUnavailable));
         }
-        assert_eq!(log.take_wants(|_, _| true), [5]);
-        assert!(asks(&log, 5).is_err());
-        assert!(log.take_wants(|_, _| true).is_empty(), "a read is under way");
+        assert_eq!(log.take_fetch_requests(|_, _| true), [5]);
+        assert!(fetch(&log, 5).is_err());
+        assert!(log.take_fetch_requests(|_, _| true).is_empty(), "a read is under way");
         let entry = |index| Entry { index, term: 1, data: vec![8; 1 << 20].into(), ..Default::default() };
         assert_eq!(log.fetched(5, Some((5..9).map(entry).collect())).len(), 4);
-        let indexes: Vec<u64> = asks(&log, 6).unwrap().iter().map(|entry| entry.index).collect();
+        let indexes: Vec<u64> = fetch(&log, 6).unwrap().iter().map(|entry| entry.index).collect();
         assert_eq!(indexes, [6, 7]);
         assert_eq!(log.read_before(9), Some(5));
-        assert!(asks(&log, 9).is_err());
-        log.let_go_of_sent([3, 8].into_iter());
-        assert!(asks(&log, 8).is_ok(), "one of them is still to be sent");
-        log.let_go_of_sent([3, 9].into_iter());
+        assert!(fetch(&log, 9).is_err());
+        log.free_sent_entries([3, 8].into_iter());
+        assert!(fetch(&log, 8).is_ok(), "one of them is still to be sent");
+        log.free_sent_entries([3, 9].into_iter());
         assert_eq!(log.fetched.iter().map(|chunk| chunk.entries.capacity()).sum::<usize>(), 0);
         assert_eq!(log.read_before(9), Some(5), "where they began is known all the same");
-        assert!(asks(&log, 8).is_err(), "whoever is set back has them read again");
-        assert_eq!(log.take_wants(|_, low| low == 8), [8]);
+        assert!(fetch(&log, 8).is_err(), "whoever is set back has them read again");
+        assert_eq!(log.take_fetch_requests(|_, low| low == 8), [8]);
         assert_eq!(log.fetched(8, Some(vec![entry(8)])).len(), 1);
-        assert!(asks(&log, 8).is_ok());
-        assert!(asks(&log, 9).is_err());
-        assert!(log.take_wants(|_, _| false).is_empty());
-        assert!(asks(&log, 9).is_err());
-        assert_eq!(log.take_wants(|_, _| true), [9]);
+        assert!(fetch(&log, 8).is_ok());
+        assert!(fetch(&log, 9).is_err());
+        assert!(log.take_fetch_requests(|_, _| false).is_empty());
+        assert!(fetch(&log, 9).is_err());
+        assert_eq!(log.take_fetch_requests(|_, _| true), [9]);
         assert_eq!(log.fetched(9, None).len(), 1, "it waits, and will be told that there is nothing");
-        assert_eq!(asks(&log, 9).unwrap_err(), Error::Store(StorageError::Compacted));
+        assert_eq!(fetch(&log, 9).unwrap_err(), Error::Store(StorageError::Compacted));
         assert_eq!(log.first_index().unwrap(), log.before() + 1);
     }
 

@@ -40,8 +40,9 @@ impl Outbox {
             return messages;
         }
         let term_is_durable = self.vote_changed_in <= self.persisted;
-        let (now, later): (Vec<_>, Vec<_>) =
-            messages.into_iter().partition(|message| (term_is_durable && claims_nothing(message)) || leaks(message));
+        let (now, later): (Vec<_>, Vec<_>) = messages
+            .into_iter()
+            .partition(|message| (term_is_durable && is_independent_of_log(message)) || leaks(message));
         if !later.is_empty() {
             self.held.push_back((number, later));
         }
@@ -68,7 +69,7 @@ impl Outbox {
         if self.vote_changed_in <= self.persisted {
             free.append(&mut self.of_new_term);
             for (_, messages) in &mut self.held {
-                free.extend(messages.extract_if(.., |message| claims_nothing(message)));
+                free.extend(messages.extract_if(.., |message| is_independent_of_log(message)));
             }
         }
         free
@@ -84,7 +85,7 @@ fn leaks(message: &Message) -> bool {
     }
 }
 
-fn claims_nothing(message: &Message) -> bool {
+fn is_independent_of_log(message: &Message) -> bool {
     matches!(
         message.r#type(),
         MessageType::MsgHeartbeatResp

@@ -156,9 +156,9 @@ fn a_member_that_answers_reads_is_sent_what_it_lacks_once_in_a_tick() {
         trio.appends_to(other);
         for _ in 0..10 {
             let (term, to) = (trio.groups[leader].term(), leader as u64 + 1);
-            let mut answer = raftpb::Message { from: other, to, term, ..Default::default() };
-            answer.set_type(MessageType::MsgHeartbeatResp);
-            trio.groups[leader].step(answer);
+            let mut response = raftpb::Message { from: other, to, term, ..Default::default() };
+            response.set_type(MessageType::MsgHeartbeatResp);
+            trio.groups[leader].step(response);
             trio.settle();
         }
         assert_eq!(trio.appends_to(other), 1);

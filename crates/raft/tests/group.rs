@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use cetera_proto::raftpb::{self, MessageType};
-use cetera_raft::{CommitNews, Config, Entry, EntryKind, Group, Ready, Recovered, Role};
+use cetera_raft::{CommitNotice, Config, Entry, EntryKind, Group, Ready, Recovered, Role};
 
 /// A member with a disk that answers when the test says so.
 struct Member {
@@ -181,16 +181,16 @@ fn a_sole_voter_tells_learners_nothing_of_a_term_that_its_disk_does_not_know() {
     let again = leader.restart(1);
     assert_eq!(again.group.term(), 0);
     leader.sync();
-    let told = leader.drain();
-    assert!(told.iter().any(|message| message.r#type() == MessageType::MsgApp && message.term == 1));
+    let sent = leader.drain();
+    assert!(sent.iter().any(|message| message.r#type() == MessageType::MsgApp && message.term == 1));
     // From then on entries travel while they are synced here.
     let mut response = raftpb::Message { from: 2, to: 1, term: 1, index: 2, ..Default::default() };
     response.set_type(MessageType::MsgAppResp);
     leader.group.step(response);
     leader.drain();
     leader.group.propose([Bytes::from_static(b"b")]).expect("it leads");
-    let told = leader.drain();
-    assert!(!leader.unsynced.is_empty() && told.iter().any(|message| !message.entries.is_empty()));
+    let sent = leader.drain();
+    assert!(!leader.unsynced.is_empty() && sent.iter().any(|message| !message.entries.is_empty()));
 }
 
 #[test]
@@ -199,25 +199,25 @@ fn the_commit_index_rides_with_entries_and_is_awaited_by_other_proposers() {
     let leader = cluster.elect(&[]);
     let follower = (leader + 1) % 3;
     let applied = |cluster: &Cluster| (cluster.0[leader].applied.len(), cluster.0[follower].applied.len());
-    let news = |cluster: &Cluster| cluster.0[leader].group.commit_news();
+    let notice = |cluster: &Cluster| cluster.0[leader].group.commit_notice();
     let propose = |cluster: &mut Cluster, at: usize, what: &'static [u8]| {
         cluster.0[at].group.propose([Bytes::from_static(what)]).unwrap();
         cluster.settle(&[]);
     };
     propose(&mut cluster, leader, b"one");
-    assert_eq!((applied(&cluster), news(&cluster)), ((1, 0), CommitNews::MayWait));
+    assert_eq!((applied(&cluster), notice(&cluster)), ((1, 0), CommitNotice::MayWait));
     propose(&mut cluster, leader, b"two");
-    assert_eq!((applied(&cluster), news(&cluster)), ((2, 1), CommitNews::MayWait));
-    cluster.0[leader].group.tell_commit();
+    assert_eq!((applied(&cluster), notice(&cluster)), ((2, 1), CommitNotice::MayWait));
+    cluster.0[leader].group.broadcast_commit();
     cluster.settle(&[]);
-    assert_eq!((applied(&cluster), news(&cluster)), ((2, 2), CommitNews::Told));
+    assert_eq!((applied(&cluster), notice(&cluster)), ((2, 2), CommitNotice::Sent));
     propose(&mut cluster, follower, b"three");
-    assert_eq!((applied(&cluster), news(&cluster)), ((3, 2), CommitNews::Awaited));
+    assert_eq!((applied(&cluster), notice(&cluster)), ((3, 2), CommitNotice::Awaited));
     // The next entries carry it also when somebody waits.
     cluster.0[leader].group.propose([Bytes::from_static(b"four")]).unwrap();
-    assert_eq!(news(&cluster), CommitNews::Told);
+    assert_eq!(notice(&cluster), CommitNotice::Sent);
     cluster.settle(&[]);
-    assert_eq!((applied(&cluster), news(&cluster)), ((4, 3), CommitNews::MayWait));
+    assert_eq!((applied(&cluster), notice(&cluster)), ((4, 3), CommitNotice::MayWait));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn three_members_replicate_and_survive_the_leader() {
     let leader = cluster.elect(&[]);
     cluster.0[leader].group.propose([Bytes::from_static(b"one")]).unwrap();
     cluster.settle(&[]);
-    cluster.0[leader].group.tell_commit();
+    cluster.0[leader].group.broadcast_commit();
     cluster.settle(&[]);
     for member in &cluster.0 {
         assert_eq!(member.applied.len(), 1);
@@ -294,7 +294,7 @@ fn a_second_membership_change_is_refused_while_one_is_pending() {
     add.set_type(raftpb::ConfChangeType::ConfChangeAddLearnerNode);
     let group = &mut cluster.0[leader].group;
     assert_eq!(group.propose_conf_change(&add), Ok(ConfProposal::Accepted));
-    assert_eq!(group.propose_conf_change(&add), Ok(ConfProposal::Refused));
+    assert_eq!(group.propose_conf_change(&add), Ok(ConfProposal::Rejected));
     let state = group.apply_conf_change(&add).unwrap();
     assert_eq!(state.learners, [4]);
     let mut update = add.clone();
@@ -342,8 +342,9 @@ fn an_answer_that_writes_nothing_waits_for_the_writes_before_it_and_no_longer() 
     }
     assert!(cluster.0[follower].drain().is_empty(), "the entry is still not durable");
     cluster.0[follower].sync();
-    let answers = cluster.0[follower].drain().iter().filter(|m| m.r#type() == MessageType::MsgAppResp).count();
-    assert_eq!(answers, 2, "the second answer stays behind although all is durable");
+    let is_heartbeat_response =
+        cluster.0[follower].drain().iter().filter(|m| m.r#type() == MessageType::MsgAppResp).count();
+    assert_eq!(is_heartbeat_response, 2, "the second answer stays behind although all is durable");
 }
 
 #[test]
@@ -431,7 +432,7 @@ fn entries_follow_the_entry_that_their_message_names() {
     cluster.0[leader].sync();
     let group = &mut cluster.0[leader].group;
     let (last, term) = (group.last_index(), group.term());
-    let answer = |from: usize, reject: bool| {
+    let response = |from: usize, reject: bool| {
         let mut message = raftpb::Message {
             from: from as u64 + 1,
             to: leader as u64 + 1,
@@ -445,9 +446,9 @@ fn entries_follow_the_entry_that_their_message_names() {
         message.set_type(MessageType::MsgAppResp);
         message
     };
-    group.step(answer(other, false));
+    group.step(response(other, false));
     // Before that leaves, `behind` says that it does not know the entry.
-    group.step(answer(behind, true));
+    group.step(response(behind, true));
     let messages = cluster.0[leader].drain();
     assert!(messages.iter().any(|message| !message.entries.is_empty()), "the entry is sent again");
     for message in messages {
@@ -473,7 +474,7 @@ fn nonsense_of_a_peer_changes_nothing() {
         message
     };
     let entry = |index, term| raftpb::Entry { index, term, ..Default::default() };
-    let nonsense = [
+    let invalid = [
         message(MessageType::MsgVote, &|m| (m.index, m.log_term, m.term) = (3, 2, u64::MAX)),
         message(MessageType::MsgHeartbeat, &|m| m.term = 0),
         message(MessageType::MsgApp, &|m| (m.index, m.log_term, m.entries) = (3, 2, vec![entry(9, 2)])),
@@ -496,7 +497,7 @@ fn nonsense_of_a_peer_changes_nothing() {
     member.drain();
     member.sync();
     member.drain();
-    for message in nonsense {
+    for message in invalid {
         member.group.step(message.clone());
         let said = member.drain();
         assert!(said.is_empty(), "{message:?} is answered by {said:?}");

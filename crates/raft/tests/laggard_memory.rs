@@ -102,10 +102,10 @@ fn catch_up(groups: &mut [Group], lost: Option<usize>) -> usize {
 #[test]
 fn a_backlog_is_never_in_memory() {
     let mut groups = with_backlog(ENTRIES);
-    let (reads, most) = most_held(|| catch_up(&mut groups, None));
+    let (reads, limit) = most_held(|| catch_up(&mut groups, None));
     let all = ENTRIES as usize * DATA_BYTES;
     assert!(reads > all / FETCH_BYTES_MAX, "{reads} reads of the disk");
-    assert!(most < READS * FETCH_BYTES_MAX, "{most} bytes held for a backlog of {all}");
+    assert!(limit < READS * FETCH_BYTES_MAX, "{limit} bytes held for a backlog of {all}");
 }
 
 #[test]

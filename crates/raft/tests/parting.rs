@@ -191,9 +191,9 @@ fn nobody_takes_for_committed_what_it_does_not_have() {
         while pair.groups[other].role() != Role::PreCandidate {
             pair.groups[other].tick();
         }
-        let mut refuses = raftpb::Message { from, to, term, commit, log_term, reject: true, ..Default::default() };
-        refuses.set_type(MessageType::MsgPreVoteResp);
-        pair.groups[other].step(refuses);
+        let mut rejection = raftpb::Message { from, to, term, commit, log_term, reject: true, ..Default::default() };
+        rejection.set_type(MessageType::MsgPreVoteResp);
+        pair.groups[other].step(rejection);
         pair.drain(other);
         pair.groups[other].committed()
     };

@@ -14,9 +14,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cetera_node::node::FRONT_REQUEST_BIT;
+use cetera_node::node::FRONTEND_REQUEST_BIT;
+use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
-use cetera_node::room::room_below;
 use cetera_node::snapshot::SnapshotReceiver;
 use cetera_rng::Rng;
 use cetera_services::{LoginOptions, Logins, RequestIds};
@@ -131,7 +131,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         checkpoint_log_bytes: machine.checkpoint_log_bytes,
         wal: WalOptions { segment_bytes: machine.wal_segment_bytes, salt: nonce, ..WalOptions::default() },
         log: RevLogOptions { segment_bytes: machine.log_segment_bytes },
-        room_below: config.nospace_alarm_clears.then(|| room_below(config.quota_bytes)),
+        nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
         ..Start::default()
     };
     wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
@@ -143,8 +143,12 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         }
         None => {
             let first = first_start(config)?;
-            let start =
-                Start { founders: first.founders, member_id: first.member_id, cluster_id: first.cluster_id, ..start };
+            let start = Start {
+                initial_members: first.initial_members,
+                member_id: first.member_id,
+                cluster_id: first.cluster_id,
+                ..start
+            };
             (recovery::open(vfs, &dir, start).map_err(text)?, first.remotes)
         }
     };
@@ -207,7 +211,7 @@ fn secret() -> Result<[u8; 32], String> {
 
 /// The identity of a member with an empty data directory.
 struct FirstStart {
-    founders: Vec<Member>,
+    initial_members: Vec<Member>,
     member_id: u64,
     cluster_id: u64,
     remotes: Vec<Member>,
@@ -225,7 +229,7 @@ fn first_start(config: &Config) -> Result<FirstStart, String> {
     if config.join_existing {
         let (existing, member_id) = join::join(config, &map, &mut resolve)?;
         let remotes = existing.members.into_iter().filter(|member| member.id != member_id).collect();
-        return Ok(FirstStart { founders: Vec::new(), member_id, cluster_id: existing.cluster_id, remotes });
+        return Ok(FirstStart { initial_members: Vec::new(), member_id, cluster_id: existing.cluster_id, remotes });
     }
     let founding = found::founding(config, &map, &mut resolve)?;
     let Founding { mut members, member_id, cluster_id } = founding;
@@ -236,7 +240,7 @@ fn first_start(config: &Config) -> Result<FirstStart, String> {
     }
     let has_token = config.has_token();
     Inquiry::new(member_id, cluster_id, &members, has_token).ask_first()?;
-    Ok(FirstStart { founders: members, member_id, cluster_id, remotes: Vec::new() })
+    Ok(FirstStart { initial_members: members, member_id, cluster_id, remotes: Vec::new() })
 }
 
 fn test_override(variable: &str) -> Option<u64> {
@@ -249,7 +253,7 @@ pub fn feature_level_wanted() -> u64 {
 }
 
 fn first_request_id(member_id: u64, unix_ms: u64) -> u64 {
-    (member_id << 48) | FRONT_REQUEST_BIT | ((unix_ms & 0x7f_ffff_ffff) << 8)
+    (member_id << 48) | FRONTEND_REQUEST_BIT | ((unix_ms & 0x7f_ffff_ffff) << 8)
 }
 
 fn log_recovery(report: &Report, dir: &std::path::Path) {
@@ -261,10 +265,10 @@ fn log_recovery(report: &Report, dir: &std::path::Path) {
             "bytes" = torn.bytes,
         );
     }
-    for error in &report.damaged_checkpoints {
+    for error in &report.corrupt_checkpoints {
         log::warning!("skipped a corrupt checkpoint; using another one", "error" = error);
     }
-    if let Some(damage) = &report.damage {
+    if let Some(damage) = &report.corruption {
         log::error!(
             "this member's data is corrupt; it rejects requests until it is repaired from the leader",
             "error" = damage

@@ -1,4 +1,4 @@
-//! Implements the frontend, which converts between client sockets and the batches defined in [`crate::seam`].
+//! Implements the frontend, which converts between client sockets and the batches defined in [`crate::transport`].
 //!
 //! Each frontend thread runs a current-thread runtime. Its connection tasks append to one queue. Once per turn of the
 //! runtime, a pump task passes that queue and the node's mail to the services and routes their output to the calls.
@@ -43,7 +43,7 @@ use self::call::{Call, Calls, Sent};
 use self::message::{PREFIX_BYTES, code, prefix};
 use crate::metrics::FrontendCounters;
 use crate::requests::RequestObserver;
-use crate::seam::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
+use crate::transport::{CallId, CallMetadata, Inbound, Outbound, Services, Status};
 
 /// Shorter slices are copied into a shared buffer; longer ones are sent without copying.
 const COPY_BYTES_MAX: usize = 4 << 10;
@@ -327,7 +327,7 @@ impl Frontend {
                     gathered.pieces.extend(messages.into_pieces());
                     gathering = Some(call);
                 }
-                Outbound::Refused { key, range_end, status, .. } => {
+                Outbound::Rejected { key, range_end, status, .. } => {
                     if let Some(open) = inner.calls.get(call)
                         && let Some(record) = &open.record
                     {

@@ -19,7 +19,7 @@ use crate::front::internals::{self, Assembler, Frontend, Http2Options, Protocol,
 use crate::http::Endpoints;
 use crate::metrics::FrontendCounters;
 use crate::requests::RequestObserver;
-use crate::seam::{Mail, Outbound, PeerIdentity, Services, Status};
+use crate::transport::{Mail, Outbound, PeerIdentity, Services, Status};
 
 /// Consecutive empty turns after which a connection is idle.
 const QUIET_TURNS: u32 = 4;

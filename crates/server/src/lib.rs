@@ -21,9 +21,9 @@ pub mod program;
 pub mod proposer;
 pub(crate) mod requests;
 pub mod rpc;
-pub mod seam;
 mod shutdown;
 mod token_keys;
+pub mod transport;
 pub mod versions;
 
 pub use cetera_config::{self as config, flags};
@@ -36,3 +36,7 @@ use cetera_peer::remote;
 pub use self::http::http_paths;
 pub use program::main;
 pub use program::show::main as show_config;
+
+/// The name of [`transport`] in older releases.
+#[doc(hidden)]
+pub use self::transport as seam;

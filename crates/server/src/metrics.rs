@@ -172,7 +172,7 @@ impl Metrics {
         }
         add(&self.reads_unconfirmed, counts.unconfirmed);
         add(&self.reads_late, counts.unconfirmed_late);
-        self.applies.add_ranges(counts.ranged, counts.ranging);
+        self.applies.add_ranges(counts.inline_ranges, counts.inline_range_time);
         if counts.watches != WatchCounts::default() {
             self.watches.add(&counts.watches);
         }

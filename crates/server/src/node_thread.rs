@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use cetera_node::event::Event;
 use cetera_node::job::{Job, JobDone};
-use cetera_node::shell::{Options, Outside as _, Stepper};
+use cetera_node::shell::{Environment as _, Options, Stepper};
 use cetera_node::{Fatal, Node};
 use cetera_services::Logins;
 use cetera_storage::vfs::Vfs;
@@ -44,7 +44,7 @@ use self::work::Workers;
 pub use self::work::{Work, WorkKind};
 use crate::log::warning;
 use crate::peer::PeersHandle;
-pub use crate::seam::OWN_FRONT;
+pub use crate::transport::INTERNAL_FRONTEND;
 
 enum ShellJob {
     Node(Job),

@@ -48,7 +48,7 @@ impl Proposer {
             Some(Reply::Applied(Ok(_))) => Ok(()),
             _ if self.node.has_ended() => Err(ProposeError::Stopped),
             Some(Reply::Applied(Err(error))) => Err(ProposeError::Failed(error.to_string())),
-            Some(Reply::Refused(rejection)) => Err(ProposeError::Failed(Error::from(rejection).row().1.to_owned())),
+            Some(Reply::Rejected(rejection)) => Err(ProposeError::Failed(Error::from(rejection).row().1.to_owned())),
             Some(_) | None => Err(ProposeError::Failed(Error::Timeout.row().1.to_owned())),
         }
     }

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::asked::{self, Asked};
+use cetera_services::summary::{self, RequestSummary};
 
 use self::audit::{AuditLog, Line};
 use self::slow::Slow;
-use crate::seam::{CallMetadata, PeerIdentity, Status};
+use crate::transport::{CallMetadata, PeerIdentity, Status};
 
 /// Resolves a token or a certificate's common name to a user. Returns `None` if there is none or auth is disabled.
 pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
@@ -43,7 +43,7 @@ pub(crate) struct RequestRecord {
     /// Set only if the audit log is enabled.
     user: Option<Arc<str>>,
     token: Option<Bytes>,
-    /// The request as trimmed by [`asked::kept`], once it has arrived.
+    /// The request as trimmed by [`summary::trim_request`], once it has arrived.
     request: Option<Box<[u8]>>,
     /// From the response header.
     revision: i64,
@@ -51,8 +51,8 @@ pub(crate) struct RequestRecord {
 }
 
 impl RequestRecord {
-    fn asked(&mut self, method: &Method) -> Asked {
-        self.request.take().map_or_else(Asked::default, |request| asked::asked(method, request.into()))
+    fn summary(&mut self, method: &Method) -> RequestSummary {
+        self.request.take().map_or_else(RequestSummary::default, |request| summary::summarize(method, request.into()))
     }
 
     fn address(&self) -> &str {
@@ -64,7 +64,7 @@ impl RequestObserver {
     /// Returns `None` if the call can never be logged.
     pub(crate) fn begin(&self, method: &'static Method, metadata: &CallMetadata) -> Option<Box<RequestRecord>> {
         let may_be_slow = self.slow.is_some() && !method.is_open_ended();
-        if metadata.is_own || (self.audit.is_none() && !may_be_slow) {
+        if metadata.is_internal || (self.audit.is_none() && !may_be_slow) {
             return None;
         }
         let (peer, token) = (metadata.peer.clone(), metadata.token.clone());
@@ -81,13 +81,13 @@ impl RequestObserver {
         if method.id == MethodId::Watch {
             if let Some(audit) = self.audit.as_ref().filter(|audit| audit.logs_reads()) {
                 // Copy the body, so that a queued line does not keep the read buffer alive.
-                let asked = asked::asked(method, Bytes::copy_from_slice(body));
-                if !asked.keys.is_empty() {
-                    audit.add(Line::new(method, record, asked, None));
+                let summary = summary::summarize(method, Bytes::copy_from_slice(body));
+                if !summary.keys.is_empty() {
+                    audit.add(Line::new(method, record, summary, None));
                 }
             }
         } else if record.request.is_none() {
-            record.request = Some(asked::kept(method, body));
+            record.request = Some(summary::trim_request(method, body));
         }
     }
 
@@ -101,8 +101,8 @@ impl RequestObserver {
     ) {
         if let Some(audit) = &self.audit {
             let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-            let asked = Asked::default().keys("read", copy(&keys.0), copy(&keys.1));
-            audit.add(Line::new(method, record, asked, Some(status)));
+            let summary = RequestSummary::default().keys("read", copy(&keys.0), copy(&keys.1));
+            audit.add(Line::new(method, record, summary, Some(status)));
         }
     }
 
@@ -122,15 +122,15 @@ impl RequestObserver {
         if slow.is_none() && audit.is_none() {
             return;
         }
-        let asked = record.asked(method);
+        let summary = record.summary(method);
         if let Some(slow) = slow {
             let user = record.user.clone().or_else(|| self.user(&record.peer, &record.token));
-            slow.report(method, (record.address(), user.as_deref()), &asked, status, took);
+            slow.report(method, (record.address(), user.as_deref()), &summary, status, took);
         }
         if let Some(audit) = audit
-            && (audit.logs_reads() || status.code != 0 || !(method.id == MethodId::Txn && asked.only_reads()))
+            && (audit.logs_reads() || status.code != 0 || !(method.id == MethodId::Txn && summary.is_read_only()))
         {
-            audit.add(Line::new(method, &record, asked, Some(status)));
+            audit.add(Line::new(method, &record, summary, Some(status)));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cetera_node::event::{Event, Refusal, Reply};
+use cetera_node::event::{Event, Rejection, Reply};
 use cetera_node::published::Published;
 
 use crate::log;
@@ -44,7 +44,7 @@ pub(crate) fn transfer_leadership(node: &NodeHandle, connected_since_ms: impl Fn
             let transfer = |to| node.request(|ticket| Event::Transfer { ticket: Some(ticket), to }, TRANSFER_TIMEOUT);
             let reply = match transfer(to) {
                 // The target is fenced, so let the node choose another.
-                Some(Reply::Refused(Refusal::BadLeaderTransferee)) => transfer(0),
+                Some(Reply::Rejected(Rejection::BadLeaderTransferee)) => transfer(0),
                 reply => reply,
             };
             match reply {

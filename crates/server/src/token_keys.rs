@@ -100,7 +100,7 @@ impl TokenKeys {
         };
         let keys = TokenKeys { signing_key, verifying_key: Verifying::Public(Box::new(public)) };
         match keys.sign(b"one pair") {
-            Some(signature) if !keys.is_good(b"one pair", &signature) => {
+            Some(signature) if !keys.verify(b"one pair", &signature) => {
                 Err("pub-key does not match priv-key".to_owned())
             }
             _ => Ok(keys),
@@ -123,7 +123,7 @@ impl Signer for TokenKeys {
         }
     }
 
-    fn is_good(&self, text: &[u8], signature: &[u8]) -> bool {
+    fn verify(&self, text: &[u8], signature: &[u8]) -> bool {
         match &self.verifying_key {
             Verifying::Hmac(key) => hmac::verify(key, text, signature).is_ok(),
             Verifying::Public(key) => key.verify_sig(text, signature).is_ok(),
@@ -254,12 +254,12 @@ mod tests {
             let (private, public) = files.pair(name, method);
             let signing_key = load(method, Some(&private), None).expect(name);
             let signature = signing_key.sign(b"text").expect(name);
-            assert!(signing_key.is_good(b"text", &signature) && !signing_key.is_good(b"next", &signature), "{name}");
+            assert!(signing_key.verify(b"text", &signature) && !signing_key.verify(b"next", &signature), "{name}");
             if method.is_hmac() {
                 continue;
             }
             let verifying_key = load(method, None, Some(&public)).expect(name);
-            assert!(verifying_key.is_good(b"text", &signature) && verifying_key.sign(b"text").is_none(), "{name}");
+            assert!(verifying_key.verify(b"text", &signature) && verifying_key.sign(b"text").is_none(), "{name}");
             load(method, Some(&private), Some(&public)).expect("one pair");
             let (_, other) = files.pair("other", method);
             let error = load(method, Some(&private), Some(&other)).err().expect(name);

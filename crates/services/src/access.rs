@@ -12,18 +12,18 @@ use cetera_proto::ceterapb::Sample;
 use crate::counts::{ClientCalls, Counts};
 use crate::log::LogLine;
 use crate::logins::Logins;
-use crate::seam::{Made, Status};
 use crate::status::Error;
+use crate::transport::{JobOutput, Status};
 
 /// A job that builds a response on a background thread. It receives the latest published view when it starts.
-pub type Work = Box<dyn FnOnce(&View) -> Result<Made, Status> + Send>;
+pub type Work = Box<dyn FnOnce(&View) -> Result<JobOutput, Status> + Send>;
 
 /// The class of a background job. Classes are scheduled separately so that responses never queue behind a hash of the
 /// whole store or behind password hashing.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum WorkKind {
     /// A response that reads a lot of data.
-    Answer,
+    Response,
     /// A hash of the store, or a request to other members.
     Hash,
     /// CPU-intensive password hashing.
@@ -37,20 +37,20 @@ pub trait NodeAccess {
     fn send(&self, event: Event);
     /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
-    /// Subscribes frontend thread `front` to change batches, or unsubscribes it. Threads start unsubscribed. A
+    /// Subscribes frontend thread `frontend` to change batches, or unsubscribes it. Threads start unsubscribed. A
     /// subscribed thread receives every change that is missing from any published state that it loads after
     /// subscribing.
-    fn want_changes(&self, front: u16, wanted: bool);
+    fn subscribe_changes(&self, frontend: u16, wanted: bool);
     /// Returns whether free disk space has fallen below the reserve.
     fn disk_low(&self) -> bool;
     /// Returns whether a peer has reported that this member was removed from the cluster.
     fn is_removed(&self) -> bool {
         false
     }
-    /// Runs a job in the background. The result arrives as [`Mail::Work`](crate::seam::Mail::Work).
+    /// Runs a job in the background. The result arrives as [`Mail::Work`](crate::transport::Mail::Work).
     fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work);
-    /// Forwards a learner promotion to the leader (C-6). The result arrives as [`Mail::Work`](crate::seam::Mail::Work)
-    /// with a `MemberPromoteResponse` that has no header.
+    /// Forwards a learner promotion to the leader (C-6). The result arrives as
+    /// [`Mail::Work`](crate::transport::Mail::Work) with a `MemberPromoteResponse` that has no header.
     fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration);
     /// Returns the time, on the [`NodeAccess::now_ms`] clock, since which `member` has been connected to this member.
     fn connected_since_ms(&self, member: u64) -> Option<u64>;
@@ -67,11 +67,11 @@ pub trait NodeAccess {
     fn logins(&self) -> Arc<Logins> {
         Arc::default()
     }
-    /// Checks that all members support a feature level. The result arrives as [`Mail::Work`](crate::seam::Mail::Work),
-    /// and is an error unless every member confirms.
-    fn ask_feature_level(&self, ticket: Ticket, level: u64) {
+    /// Checks that all members support a feature level. The result arrives as
+    /// [`Mail::Work`](crate::transport::Mail::Work), and is an error unless every member confirms.
+    fn check_feature_level(&self, ticket: Ticket, level: u64) {
         let _ = level;
-        self.run_job(WorkKind::Answer, ticket, Box::new(|_| Err(Error::NotCapable.into())));
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 
     /// Adds the counts of one batch to this member's metrics.
@@ -79,7 +79,7 @@ pub trait NodeAccess {
         let _ = counts;
     }
     /// Returns the sampling interval in seconds and this member's samples for the last hour, oldest first.
-    fn hour(&self) -> (i64, Vec<Sample>) {
+    fn last_hour_samples(&self) -> (i64, Vec<Sample>) {
         (1, Vec::new())
     }
     /// Returns the request counters for clients that report this API version (G-7).

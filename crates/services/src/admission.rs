@@ -11,8 +11,8 @@ use self::clients::Clients;
 use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::seam::{CallId, CallMetadata};
 use crate::status::Error;
+use crate::transport::{CallId, CallMetadata};
 
 /// Election timeouts without a leader after which streams that require one are ended (G-6).
 const LEADERLESS_POLLS_MAX: u32 = 3;
@@ -36,7 +36,7 @@ impl Admission {
         method: &Method,
         metadata: CallMetadata,
     ) -> Result<Caller, Error> {
-        if !metadata.is_own {
+        if !metadata.is_internal {
             self.check(cx, method, &metadata)?;
         }
         if method.kind != Kind::Unary && requires_leader(&metadata) {

@@ -21,13 +21,13 @@ use prost::Message;
 
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::Call;
-use crate::calls::wait::auth::{Asked, Wait};
+use crate::calls::wait::auth::{AuthCall, Wait};
 use crate::context::{Context, decode};
 use crate::log::{Level, LogLine};
 use crate::logins::passwords::PASSWORD_BYTES_MAX;
-use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
+use crate::transport::{CallId, JobOutput, Status};
 
 /// The Auth service.
 pub(crate) struct Auth;
@@ -37,10 +37,10 @@ impl<N: NodeAccess> Service<N> for Auth {
         match call.method.id {
             MethodId::Authenticate => log_in::begin(cx, call, body),
             MethodId::AuthStatus | MethodId::UserGet | MethodId::UserList | MethodId::RoleGet | MethodId::RoleList => {
-                cx.confirm(call.id, Wait::Read(Box::new(Asked { call, body })));
+                cx.confirm(call.id, Wait::Read(Box::new(AuthCall { call, body })));
                 Ok(())
             }
-            _ => change(cx, Asked { call, body }),
+            _ => change(cx, AuthCall { call, body }),
         }
     }
 }
@@ -55,40 +55,40 @@ impl Auth {
         reply: Reply,
     ) -> Progress {
         match (wait, reply) {
-            (Wait::Read(asked), Reply::Read) => answer(cx, *asked),
-            (Wait::Raised(asked), Reply::Applied(result)) => {
+            (Wait::Read(pending), Reply::Read) => serve_query(cx, *pending),
+            (Wait::FeatureRaise(pending), Reply::Applied(result)) => {
                 result?;
-                change(cx, *asked)
+                change(cx, *pending)
             }
             (Wait::LogIn(log_in), Reply::Read) => log_in::compare(cx, log_in),
             (Wait::LogIn(log_in), Reply::Applied(result)) => log_in::logged_in(cx, call, log_in, result?),
-            (_, reply) => Err(cx.refusal(reply)),
+            (_, reply) => Err(cx.reply_to_status(reply)),
         }
     }
 
     /// Continues a waiting RPC with the result of a background job.
-    pub(crate) fn worked<N: NodeAccess>(
+    pub(crate) fn resume_after_job<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
         wait: Wait,
-        result: Result<Made, Status>,
+        result: Result<JobOutput, Status>,
     ) -> Progress {
         match wait {
-            Wait::Known(asked) => {
+            Wait::FeatureCheck(pending) => {
                 result?;
                 let request = pb::FeatureLevelSetRequest { level: AUTH_FEATURE_LEVEL }.encode_to_vec();
-                let call = asked.call.clone();
-                cx.propose_for(&call, raft_request::FEATURE_LEVEL_SET, &request, Wait::Raised(asked))
+                let call = pending.call.clone();
+                cx.propose_for(&call, raft_request::FEATURE_LEVEL_SET, &request, Wait::FeatureRaise(pending))
             }
-            Wait::Hash { asked, .. } => {
+            Wait::Hash { pending, .. } => {
                 let (_, hash) = result?;
-                propose_hashed(cx, &asked, &hash.concat())
+                propose_hashed(cx, &pending, &hash.concat())
             }
             Wait::Compared { log_in, .. } => {
-                result.inspect_err(|status| tell_refused(cx, &log_in.name, &status.message))?;
+                result.inspect_err(|status| log_rejected_login(cx, &log_in.name, &status.message))?;
                 log_in::assign(cx, log_in)
             }
-            Wait::Read(_) | Wait::Raised(_) | Wait::LogIn(_) => {
+            Wait::Read(_) | Wait::FeatureRaise(_) | Wait::LogIn(_) => {
                 Err(other(Code::Internal, "received a background job result that the RPC did not request"))
             }
         }
@@ -97,39 +97,39 @@ impl Auth {
 
 /// Serves a query after its read is confirmed. The caller is authorized against the same state that produces the
 /// response.
-fn answer<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: Asked) -> Progress {
+fn serve_query<N: NodeAccess>(cx: &mut Context<N>, AuthCall { call, body }: AuthCall) -> Progress {
     let auth = Arc::clone(&cx.published.auth);
     let user = if auth.is_enabled() { Some(cx.identify(&call.caller)?) } else { None };
-    let identity = user.as_ref().map_or(cetera_state::auth::Identity::NOBODY, |user| user.identity(&auth));
-    let refused = |error| Status::from(Error::from(error));
+    let identity = user.as_ref().map_or(cetera_state::auth::Identity::ANONYMOUS, |user| user.identity(&auth));
+    let to_status = |error| Status::from(Error::from(error));
     match call.method.id {
         MethodId::AuthStatus => cx.respond_message(call.id, &auth.status()),
         MethodId::UserGet => {
             let pb::AuthUserGetRequest { name } = decode(body)?;
-            cx.respond_message(call.id, &auth.user_get(identity, &name).map_err(refused)?);
+            cx.respond_message(call.id, &auth.user_get(identity, &name).map_err(to_status)?);
         }
-        MethodId::UserList => cx.respond_message(call.id, &auth.user_list(identity).map_err(refused)?),
+        MethodId::UserList => cx.respond_message(call.id, &auth.user_list(identity).map_err(to_status)?),
         MethodId::RoleGet => {
             let pb::AuthRoleGetRequest { role } = decode(body)?;
-            cx.respond_message(call.id, &auth.role_get(identity, &role).map_err(refused)?);
+            cx.respond_message(call.id, &auth.role_get(identity, &role).map_err(to_status)?);
         }
-        MethodId::RoleList => cx.respond_message(call.id, &auth.role_list(identity).map_err(refused)?),
+        MethodId::RoleList => cx.respond_message(call.id, &auth.role_list(identity).map_err(to_status)?),
         _ => return Err(unimplemented(call.method)),
     }
     Ok(())
 }
 
 /// Proposes a change, once all members are known to support it.
-fn change<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
+fn change<N: NodeAccess>(cx: &mut Context<N>, pending: AuthCall) -> Progress {
     if cx.published.feature_level < AUTH_FEATURE_LEVEL {
-        let ticket = cx.ticket(asked.call.id);
-        cx.wait(asked.call.id, Wait::Known(Box::new(asked)));
-        cx.node.ask_feature_level(ticket, AUTH_FEATURE_LEVEL);
+        let ticket = cx.ticket(pending.call.id);
+        cx.wait(pending.call.id, Wait::FeatureCheck(Box::new(pending)));
+        cx.node.check_feature_level(ticket, AUTH_FEATURE_LEVEL);
         return Ok(());
     }
-    let Asked { call, body } = &asked;
+    let AuthCall { call, body } = &pending;
     let (field, request) = match call.method.id {
-        MethodId::UserAdd | MethodId::UserChangePassword => return with_password(cx, asked),
+        MethodId::UserAdd | MethodId::UserChangePassword => return with_password(cx, pending),
         MethodId::AuthEnable => read::<pb::AuthEnableRequest>(body, raft_request::AUTH_ENABLE),
         MethodId::AuthDisable => read::<pb::AuthDisableRequest>(body, raft_request::AUTH_DISABLE),
         MethodId::UserDelete => read::<pb::AuthUserDeleteRequest>(body, raft_request::AUTH_USER_DELETE),
@@ -157,28 +157,28 @@ fn read<M: Message + Default>(body: &Bytes, field: u32) -> Result<(u32, Vec<u8>)
 }
 
 /// Handles UserAdd and UserChangePassword. A password is hashed on a background thread before the change is proposed.
-fn with_password<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
-    let password = match asked.call.method.id {
+fn with_password<N: NodeAccess>(cx: &mut Context<N>, pending: AuthCall) -> Progress {
+    let password = match pending.call.method.id {
         MethodId::UserAdd => {
-            let request: pb::AuthUserAddRequest = decode(asked.body.clone())?;
+            let request: pb::AuthUserAddRequest = decode(pending.body.clone())?;
             let has_none = request.options.is_some_and(|options| options.no_password);
             (!has_none).then_some(request.password)
         }
         _ => {
-            let request: pb::AuthUserChangePasswordRequest = decode(asked.body.clone())?;
+            let request: pb::AuthUserChangePasswordRequest = decode(pending.body.clone())?;
             Some(request.password).filter(|password| !password.is_empty())
         }
     };
-    let Some(password) = password else { return propose_hashed(cx, &asked, b"") };
+    let Some(password) = password else { return propose_hashed(cx, &pending, b"") };
     if password.len() > PASSWORD_BYTES_MAX {
         return Err(other(Code::Unknown, "bcrypt: password length exceeds 72 bytes"));
     }
-    let call = asked.call.id;
+    let call = pending.call.id;
     let (awaited, logins) = (Arc::new(()), Arc::clone(&cx.logins));
     let still = Arc::downgrade(&awaited);
-    cx.wait(call, Wait::Hash { asked: Box::new(asked), _awaited: awaited });
+    cx.wait(call, Wait::Hash { pending: Box::new(pending), _awaited: awaited });
     let hash = move |_: &View| match still.upgrade() {
-        Some(_) => Ok((0, vec![logins.passwords.hash(&password, logins.draw_salt()).into()])),
+        Some(_) => Ok((0, vec![logins.passwords.hash(&password, logins.generate_salt()).into()])),
         None => Err(Error::Canceled.into()),
     };
     cx.node.run_job(WorkKind::Password, cx.ticket(call), Box::new(hash));
@@ -186,7 +186,7 @@ fn with_password<N: NodeAccess>(cx: &mut Context<N>, asked: Asked) -> Progress {
 }
 
 /// Proposes the change with the password hash, if there is one. The plaintext password never enters the log.
-fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: &Asked, hash: &[u8]) -> Progress {
+fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, AuthCall { call, body }: &AuthCall, hash: &[u8]) -> Progress {
     let (field, request) = match call.method.id {
         MethodId::UserAdd => {
             let mut request: pb::AuthUserAddRequest = decode(body.clone())?;
@@ -208,7 +208,7 @@ fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, Asked { call, body }: &Ask
 }
 
 /// Logs a rejected login.
-fn tell_refused<N: NodeAccess>(cx: &Context<N>, user: &str, why: &str) {
+fn log_rejected_login<N: NodeAccess>(cx: &Context<N>, user: &str, why: &str) {
     let line = LogLine::new(Level::Warning, "invalid authentication was requested");
     cx.node.log(&line.with("user", user).with("error", why));
 }

@@ -13,7 +13,7 @@ use cetera_proto::ceterapb::{
     HistoryResponse, MemberProgress, NumbersResponse, SearchRequest,
 };
 use cetera_proto::services::MethodId;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use prost::Message as _;
 
 use self::search::Search;
@@ -21,12 +21,12 @@ use crate::access::{NodeAccess, WorkKind};
 use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::context::{Context, decode, decode_of_stream};
-use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
+use crate::transport::{CallId, JobOutput, Status};
 
 /// Maximum number of children or changes in one response.
-const ANSWER_MAX: usize = 1_000;
+const RESPONSE_ITEMS_MAX: usize = 1_000;
 /// Maximum number of folders in one response, and of keys scanned for it (about 100 ms of work).
 const FOLDERS_MAX: (usize, usize) = (10_000, 1_000_000);
 /// Maximum length of a delimiter, which is normally a single character.
@@ -45,21 +45,21 @@ impl<N: NodeAccess> Service<N> for Browse {
                 let request: ChildrenRequest = decode(body)?;
                 check_prefix(cx, &call.caller, &request.prefix)?;
                 check_delimiter(&request.delimiter)?;
-                cx.work(call.id, WorkKind::Answer, move |view| Ok(children(view, &request).encode_to_vec().into()))
+                cx.work(call.id, WorkKind::Response, move |view| Ok(children(view, &request).encode_to_vec().into()))
             }
             MethodId::Folders => {
                 let request: FoldersRequest = decode(body)?;
                 check_prefix(cx, &call.caller, &request.prefix)?;
                 check_delimiter(&request.delimiter)?;
-                cx.work(call.id, WorkKind::Answer, move |view| Ok(folders(view, &request).encode_to_vec().into()))
+                cx.work(call.id, WorkKind::Response, move |view| Ok(folders(view, &request).encode_to_vec().into()))
             }
             MethodId::History => {
                 let request: HistoryRequest = decode(body)?;
                 if request.key.is_empty() {
                     return Err(Error::EmptyKey.into());
                 }
-                cx.check(&call.caller, Need::Read { key: &request.key, range_end: &[] })?;
-                cx.work(call.id, WorkKind::Answer, move |view| Ok(history(view, &request).encode_to_vec().into()))
+                cx.check(&call.caller, Requirement::Read { key: &request.key, range_end: &[] })?;
+                cx.work(call.id, WorkKind::Response, move |view| Ok(history(view, &request).encode_to_vec().into()))
             }
             MethodId::Search => {
                 let request: SearchRequest = decode_of_stream(body)?;
@@ -88,7 +88,7 @@ impl<N: NodeAccess> Service<N> for Browse {
         self.resume_search(cx, call);
     }
 
-    fn made(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<Made, Status>) {
+    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<JobOutput, Status>) {
         self.found(cx, call, piece);
     }
 }
@@ -98,7 +98,7 @@ fn check_prefix<N: NodeAccess>(cx: &Context<N>, caller: &Caller, prefix: &[u8]) 
     // Keys are never empty, so `\0` is the first key. As a range end, `\0` means no upper bound.
     let key = if prefix.is_empty() { &[0] } else { prefix };
     let end = prefix_end(prefix).unwrap_or_else(|| vec![0]);
-    cx.check(caller, Need::Read { key, range_end: &end })
+    cx.check(caller, Requirement::Read { key, range_end: &end })
 }
 
 fn check_delimiter(delimiter: &[u8]) -> Result<(), Status> {
@@ -109,13 +109,13 @@ fn check_delimiter(delimiter: &[u8]) -> Result<(), Status> {
 }
 
 /// Returns the requested limit, or `max` if it is unset or out of range.
-fn limit(asked: i64, max: usize) -> usize {
-    usize::try_from(asked).ok().filter(|asked| (1..=max).contains(asked)).unwrap_or(max)
+fn limit(requested: i64, max: usize) -> usize {
+    usize::try_from(requested).ok().filter(|requested| (1..=max).contains(requested)).unwrap_or(max)
 }
 
 fn children(view: &View, request: &ChildrenRequest) -> ChildrenResponse {
     let ChildrenRequest { prefix, delimiter, after, .. } = request;
-    let limit = limit(request.limit, ANSWER_MAX);
+    let limit = limit(request.limit, RESPONSE_ITEMS_MAX);
     let mut found = view.children(prefix, delimiter, after);
     let children = found.by_ref().take(limit).map(|child| Child {
         name: child.name.into(),
@@ -134,8 +134,8 @@ fn folders(view: &View, request: &FoldersRequest) -> FoldersResponse {
     let FoldersRequest { prefix, delimiter, after, .. } = request;
     let depth = usize::try_from(request.depth).map_or(1, |depth| depth.max(1));
     let (folders_max, keys_max) = FOLDERS_MAX;
-    let most = (limit(request.limit, folders_max), keys_max);
-    let found = view.folders((prefix, delimiter), depth, after, most);
+    let limits = (limit(request.limit, folders_max), keys_max);
+    let found = view.folders((prefix, delimiter), depth, after, limits);
     let folder = |folder: cetera_mvcc::Folder| Folder {
         name: folder.name.into(),
         depth: folder.depth as i64,
@@ -153,7 +153,7 @@ fn folders(view: &View, request: &FoldersRequest) -> FoldersResponse {
 }
 
 fn numbers<N: NodeAccess>(cx: &Context<N>) -> NumbersResponse {
-    let (every, samples) = cx.node.hour();
+    let (every, samples) = cx.node.last_hour_samples();
     let last = cx.published.committed_index;
     let others = cx.published.progress.iter().filter(|member| member.member != cx.published.member_id);
     let progress = others.map(|member| MemberProgress {
@@ -166,7 +166,7 @@ fn numbers<N: NodeAccess>(cx: &Context<N>) -> NumbersResponse {
 }
 
 fn history(view: &View, request: &HistoryRequest) -> HistoryResponse {
-    let limit = limit(request.limit, ANSWER_MAX);
+    let limit = limit(request.limit, RESPONSE_ITEMS_MAX);
     let before = if request.before > 0 { request.before } else { i64::MAX };
     let mut found = view.changes(&request.key).filter(|change| change.modified.main < before);
     let changes = found.by_ref().take(limit).map(|change| Change {

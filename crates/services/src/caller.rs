@@ -5,13 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cetera_state::auth::{AuthStore, Identity};
 
-use crate::seam::{CallMetadata, PeerIdentity};
+use crate::transport::{CallMetadata, PeerIdentity};
 
 /// The caller of an RPC. It accompanies the RPC from admission to the response.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Caller {
     /// Whether the caller is this process, which is exempt from the restrictions on clients.
-    pub(crate) is_own: bool,
+    pub(crate) is_internal: bool,
     /// `None` if the RPC presents no credentials, which avoids an allocation.
     credentials: Option<Arc<Credentials>>,
 }
@@ -42,19 +42,19 @@ impl User {
 
 impl Caller {
     pub(crate) fn new(metadata: CallMetadata) -> Self {
-        let CallMetadata { token, peer, is_own, .. } = metadata;
+        let CallMetadata { token, peer, is_internal, .. } = metadata;
         let peer = peer.filter(|peer| peer.common_name.is_some());
         let shows = token.is_some() || peer.is_some();
-        Caller { is_own, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
+        Caller { is_internal, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
     }
 
     /// Returns the caller for RPCs that this process makes for itself.
-    pub(crate) fn own() -> Caller {
-        Caller { is_own: true, credentials: None }
+    pub(crate) fn internal() -> Caller {
+        Caller { is_internal: true, credentials: None }
     }
 
     /// Returns whether the RPC presents any credentials.
-    pub(crate) fn shows_something(&self) -> bool {
+    pub(crate) fn has_credentials(&self) -> bool {
         self.credentials.is_some()
     }
 

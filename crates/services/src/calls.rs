@@ -10,7 +10,7 @@ use cetera_proto::services::{Method, ServiceId};
 
 use self::wait::Wait;
 use crate::caller::Caller;
-use crate::seam::CallId;
+use crate::transport::CallId;
 
 /// An open RPC.
 #[derive(Clone, Debug)]
@@ -26,9 +26,9 @@ pub(crate) enum State {
     /// The request message has not arrived yet.
     Opened(Call),
     /// Waiting for a reply.
-    Waits(Wait),
+    Waiting(Wait),
     /// Waiting for the result of its own proposal, which may have to be retried.
-    Writes(Wait, Option<Box<Again>>),
+    Proposing(Wait, Option<Box<RetryState>>),
     /// Waiting for this member to apply the entry that issued the caller's token.
     Held(Box<Held>),
     /// Owned by a service until the service or the client ends it.
@@ -46,12 +46,12 @@ pub(crate) struct Held {
 /// A write that is retained in case its user must be identified again. `message` shares the proposed entry's
 /// buffer.
 #[derive(Debug)]
-pub(crate) struct Again {
+pub(crate) struct RetryState {
     pub(crate) caller: Caller,
     pub(crate) field: u32,
     pub(crate) message: Bytes,
     /// Number of retries left.
-    pub(crate) left: u32,
+    pub(crate) retries_left: u32,
 }
 
 /// A map keyed by IDs that the server generates, so it needs no protection against hash flooding.

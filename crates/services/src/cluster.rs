@@ -10,31 +10,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cetera_node::event::{Change, Event, Refusal, Reply};
+use cetera_node::event::{Change, Event, Rejection, Reply};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
 use cetera_proto::services::MethodId;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use cetera_state::id::member_id;
 use cetera_state::member::{Member, write_addition, write_member};
 
 pub use self::promotion::{may_promote, promotion};
 use crate::access::NodeAccess;
 use crate::caller::Caller;
-use crate::calls::wait::cluster::{Changing, Wait, What};
+use crate::calls::wait::cluster::{ChangeKind, PendingChange, Wait};
 use crate::calls::{Call, wait};
 use crate::context::{Context, decode};
 use crate::log::{Level, LogLine};
 use crate::membership::peer_urls;
-use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::{Error, unimplemented};
+use crate::transport::CallId;
 
 /// The Cluster service of one frontend thread.
 #[derive(Default)]
 pub(crate) struct Cluster {
     /// Changes to retry at the next tick, because another change was in flight.
-    again: Vec<(CallId, Box<Changing>)>,
+    retries: Vec<(CallId, Box<PendingChange>)>,
 }
 
 impl<N: NodeAccess> Service<N> for Cluster {
@@ -62,8 +62,8 @@ impl Cluster {
     ) -> Progress {
         match (wait, reply) {
             (Wait::MemberList(caller), Reply::Read) => serve_list(cx, call, &caller),
-            (Wait::Change(changing), reply) => self.changed(cx, call, changing, reply),
-            (_, reply) => Err(cx.refusal(reply)),
+            (Wait::Change(pending), reply) => self.changed(cx, call, pending, reply),
+            (_, reply) => Err(cx.reply_to_status(reply)),
         }
     }
 
@@ -72,38 +72,40 @@ impl Cluster {
         &mut self,
         cx: &mut Context<N>,
         call: CallId,
-        changing: Box<Changing>,
+        pending: Box<PendingChange>,
         reply: Reply,
     ) -> Progress {
         let (result, now) = match reply {
             Reply::Changed { result, members } => (result.map(drop).map_err(Error::from), members),
-            Reply::Refused(Refusal::ChangeUnderWay) if cx.node.now_ms() < changing.deadline_ms => {
+            Reply::Rejected(Rejection::ChangeInProgress) if cx.node.now_ms() < pending.deadline_ms => {
                 // The change was not appended to the log, so it is safe to retry.
                 cx.wait(call, Wait::Tick);
-                self.again.push((call, changing));
+                self.retries.push((call, pending));
                 return Ok(());
             }
             // Leadership changed while the request was in flight.
-            Reply::Refused(Refusal::NotLeader) => {
-                promote_elsewhere(cx, call, changing.change.node_id);
+            Reply::Rejected(Rejection::NotLeader) => {
+                forward_promotion(cx, call, pending.change.node_id);
                 return Ok(());
             }
-            Reply::Refused(Refusal::Timeout) => (Err(cx.timed_out()), Arc::default()),
+            Reply::Rejected(Rejection::Timeout) => (Err(cx.timed_out()), Arc::default()),
             // The change was held while there was no leader, and none was elected in time.
-            Reply::Refused(Refusal::DeadlineExceeded) => return Err(Refusal::DeadlineExceeded.into()),
-            Reply::Refused(refusal) => (Err(refusal.into()), Arc::default()),
-            reply => return Err(cx.refusal(reply)),
+            Reply::Rejected(Rejection::DeadlineExceeded) => return Err(Rejection::DeadlineExceeded.into()),
+            Reply::Rejected(rejection) => (Err(rejection.into()), Arc::default()),
+            reply => return Err(cx.reply_to_status(reply)),
         };
-        if matches!(changing.what, What::Promote) {
+        if matches!(pending.kind, ChangeKind::Promote) {
             cx.node.promoted(result);
         }
         result?;
         let (header, members) = (None, members(&now));
-        match changing.what {
-            What::Add(added) => cx.respond_at(0, call, &pb::MemberAddResponse { header, member: Some(added), members }),
-            What::Remove => cx.respond_at(0, call, &pb::MemberRemoveResponse { header, members }),
-            What::Update => cx.respond_at(0, call, &pb::MemberUpdateResponse { header, members }),
-            What::Promote => cx.respond_at(0, call, &pb::MemberPromoteResponse { header, members }),
+        match pending.kind {
+            ChangeKind::Add(added) => {
+                cx.respond_at(0, call, &pb::MemberAddResponse { header, member: Some(added), members })
+            }
+            ChangeKind::Remove => cx.respond_at(0, call, &pb::MemberRemoveResponse { header, members }),
+            ChangeKind::Update => cx.respond_at(0, call, &pb::MemberUpdateResponse { header, members }),
+            ChangeKind::Promote => cx.respond_at(0, call, &pb::MemberPromoteResponse { header, members }),
         }
         Ok(())
     }
@@ -111,14 +113,14 @@ impl Cluster {
     /// Retries changes that were blocked by another change. Each one is validated again, because the other change may
     /// have left too few members for it.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        for (call, mut changing) in std::mem::take(&mut self.again) {
+        for (call, mut pending) in std::mem::take(&mut self.retries) {
             if !cx.forget(call) {
                 continue;
             }
-            match may_still(cx, &changing) {
+            match can_retry(cx, &pending) {
                 Ok(()) => {
-                    changing.change.id = cx.settings.ids.next_id();
-                    send(cx, call, changing);
+                    pending.change.id = cx.settings.ids.next_id();
+                    send(cx, call, pending);
                 }
                 Err(error) => {
                     rejected(cx, "wait", error);
@@ -141,7 +143,7 @@ fn list<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress
 
 /// Responds with the members, sorted by ID. Any authenticated user may list them.
 fn serve_list<N: NodeAccess>(cx: &mut Context<N>, call: CallId, caller: &Caller) -> Progress {
-    cx.check(caller, Need::Login)?;
+    cx.check(caller, Requirement::Login)?;
     let members = members(&cx.published.members);
     cx.respond_at(0, call, &pb::MemberListResponse { header: None, members });
     Ok(())
@@ -152,7 +154,8 @@ fn serve_list<N: NodeAccess>(cx: &mut Context<N>, call: CallId, caller: &Caller)
 fn add<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let request: pb::MemberAddRequest = decode(body)?;
     let peer_urls = peer_urls(&request.peer_urls)?;
-    cx.known(|known| known.may_add(request.is_learner)).inspect_err(|error| rejected(cx, "add", *error))?;
+    cx.with_cluster_view(|cluster| cluster.may_add(request.is_learner))
+        .inspect_err(|error| rejected(cx, "add", *error))?;
     let seconds = (cx.node.unix_ms() / 1_000) as i64;
     let id = member_id(&peer_urls, "", Some(seconds));
     let is_learner = request.is_learner;
@@ -163,15 +166,15 @@ fn add<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progres
     };
     let added = pb::Member { id, peer_urls, is_learner, ..pb::Member::default() };
     let change = entry(cx, kind, id, write_addition(&member, cx.settings.max_learners));
-    order(cx, call, What::Add(added), change)
+    submit(cx, call, ChangeKind::Add(added), change)
 }
 
 /// Handles MemberRemove (C-4).
 fn remove<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberRemoveRequest { id } = decode(body)?;
-    cx.known(|known| known.may_remove(id)).inspect_err(|error| rejected(cx, "remove", *error))?;
+    cx.with_cluster_view(|cluster| cluster.may_remove(id)).inspect_err(|error| rejected(cx, "remove", *error))?;
     let change = entry(cx, ConfChangeType::ConfChangeRemoveNode, id, Vec::new());
-    order(cx, call, What::Remove, change)
+    submit(cx, call, ChangeKind::Remove, change)
 }
 
 /// Handles MemberUpdate (C-5). etcd validates these URLs only in its client, and its server panics on invalid ones.
@@ -179,14 +182,14 @@ fn update<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Prog
     let pb::MemberUpdateRequest { id, peer_urls: urls } = decode(body)?;
     let member = Member { id, peer_urls: peer_urls(&urls)?, ..Member::default() };
     let change = entry(cx, ConfChangeType::ConfChangeUpdateNode, id, write_member(&member));
-    order(cx, call, What::Update, change)
+    submit(cx, call, ChangeKind::Update, change)
 }
 
 /// Handles MemberPromote (C-6).
 fn promote<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberPromoteRequest { id } = decode(body)?;
     if cx.published.leader != cx.published.member_id {
-        promote_elsewhere(cx, call, id);
+        forward_promotion(cx, call, id);
         return Ok(());
     }
     if let Err(error) = may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id) {
@@ -195,13 +198,13 @@ fn promote<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Pro
         return Err(error.into());
     }
     let change = promotion(cx.settings.ids.next_id(), id);
-    order(cx, call, What::Promote, change)
+    submit(cx, call, ChangeKind::Promote, change)
 }
 
-fn promote_elsewhere<N: NodeAccess>(cx: &mut Context<N>, call: CallId, id: u64) {
+fn forward_promotion<N: NodeAccess>(cx: &mut Context<N>, call: CallId, id: u64) {
     let timeout = Duration::from_millis(cx.settings.request_timeout_ms());
     cx.node.promote_at_leader(cx.ticket(call), id, timeout);
-    cx.wait(call, wait::Wait::Made { _awaited: None });
+    cx.wait(call, wait::Wait::Background { _awaited: None });
 }
 
 fn entry<N: NodeAccess>(cx: &Context<N>, kind: ConfChangeType, node_id: u64, context: Vec<u8>) -> ConfChange {
@@ -209,31 +212,31 @@ fn entry<N: NodeAccess>(cx: &Context<N>, kind: ConfChangeType, node_id: u64, con
 }
 
 /// Submits a change to the node and sets its retry deadline.
-fn order<N: NodeAccess>(cx: &mut Context<N>, call: CallId, what: What, change: ConfChange) -> Progress {
+fn submit<N: NodeAccess>(cx: &mut Context<N>, call: CallId, kind: ChangeKind, change: ConfChange) -> Progress {
     let deadline_ms = cx.node.now_ms() + cx.settings.request_timeout_ms();
-    send(cx, call, Box::new(Changing { what, change, deadline_ms }));
+    send(cx, call, Box::new(PendingChange { kind, change, deadline_ms }));
     Ok(())
 }
 
-fn send<N: NodeAccess>(cx: &mut Context<N>, call: CallId, changing: Box<Changing>) {
-    let promotes = matches!(changing.what, What::Promote);
-    cx.node.send(Event::Change(Change { ticket: cx.ticket(call), change: changing.change.clone(), promotes }));
-    cx.wait(call, Wait::Change(changing));
+fn send<N: NodeAccess>(cx: &mut Context<N>, call: CallId, pending: Box<PendingChange>) {
+    let promotes = matches!(pending.kind, ChangeKind::Promote);
+    cx.node.send(Event::Change(Change { ticket: cx.ticket(call), change: pending.change.clone(), promotes }));
+    cx.wait(call, Wait::Change(pending));
 }
 
-fn may_still<N: NodeAccess>(cx: &Context<N>, changing: &Changing) -> Result<(), Error> {
-    let id = changing.change.node_id;
-    match &changing.what {
-        What::Add(added) => cx.known(|known| known.may_add(added.is_learner)),
-        What::Remove => cx.known(|known| known.may_remove(id)),
-        What::Promote => may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id),
-        What::Update => Ok(()),
+fn can_retry<N: NodeAccess>(cx: &Context<N>, pending: &PendingChange) -> Result<(), Error> {
+    let id = pending.change.node_id;
+    match &pending.kind {
+        ChangeKind::Add(added) => cx.with_cluster_view(|cluster| cluster.may_add(added.is_learner)),
+        ChangeKind::Remove => cx.with_cluster_view(|cluster| cluster.may_remove(id)),
+        ChangeKind::Promote => may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id),
+        ChangeKind::Update => Ok(()),
     }
 }
 
-fn rejected<N: NodeAccess>(cx: &Context<N>, what: &str, error: Error) {
+fn rejected<N: NodeAccess>(cx: &Context<N>, kind: &str, error: Error) {
     let line = LogLine::new(Level::Warning, "rejecting a membership change");
-    cx.node.log(&line.with("change", what).with("error", error.row().1));
+    cx.node.log(&line.with("change", kind).with("error", error.row().1));
 }
 
 /// Converts members to their API representation.

@@ -5,18 +5,18 @@
 //! each for its writes, its linearizable reads and its lease renewals. A waiting RPC is one map entry, found by its
 //! ticket, whose slot is the RPC's ID.
 
-pub(crate) mod inner;
+pub(crate) mod internal;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cetera_mvcc::ANSWER_BYTES_MAX;
+use cetera_mvcc::RESPONSE_BYTES_MAX;
 use cetera_node::event::{Event, LeaseCheck, Proposal, Renewal, Reply, Ticket};
 use cetera_node::published::Published;
 use cetera_proto::services::ServiceId;
 
-use self::inner::InnerCalls;
+use self::internal::InternalCalls;
 use crate::access::NodeAccess;
 use crate::calls::wait::Wait;
 use crate::calls::{IdMap, State};
@@ -24,10 +24,10 @@ use crate::counts::Counts;
 use crate::header::Headers;
 use crate::log::{Level, LogLine};
 use crate::logins::Logins;
-use crate::membership::Known;
-use crate::seam::{CallId, Made, Outbound, Status};
+use crate::membership::ClusterView;
 use crate::settings::Settings;
 use crate::status::{Code, malformed, malformed_of_stream, ok, other, too_long};
+use crate::transport::{CallId, JobOutput, Outbound, Status};
 
 /// Size of the buffers into which responses and proposals are encoded.
 const ARENA_BYTES: usize = 64 << 10;
@@ -35,7 +35,7 @@ const ARENA_BYTES: usize = 64 << 10;
 /// The state shared by the services of one frontend thread.
 pub(crate) struct Context<N> {
     /// Index of this frontend thread, which is part of its tickets.
-    pub(crate) front: u16,
+    pub(crate) frontend: u16,
     pub(crate) node: N,
     pub(crate) settings: Arc<Settings>,
     pub(crate) logins: Arc<Logins>,
@@ -45,14 +45,14 @@ pub(crate) struct Context<N> {
     pub(crate) is_removed: bool,
     pub(crate) headers: Headers,
     pub(crate) calls: IdMap<State>,
-    pub(crate) inner: InnerCalls,
+    pub(crate) internal: InternalCalls,
     /// This batch's output for the frontend.
     pub(crate) out: Vec<Outbound>,
     /// This batch's output for the node.
     pub(crate) outbox: Outbox,
     pub(crate) counts: Counts,
     /// The time at which this batch started to read its first range.
-    pub(crate) ranging_from: Option<Duration>,
+    pub(crate) range_started_at: Option<Duration>,
     /// Responses are encoded here and split off.
     pub(crate) arena: BytesMut,
     /// Proposals are encoded here and split off. They have their own buffer because they outlive responses.
@@ -70,10 +70,10 @@ pub(crate) struct Outbox {
 }
 
 impl<N: NodeAccess> Context<N> {
-    pub(crate) fn new(front: u16, node: N, settings: Arc<Settings>) -> Self {
+    pub(crate) fn new(frontend: u16, node: N, settings: Arc<Settings>) -> Self {
         let published = node.published();
         Context {
-            front,
+            frontend,
             headers: Headers::new(published.cluster_id, published.member_id),
             published,
             is_removed: false,
@@ -81,11 +81,11 @@ impl<N: NodeAccess> Context<N> {
             node,
             settings,
             calls: IdMap::default(),
-            inner: InnerCalls::default(),
+            internal: InternalCalls::default(),
             out: Vec::new(),
             outbox: Outbox::default(),
             counts: Counts::default(),
-            ranging_from: None,
+            range_started_at: None,
             arena: BytesMut::with_capacity(ARENA_BYTES),
             proposals_arena: BytesMut::with_capacity(ARENA_BYTES),
         }
@@ -101,8 +101,8 @@ impl<N: NodeAccess> Context<N> {
     /// Reports the batch's metrics and sends the outbox to the node, grouped into events by kind.
     pub(crate) fn flush(&mut self) {
         self.counts.proposed = self.outbox.proposals.len() as u64;
-        if let Some(from) = self.ranging_from.take() {
-            self.counts.ranging = self.node.elapsed().saturating_sub(from);
+        if let Some(from) = self.range_started_at.take() {
+            self.counts.inline_range_time = self.node.elapsed().saturating_sub(from);
         }
         if self.counts != Counts::default() {
             self.node.count(&std::mem::take(&mut self.counts));
@@ -124,10 +124,10 @@ impl<N: NodeAccess> Context<N> {
         }
     }
 
-    /// Calls `ask` with this member's view of the cluster.
-    pub(crate) fn known<T>(&self, ask: impl FnOnce(&Known<'_>) -> T) -> T {
-        ask(&Known {
-            myself: self.published.member_id,
+    /// Calls `f` with this member's view of the cluster.
+    pub(crate) fn with_cluster_view<T>(&self, f: impl FnOnce(&ClusterView<'_>) -> T) -> T {
+        f(&ClusterView {
+            local_id: self.published.member_id,
             members: &self.published.members,
             connected_since_ms: &|member| self.node.connected_since_ms(member),
             now_ms: self.node.now_ms(),
@@ -139,12 +139,12 @@ impl<N: NodeAccess> Context<N> {
 /// Waiting RPCs.
 impl<N: NodeAccess> Context<N> {
     pub(crate) fn ticket(&self, call: CallId) -> Ticket {
-        Ticket { front: self.front, slot: call.0 }
+        Ticket { frontend: self.frontend, slot: call.0 }
     }
 
     /// Suspends an RPC until the reply to its ticket arrives.
     pub(crate) fn wait(&mut self, call: CallId, wait: impl Into<Wait>) {
-        self.calls.insert(call, State::Waits(wait.into()));
+        self.calls.insert(call, State::Waiting(wait.into()));
     }
 
     /// Suspends an RPC until it is confirmed that reads see every previously acknowledged write (KV-8).
@@ -191,12 +191,12 @@ impl<N: NodeAccess> Context<N> {
         self.headers.put(revision, &mut self.arena);
         self.arena.reserve(body.encoded_len());
         body.encode(&mut self.arena).expect("capacity was reserved");
-        let answer = self.arena.split().freeze();
-        self.respond(call, vec![answer]);
+        let response = self.arena.split().freeze();
+        self.respond(call, vec![response]);
     }
 
     /// Responds to an RPC that a service owns and ends it, unless the client has canceled it.
-    pub(crate) fn answer(&mut self, call: CallId, result: Result<impl prost::Message, Status>) {
+    pub(crate) fn respond_result(&mut self, call: CallId, result: Result<impl prost::Message, Status>) {
         if self.forget(call) {
             match result {
                 Ok(message) => self.respond(call, vec![message.encode_to_vec().into()]),
@@ -206,16 +206,16 @@ impl<N: NodeAccess> Context<N> {
     }
 
     /// Adds a header to a response that was built elsewhere, and sends it.
-    pub(crate) fn respond_made(&mut self, call: CallId, (revision, body): Made) {
+    pub(crate) fn respond_job_output(&mut self, call: CallId, (revision, body): JobOutput) {
         let header = self.headers.shared(revision);
         self.respond(call, std::iter::once(header).chain(body).collect());
     }
 
     /// Converts a reply other than the expected one to a status. Anything but a rejection is logged as an internal
     /// error.
-    pub(crate) fn refusal(&self, reply: Reply) -> Status {
+    pub(crate) fn reply_to_status(&self, reply: Reply) -> Status {
         match reply {
-            Reply::Refused(refusal) => refusal.into(),
+            Reply::Rejected(rejection) => rejection.into(),
             reply => {
                 let line = LogLine::new(Level::Error, "unexpected reply type from the node");
                 self.node.log(&line.with("reply", format!("{reply:?}")));
@@ -229,7 +229,7 @@ impl<N: NodeAccess> Context<N> {
 /// `MaxSendMsgSize`.
 pub(crate) fn respond(call: CallId, slices: Vec<Bytes>, out: &mut Vec<Outbound>) {
     let len = slices.iter().map(Bytes::len).sum::<usize>();
-    if len > ANSWER_BYTES_MAX {
+    if len > RESPONSE_BYTES_MAX {
         out.push(Outbound::Finish { call, status: too_long(len) });
         return;
     }

@@ -17,9 +17,9 @@ pub struct Counts {
     /// The part of `settled` that failed.
     pub failed: u64,
     /// The part of `ranges` that ran on the frontend thread: successes, then failures.
-    pub ranged: [u64; 2],
-    /// Total time spent on the ranges in `ranged`.
-    pub ranging: Duration,
+    pub inline_ranges: [u64; 2],
+    /// Total time spent on the ranges in `inline_ranges`.
+    pub inline_range_time: Duration,
     /// Reads for which leadership could not be confirmed.
     pub unconfirmed: u64,
     /// The part of `unconfirmed` that timed out.

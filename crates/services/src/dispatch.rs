@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_node::event::{Refusal, Reply, Ticket};
+use cetera_node::event::{Rejection, Reply, Ticket};
 use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
 use cetera_state::ApplyError;
 use cetera_state::auth::AuthError;
@@ -16,18 +16,18 @@ use crate::calls::wait::Wait;
 use crate::calls::{Call, Held, State};
 use crate::cluster::Cluster;
 use crate::context::Context;
-use crate::context::inner::{INNER_CALLS, Step};
+use crate::context::internal::{FIRST_INTERNAL_CALL, Step};
 use crate::election::Election;
 use crate::health::Health;
 use crate::kv::Kv;
 use crate::lease::{self, Lease};
 use crate::lock::Lock;
 use crate::maintenance::Maintenance;
-use crate::rights::needed_by;
-use crate::seam::{CallId, CallMetadata, Inbound, Made, Mail, Outbound, Services, Status};
+use crate::permissions::required_permission;
 use crate::service::Service;
 use crate::settings::Settings;
 use crate::status::{Code, Error, other};
+use crate::transport::{CallId, CallMetadata, Inbound, JobOutput, Mail, Outbound, Services, Status};
 use crate::watch::WatchService;
 
 /// Limits on the input that an RPC may buffer while this member has not applied its token: the number of messages, and
@@ -84,10 +84,10 @@ macro_rules! with {
 
 /// Client RPCs.
 impl<N: NodeAccess> RpcServices<N> {
-    /// Creates the services for frontend thread `front`.
-    pub fn new(front: u16, node: N, settings: Arc<Settings>, watch: WatchService) -> Self {
+    /// Creates the services for frontend thread `frontend`.
+    pub fn new(frontend: u16, node: N, settings: Arc<Settings>, watch: WatchService) -> Self {
         RpcServices {
-            cx: Context::new(front, node, settings),
+            cx: Context::new(frontend, node, settings),
             admission: Admission::default(),
             opened: None,
             kv: Kv::default(),
@@ -169,14 +169,14 @@ impl<N: NodeAccess> RpcServices<N> {
             }
             Some(State::Held(held)) => held.messages.push(body),
             // Ignore a second request on an RPC that takes only one, and messages for an RPC that has ended.
-            Some(State::Waits(_) | State::Writes(..)) | None => {}
+            Some(State::Waiting(_) | State::Proposing(..)) | None => {}
         }
     }
 
     /// Handles the request of an RPC that takes a single request.
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
-        let allowed = needed_by(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need));
+        let allowed = required_permission(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need));
         let progress = match allowed {
             Ok(()) => with!(self, call.method.service_id, service => service.request(&mut self.cx, call, body)),
             Err(error) => Err(error.into()),
@@ -199,7 +199,7 @@ impl<N: NodeAccess> RpcServices<N> {
                 with!(self, *service, service => service.half_close(&mut self.cx, call));
             }
             Some(State::Held(held)) => held.is_half_closed = true,
-            Some(State::Waits(_) | State::Writes(..)) | None => {}
+            Some(State::Waiting(_) | State::Proposing(..)) | None => {}
         }
     }
 
@@ -207,13 +207,13 @@ impl<N: NodeAccess> RpcServices<N> {
         self.keep_opened();
         match self.cx.calls.remove(&call) {
             Some(State::Stream(service)) => with!(self, service, service => service.cancel(&mut self.cx, call)),
-            Some(State::Writes(..)) => {
+            Some(State::Proposing(..)) => {
                 self.cx.counts.settled += 1;
                 self.cx.counts.failed += 1;
             }
-            Some(State::Opened(_) | State::Held(_) | State::Waits(_)) => {}
+            Some(State::Opened(_) | State::Held(_) | State::Waiting(_)) => {}
             // The cancellation raced with the response. A lock must not stay with a client that has gone.
-            None if call.0 < INNER_CALLS => {
+            None if call.0 < FIRST_INTERNAL_CALL => {
                 self.lock.cancel(&mut self.cx, call);
                 self.election.cancel(&mut self.cx, call);
             }
@@ -231,18 +231,18 @@ impl<N: NodeAccess> RpcServices<N> {
 /// Replies to waiting RPCs.
 impl<N: NodeAccess> RpcServices<N> {
     /// Handles the node's reply to a ticket.
-    fn answer(&mut self, ticket: Ticket, reply: Reply) {
-        if (lease::RENEWAL_SLOTS..INNER_CALLS).contains(&ticket.slot) {
+    fn on_reply(&mut self, ticket: Ticket, reply: Reply) {
+        if (lease::RENEWAL_SLOTS..FIRST_INTERNAL_CALL).contains(&ticket.slot) {
             return self.lease.renewed(&mut self.cx, ticket.slot, reply);
         }
         let call = CallId(ticket.slot);
-        let (wait, is_write, again) = match self.cx.calls.remove(&call) {
-            Some(State::Waits(wait)) => (wait, false, None),
-            Some(State::Writes(wait, again)) => (wait, true, again),
+        let (wait, is_write, retry) = match self.cx.calls.remove(&call) {
+            Some(State::Waiting(wait)) => (wait, false, None),
+            Some(State::Proposing(wait, retry)) => (wait, true, retry),
             Some(State::Held(held)) => {
                 return match reply {
                     Reply::Read => self.release(*held),
-                    reply => self.cx.finish(call, self.cx.refusal(reply)),
+                    reply => self.cx.finish(call, self.cx.reply_to_status(reply)),
                 };
             }
             // The RPC was canceled in the meantime.
@@ -251,29 +251,29 @@ impl<N: NodeAccess> RpcServices<N> {
         let cx = &mut self.cx;
         if is_write {
             cx.counts.settled += 1;
-            cx.counts.failed += u64::from(matches!(reply, Reply::Refused(_)));
-        } else if let (Wait::Kv(_), Reply::Refused(refusal)) = (&wait, &reply) {
+            cx.counts.failed += u64::from(matches!(reply, Reply::Rejected(_)));
+        } else if let (Wait::Kv(_), Reply::Rejected(rejection)) = (&wait, &reply) {
             cx.counts.unconfirmed += 1;
-            cx.counts.unconfirmed_late += u64::from(*refusal == Refusal::Timeout);
+            cx.counts.unconfirmed_late += u64::from(*rejection == Rejection::Timeout);
         }
-        if let (Some(again), Reply::Applied(Err(ApplyError::Auth(error)))) = (again, &reply)
+        if let (Some(retry), Reply::Applied(Err(ApplyError::Auth(error)))) = (retry, &reply)
             && matches!(error, AuthError::AuthOldRevision | AuthError::UserEmpty)
         {
-            if let Err(status) = cx.propose_again(call, wait, *again, *error) {
+            if let Err(status) = cx.retry_proposal(call, wait, *retry, *error) {
                 cx.finish(call, status);
             }
             return;
         }
         let progress = match (wait, reply) {
             (Wait::OverQuota, _) => Err(Error::NoSpace.into()),
-            (_, Reply::Refused(Refusal::Timeout)) if is_write => Err(cx.timed_out().into()),
+            (_, Reply::Rejected(Rejection::Timeout)) if is_write => Err(cx.timed_out().into()),
             (Wait::Applied, Reply::Applied(result)) => cx.respond_applied(call, result),
             (Wait::Kv(wait), reply) => self.kv.resume(cx, call, wait, reply),
             (Wait::Lease(wait), reply) => self.lease.resume(cx, call, wait, reply),
             (Wait::Cluster(wait), reply) => self.cluster.resume(cx, call, wait, reply),
             (Wait::Maintenance(wait), reply) => self.maintenance.resume(cx, call, wait, reply),
             (Wait::Auth(wait), reply) => self.auth.resume(cx, call, wait, reply),
-            (Wait::Applied | Wait::Made { .. }, reply) => Err(cx.refusal(reply)),
+            (Wait::Applied | Wait::Background { .. }, reply) => Err(cx.reply_to_status(reply)),
         };
         if let Err(status) = progress {
             cx.finish(call, status);
@@ -281,18 +281,18 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 
     /// Handles the result of a background job.
-    fn made(&mut self, call: CallId, result: Result<Made, Status>) {
+    fn on_job_result(&mut self, call: CallId, result: Result<JobOutput, Status>) {
         if let Some(State::Stream(service)) = self.cx.calls.get(&call) {
-            with!(self, *service, service => service.made(&mut self.cx, call, result));
+            with!(self, *service, service => service.on_job_result(&mut self.cx, call, result));
             return;
         }
         match (self.cx.calls.remove(&call), result) {
-            (Some(State::Waits(Wait::Auth(wait))), result) => {
-                if let Err(status) = self.auth.worked(&mut self.cx, wait, result) {
+            (Some(State::Waiting(Wait::Auth(wait))), result) => {
+                if let Err(status) = self.auth.resume_after_job(&mut self.cx, wait, result) {
                     self.cx.finish(call, status);
                 }
             }
-            (Some(_), Ok(made)) => self.cx.respond_made(call, made),
+            (Some(_), Ok(output)) => self.cx.respond_job_output(call, output),
             (Some(_), Err(status)) => self.cx.finish(call, status),
             // The client has canceled the RPC.
             (None, _) => {}
@@ -303,25 +303,25 @@ impl<N: NodeAccess> RpcServices<N> {
 /// Internal RPCs between services.
 impl<N: NodeAccess> RpcServices<N> {
     /// Runs queued internal RPCs and delivers their output until no work is left. Returns whether there was any.
-    fn carry(&mut self) -> bool {
+    fn run_internal_calls(&mut self) -> bool {
         let mut carried = false;
         loop {
-            let steps = self.cx.inner.take_steps();
-            if steps.is_empty() && self.cx.inner.is_idle() {
+            let steps = self.cx.internal.take_steps();
+            if steps.is_empty() && self.cx.internal.is_idle() {
                 return carried;
             }
             let mut rests = steps.is_empty();
             for step in steps {
                 match step {
-                    Step::Begin(call, messages) => self.begin_inner(call, messages),
+                    Step::Begin(call, messages) => self.begin_internal(call, messages),
                     Step::Full(call) => self.full(call),
                     Step::Drained(call) => self.drained(call),
                     Step::Cancel(call) => self.cancel(call),
                 }
             }
-            for (asker, call, heard) in self.cx.take_heard() {
+            for (owner, call, output) in self.cx.take_internal_outputs() {
                 rests = false;
-                with!(self, asker, service => service.heard(&mut self.cx, call, heard));
+                with!(self, owner, service => service.on_internal_output(&mut self.cx, call, output));
             }
             if rests {
                 return carried;
@@ -330,8 +330,8 @@ impl<N: NodeAccess> RpcServices<N> {
         }
     }
 
-    fn begin_inner(&mut self, call: Call, messages: Vec<Bytes>) {
-        let allowed = if call.caller.is_own { Ok(()) } else { check_member(&self.cx, call.method) };
+    fn begin_internal(&mut self, call: Call, messages: Vec<Bytes>) {
+        let allowed = if call.caller.is_internal { Ok(()) } else { check_member(&self.cx, call.method) };
         match allowed {
             Ok(()) => self.release(Held { call, messages, is_half_closed: false }),
             Err(error) => self.cx.finish(call.id, error),
@@ -350,7 +350,7 @@ impl<N: NodeAccess> RpcServices<N> {
 
     fn end(&mut self, out: &mut Vec<Outbound>) {
         self.watch.flush(&mut self.cx);
-        while self.carry() {
+        while self.run_internal_calls() {
             // Internal RPCs may have created or canceled watchers.
             self.watch.flush(&mut self.cx);
         }
@@ -372,7 +372,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
             }
         }
         self.keep_opened();
-        self.carry();
+        self.run_internal_calls();
         // Give the node its work before reading watch history.
         self.cx.flush();
         // New watchers that start at a past revision get their first events in this turn.
@@ -384,8 +384,8 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         self.begin(out);
         for mail in mail.drain(..) {
             match mail {
-                Mail::Reply(ticket, reply) => self.answer(ticket, reply),
-                Mail::Work(ticket, result) => self.made(CallId(ticket.slot), result),
+                Mail::Reply(ticket, reply) => self.on_reply(ticket, reply),
+                Mail::Work(ticket, result) => self.on_job_result(CallId(ticket.slot), result),
                 Mail::Events(batch) => self.watch.deliver(&batch),
             }
         }

@@ -15,26 +15,26 @@ use cetera_proto::v3electionpb::{
 use self::observe::Observers;
 use crate::access::NodeAccess;
 use crate::calls::{Call, IdMap};
-use crate::context::inner::Heard;
+use crate::context::internal::CallOutput;
 use crate::context::{Context, decode, decode_of_stream};
-use crate::line::{Line, Turn, Wish, compare, delete, oldest, prefix_of, put, read};
-use crate::seam::{CallId, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Code, other, unimplemented};
+use crate::transport::{CallId, Status};
+use crate::wait_queue::{Acquisition, JoinParams, WaitQueue, compare, delete, oldest, prefix_of, put, read};
 
 const NOT_LEADER: &str = "election: not leader";
 
 /// The Election service of one frontend thread.
 pub(crate) struct Election {
-    line: Line,
+    queue: WaitQueue,
     observers: Observers,
     /// Maps an internal RPC to the client's RPC and its kind.
-    asked: IdMap<(CallId, Question)>,
+    pending: IdMap<(CallId, Operation)>,
 }
 
 /// A request that needs a single internal RPC.
 #[derive(Copy, Clone)]
-enum Question {
+enum Operation {
     Proclaim,
     Resign,
     Leader,
@@ -43,9 +43,9 @@ enum Question {
 impl Default for Election {
     fn default() -> Self {
         Election {
-            line: Line::new(ServiceId::Election, NOT_LEADER),
+            queue: WaitQueue::new(ServiceId::Election, NOT_LEADER),
             observers: Observers::default(),
-            asked: IdMap::default(),
+            pending: IdMap::default(),
         }
     }
 }
@@ -55,24 +55,24 @@ impl<N: NodeAccess> Service<N> for Election {
         match call.method.id {
             MethodId::Campaign => {
                 let CampaignRequest { name, lease, value } = decode(body)?;
-                self.line.enter(cx, call, Wish { name: &name, lease, value: Some(value) });
+                self.queue.join(cx, call, JoinParams { name: &name, lease, value: Some(value) });
             }
             MethodId::Proclaim => {
                 let ProclaimRequest { leader, value } = decode(body)?;
-                let LeaderKey { key, rev, lease, .. } = leader.ok_or_else(no_leader_given)?;
+                let LeaderKey { key, rev, lease, .. } = leader.ok_or_else(missing_leader_key)?;
                 // If the request has no lease, the key keeps its current lease.
                 let value =
                     PutRequest { key: key.clone(), value, lease, ignore_lease: lease == 0, ..PutRequest::default() };
-                self.ask_leader(cx, &call, Question::Proclaim, (&key, rev), put(value));
+                self.start_as_leader(cx, &call, Operation::Proclaim, (&key, rev), put(value));
             }
             MethodId::Resign => {
                 let ResignRequest { leader } = decode(body)?;
-                let LeaderKey { key, rev, .. } = leader.ok_or_else(no_leader_given)?;
-                self.ask_leader(cx, &call, Question::Resign, (&key, rev), delete(&key));
+                let LeaderKey { key, rev, .. } = leader.ok_or_else(missing_leader_key)?;
+                self.start_as_leader(cx, &call, Operation::Resign, (&key, rev), delete(&key));
             }
             MethodId::Leader => {
                 let LeaderRequest { name } = decode(body)?;
-                self.ask(cx, &call, Question::Leader, MethodId::Range, &first_of(&prefix_of(&name)));
+                self.start(cx, &call, Operation::Leader, MethodId::Range, &leader_request(&prefix_of(&name)));
             }
             MethodId::Observe => {
                 let LeaderRequest { name } = decode_of_stream(body)?;
@@ -83,97 +83,98 @@ impl<N: NodeAccess> Service<N> for Election {
         Ok(())
     }
 
-    fn heard(&mut self, cx: &mut Context<N>, asked: CallId, heard: Heard) {
-        if let Some((call, question)) = self.asked.remove(&asked) {
-            return answer(cx, call, question, heard.message());
+    fn on_internal_output(&mut self, cx: &mut Context<N>, internal_call: CallId, output: CallOutput) {
+        if let Some((call, operation)) = self.pending.remove(&internal_call) {
+            return respond(cx, call, operation, output.message());
         }
-        let Some(heard) = self.observers.heard(cx, asked, heard) else { return };
-        if let Some((call, result)) = self.line.heard(cx, asked, heard) {
-            cx.answer(call, result.map(won));
+        let Some(output) = self.observers.on_internal_output(cx, internal_call, output) else { return };
+        if let Some((call, result)) = self.queue.on_internal_output(cx, internal_call, output) {
+            cx.respond_result(call, result.map(campaign_response));
         }
     }
 
     fn cancel(&mut self, cx: &mut Context<N>, call: CallId) {
         self.observers.end(cx, call);
-        self.line.give_up(cx, call);
+        self.queue.cancel(cx, call);
     }
 
     fn full(&mut self, cx: &mut Context<N>, call: CallId) {
-        self.observers.hold(cx, call, true);
+        self.observers.set_backpressure(cx, call, true);
     }
 
     fn drained(&mut self, cx: &mut Context<N>, call: CallId) {
-        self.observers.hold(cx, call, false);
+        self.observers.set_backpressure(cx, call, false);
     }
 }
 
 impl Election {
     /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        self.line.tick(cx);
+        self.queue.tick(cx);
     }
 
     /// Runs `does` in a transaction, provided that the key's create revision is still `rev`.
-    fn ask_leader<N: NodeAccess>(
+    fn start_as_leader<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
         call: &Call,
-        question: Question,
+        operation: Operation,
         (key, rev): (&Bytes, i64),
         does: RequestOp,
     ) {
         let compare = vec![compare(key, CompareResult::Equal, TargetUnion::CreateRevision(rev))];
         let txn = TxnRequest { compare, success: vec![does], ..TxnRequest::default() };
-        self.ask(cx, call, question, MethodId::Txn, &txn);
+        self.start(cx, call, operation, MethodId::Txn, &txn);
     }
 
-    fn ask<N: NodeAccess>(
+    fn start<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
         call: &Call,
-        question: Question,
+        operation: Operation,
         method: MethodId,
         request: &impl prost::Message,
     ) {
-        let asked = cx.ask(ServiceId::Election, method, &call.caller, [request.encode_to_vec().into()]);
-        self.asked.insert(asked, (call.id, question));
+        let internal_call =
+            cx.call_internal(ServiceId::Election, method, &call.caller, [request.encode_to_vec().into()]);
+        self.pending.insert(internal_call, (call.id, operation));
         cx.stream(call.id, ServiceId::Election);
     }
 }
 
 /// Builds a request for the leader's key and value.
-fn first_of(prefix: &Bytes) -> RangeRequest {
+fn leader_request(prefix: &Bytes) -> RangeRequest {
     RangeRequest { keys_only: false, ..oldest(prefix) }
 }
 
-fn won(turn: Turn) -> CampaignResponse {
-    let Turn { name, key, lease, created: rev, entered, .. } = turn;
-    CampaignResponse { header: Some(entered), leader: Some(LeaderKey { name, key, rev, lease }) }
+fn campaign_response(acquisition: Acquisition) -> CampaignResponse {
+    let Acquisition { name, key, lease, created: rev, enqueued, .. } = acquisition;
+    CampaignResponse { header: Some(enqueued), leader: Some(LeaderKey { name, key, rev, lease }) }
 }
 
-fn answer<N: NodeAccess>(cx: &mut Context<N>, call: CallId, question: Question, heard: Result<Bytes, Status>) {
-    match question {
-        Question::Proclaim => {
-            let txn = heard.and_then(|body| read::<TxnResponse>(&body));
+fn respond<N: NodeAccess>(cx: &mut Context<N>, call: CallId, operation: Operation, output: Result<Bytes, Status>) {
+    match operation {
+        Operation::Proclaim => {
+            let txn = output.and_then(|body| read::<TxnResponse>(&body));
             let txn = txn.and_then(|txn| if txn.succeeded { Ok(txn) } else { Err(other(Code::Unknown, NOT_LEADER)) });
-            cx.answer(call, txn.map(|txn| ProclaimResponse { header: txn.header }));
+            cx.respond_result(call, txn.map(|txn| ProclaimResponse { header: txn.header }));
         }
         // Resigning succeeds even if the caller is no longer the leader.
-        Question::Resign => {
-            let txn = heard.and_then(|body| read::<TxnResponse>(&body));
-            cx.answer(call, txn.map(|txn| ResignResponse { header: txn.header }));
+        Operation::Resign => {
+            let txn = output.and_then(|body| read::<TxnResponse>(&body));
+            cx.respond_result(call, txn.map(|txn| ResignResponse { header: txn.header }));
         }
-        Question::Leader => {
-            let range = heard.and_then(|body| read::<RangeResponse>(&body));
+        Operation::Leader => {
+            let range = output.and_then(|body| read::<RangeResponse>(&body));
             let leader = range.and_then(|RangeResponse { header, kvs, .. }| match kvs.into_iter().next() {
                 Some(kv) => Ok(LeaderResponse { header, kv: Some(kv) }),
                 None => Err(other(Code::Unknown, "election: no leader")),
             });
-            cx.answer(call, leader);
+            cx.respond_result(call, leader);
         }
     }
 }
 
-fn no_leader_given() -> Status {
+fn missing_leader_key() -> Status {
     other(Code::Unknown, "\"leader\" field must be provided")
 }

@@ -10,9 +10,9 @@ use prost::Message as _;
 use crate::access::NodeAccess;
 use crate::calls::Call;
 use crate::context::{Context, decode, decode_of_stream};
-use crate::seam::Outbound;
 use crate::service::{Progress, Service};
 use crate::status::{Code, other, unimplemented};
+use crate::transport::Outbound;
 
 /// The Health service.
 pub(crate) struct Health;

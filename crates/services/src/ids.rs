@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cetera_node::node::FRONT_REQUEST_BIT;
+use cetera_node::node::FRONTEND_REQUEST_BIT;
 
 /// Mask for the bits of a request ID below the member prefix.
 const SUFFIX: u64 = (1 << 48) - 1;
@@ -24,7 +24,7 @@ impl RequestIds {
     /// Returns the next request ID.
     pub fn next_id(&self) -> u64 {
         let number = self.next.fetch_add(1, Ordering::Relaxed) & (SUFFIX >> 1);
-        self.member | FRONT_REQUEST_BIT | number
+        self.member | FRONTEND_REQUEST_BIT | number
     }
 
     /// Returns the next lease ID, which is positive (L-1).

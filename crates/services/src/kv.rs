@@ -16,12 +16,12 @@ use cetera_state::{Applied, ApplyError, quota, validate};
 
 use self::range_stream::RangeStream;
 use crate::access::NodeAccess;
-use crate::calls::wait::kv::{Asked, Wait};
+use crate::calls::wait::kv::{PendingRead, Wait};
 use crate::calls::{Call, IdMap};
 use crate::context::{Context, decode};
-use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::unimplemented;
+use crate::transport::CallId;
 
 /// Budget for Range response bytes per turn; further ranges wait for the next turn. Connections flush between turns, so
 /// responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large ones.
@@ -31,12 +31,12 @@ pub(crate) const RANGES_PER_TURN_BYTES: usize = 256 << 10;
 #[derive(Default)]
 pub(crate) struct Kv {
     /// Ranges that are ready and waiting for their turn, at most one per open RPC.
-    ranges: VecDeque<(CallId, Box<Asked<RangeRequest>>)>,
+    ranges: VecDeque<(CallId, Box<PendingRead<RangeRequest>>)>,
     /// Range response bytes produced in this turn.
     range_bytes: usize,
     streams: IdMap<Box<RangeStream>>,
     /// Range streams that continue in the next turn, unless they are paused by backpressure.
-    going: Vec<CallId>,
+    ready_streams: Vec<CallId>,
     /// The compacted revision against which range streams were last checked.
     streams_compacted: i64,
 }
@@ -79,15 +79,15 @@ impl Kv {
         reply: Reply,
     ) -> Progress {
         match (wait, reply) {
-            (Wait::Range(asked), Reply::Read) => self.range_in_turn(cx, call, asked),
-            (Wait::RangeStream(asked), Reply::Read) => self.serve_range_stream(cx, call, *asked),
-            (Wait::Txn(asked), Reply::Read) => txn::serve(cx, call, *asked),
+            (Wait::Range(read), Reply::Read) => self.range_in_turn(cx, call, read),
+            (Wait::RangeStream(read), Reply::Read) => self.serve_range_stream(cx, call, *read),
+            (Wait::Txn(read), Reply::Read) => txn::serve(cx, call, *read),
             (Wait::Compaction, Reply::Applied(result)) => settle(cx, call, result),
             (Wait::Settled(slices), Reply::Settled) => {
                 cx.respond(call, slices);
                 Ok(())
             }
-            (_, reply) => Err(cx.refusal(reply)),
+            (_, reply) => Err(cx.reply_to_status(reply)),
         }
     }
 
@@ -98,7 +98,7 @@ impl Kv {
 
     /// Returns whether there is queued work that no event will trigger.
     pub(crate) fn pending(&self) -> bool {
-        !self.ranges.is_empty() || !self.going.is_empty()
+        !self.ranges.is_empty() || !self.ready_streams.is_empty()
     }
 
     /// Performs a bounded amount of the queued work.

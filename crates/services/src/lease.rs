@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use cetera_node::event::{Event, LeaseAccess, LeaseCheck, LeaseQuestion, Renewal, Reply, Ticket};
+use cetera_node::event::{Event, LeaseAccess, LeaseCheck, LeaseQuery, Renewal, Reply, Ticket};
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeRequest,
     LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use cetera_proto::services::{MethodId, ServiceId};
 use cetera_proto::wire::raft_request;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use cetera_state::quota;
 use prost::Message as _;
 
@@ -19,9 +19,9 @@ use crate::caller::{Caller, User};
 use crate::calls::wait::lease::Wait;
 use crate::calls::{Call, IdMap};
 use crate::context::{Context, decode, decode_of_stream};
-use crate::seam::{CallId, Outbound, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Error, ok, unimplemented};
+use crate::transport::{CallId, Outbound, Status};
 
 /// The first ticket slot for renewals. Client RPC IDs are lower.
 pub(crate) const RENEWAL_SLOTS: u64 = 1 << 63;
@@ -40,13 +40,13 @@ pub(crate) struct Lease {
 #[derive(Default)]
 struct KeepAlive {
     caller: Caller,
-    waiting: VecDeque<Renewing>,
+    waiting: VecDeque<PendingRenewal>,
     /// Sequence number of the request at the front of `waiting`.
     first: u64,
     half_closed: bool,
 }
 
-struct Renewing {
+struct PendingRenewal {
     lease: i64,
     /// The store revision when the request arrived. The header reflects the state before the renewal (L-5).
     revision: i64,
@@ -68,7 +68,7 @@ impl<N: NodeAccess> Service<N> for Lease {
             MethodId::LeaseLeases => {
                 // L-10.
                 match check(cx, &call.caller, cx.ticket(call.id), LeaseAccess::List)? {
-                    true => cx.wait(call.id, Wait::MayList),
+                    true => cx.wait(call.id, Wait::ListPermission),
                     false => list(cx, call.id),
                 }
                 Ok(())
@@ -94,14 +94,14 @@ impl<N: NodeAccess> Service<N> for Lease {
             return self.end(cx, call, Error::RequestTooManyRequests.into());
         }
         let slot = self.next_renewal;
-        let ticket = Ticket { front: cx.front, slot };
+        let ticket = Ticket { frontend: cx.frontend, slot };
         let is_checked = match check(cx, &stream.caller, ticket, LeaseAccess::Renew(lease)) {
             Ok(is_checked) => is_checked,
             Err(error) => return self.end(cx, call, error.into()),
         };
         let number = stream.first + stream.waiting.len() as u64;
         let revision = cx.published.view.revision();
-        stream.waiting.push_back(Renewing { lease, revision, ttl: None });
+        stream.waiting.push_back(PendingRenewal { lease, revision, ttl: None });
         self.next_renewal = slot.wrapping_add(1).max(RENEWAL_SLOTS);
         self.renewals.insert(CallId(slot), (call, number));
         if !is_checked {
@@ -134,10 +134,10 @@ impl Lease {
     ) -> Progress {
         match (wait, reply) {
             (Wait::TimeToLive(id, caller), Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
-                cx.check(&caller, Need::ReadAll(&keys))?;
+                cx.check(&caller, Requirement::ReadAll(&keys))?;
                 cx.respond_message(call, &LeaseTimeToLiveResponse { header: None, id, ttl, granted_ttl, keys });
             }
-            (Wait::MayList, Reply::Checked(checked)) => {
+            (Wait::ListPermission, Reply::Checked(checked)) => {
                 checked.map_err(Error::from)?;
                 list(cx, call);
             }
@@ -145,7 +145,7 @@ impl Lease {
                 let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
                 cx.respond_message(call, &LeaseLeasesResponse { header: None, leases });
             }
-            (_, reply) => return Err(cx.refusal(reply)),
+            (_, reply) => return Err(cx.reply_to_status(reply)),
         }
         Ok(())
     }
@@ -158,22 +158,22 @@ impl Lease {
         let ttl = match reply {
             Reply::Renewed { ttl } => ttl,
             Reply::Checked(Ok(())) => {
-                if let Some(Renewing { lease, .. }) = place.and_then(|at| stream.waiting.get(at)) {
+                if let Some(PendingRenewal { lease, .. }) = place.and_then(|at| stream.waiting.get(at)) {
                     self.renewals.insert(CallId(slot), (call, number));
-                    cx.outbox.renewals.push(Renewal { ticket: Ticket { front: cx.front, slot }, lease: *lease });
+                    cx.outbox.renewals.push(Renewal { ticket: Ticket { frontend: cx.frontend, slot }, lease: *lease });
                 }
                 return;
             }
             Reply::Checked(Err(error)) => return self.end(cx, call, Error::from(error).into()),
             reply => {
-                let status = cx.refusal(reply);
+                let status = cx.reply_to_status(reply);
                 return self.end(cx, call, status);
             }
         };
         if let Some(renewing) = place.and_then(|at| stream.waiting.get_mut(at)) {
             renewing.ttl = Some(ttl);
         }
-        while let Some(&Renewing { lease, revision, ttl: Some(ttl) }) = stream.waiting.front() {
+        while let Some(&PendingRenewal { lease, revision, ttl: Some(ttl) }) = stream.waiting.front() {
             stream.waiting.pop_front();
             stream.first += 1;
             cx.headers.put(revision, &mut cx.arena);
@@ -216,14 +216,14 @@ fn revoke<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progr
 /// Handles LeaseTimeToLive (L-9).
 fn time_to_live<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let LeaseTimeToLiveRequest { id: lease, keys } = decode(body)?;
-    cx.node.send(Event::Lease(cx.ticket(call.id), LeaseQuestion::TimeToLive { lease, keys }));
+    cx.node.send(Event::Lease(cx.ticket(call.id), LeaseQuery::TimeToLive { lease, keys }));
     cx.wait(call.id, Wait::TimeToLive(lease, call.caller.clone()));
     Ok(())
 }
 
 /// Requests the list of leases from the lessor (L-10).
 fn list<N: NodeAccess>(cx: &mut Context<N>, call: CallId) {
-    cx.node.send(Event::Lease(cx.ticket(call), LeaseQuestion::Leases));
+    cx.node.send(Event::Lease(cx.ticket(call), LeaseQuery::Leases));
     cx.wait(call, Wait::Leases);
 }
 
@@ -240,8 +240,8 @@ fn check<N: NodeAccess>(
         return Ok(false);
     }
     let user = cx.identify(caller)?;
-    auth.check(user.identity(auth), Need::Login)?;
-    if auth.check(user.identity(auth), Need::Root).is_ok() {
+    auth.check(user.identity(auth), Requirement::Login)?;
+    if auth.check(user.identity(auth), Requirement::Root).is_ok() {
         return Ok(false);
     }
     let User { name: user, auth_revision } = user;

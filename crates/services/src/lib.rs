@@ -2,7 +2,7 @@
 //! and hand anything that must wait to the node with a ticket.
 //!
 //! Invariant: the services never block, and know nothing of sockets, HTTP, transport streams, clocks or an async
-//! runtime. They reach the frontend through [`seam`] and the rest of the member through [`NodeAccess`].
+//! runtime. They reach the frontend through [`transport`] and the rest of the member through [`NodeAccess`].
 //!
 //! [`RpcServices`] routes each RPC to its service. Each service is one type in a module of the same name, with its own
 //! type for the wait states of its RPCs.
@@ -11,7 +11,6 @@
 
 mod access;
 mod admission;
-pub mod asked;
 mod auth;
 mod browse;
 mod caller;
@@ -26,21 +25,22 @@ mod health;
 mod ids;
 mod kv;
 mod lease;
-mod line;
 mod lock;
 pub mod log;
 mod logins;
 mod maintenance;
 mod membership;
 pub mod memory;
+mod permissions;
 mod propose;
-mod rights;
-pub mod seam;
 mod service;
 mod settings;
 pub mod status;
+pub mod summary;
 mod timeout;
+pub mod transport;
 mod url;
+mod wait_queue;
 pub mod watch;
 mod work;
 
@@ -52,6 +52,10 @@ pub use self::logins::{LoginOptions, Logins, Signer, Tokens};
 pub use self::maintenance::{CLUSTER_VERSION_MIN, snapshot_tables, storage_version};
 pub use self::settings::Settings;
 pub use self::url::Url;
+
+/// The name of [`transport`] in older releases.
+#[doc(hidden)]
+pub use self::transport as seam;
 
 #[cfg(test)]
 mod tests;

@@ -9,23 +9,23 @@ use prost::Message as _;
 
 use crate::access::NodeAccess;
 use crate::calls::{Call, IdMap};
-use crate::context::inner::Heard;
+use crate::context::internal::CallOutput;
 use crate::context::{Context, decode};
-use crate::line::{Line, Wish, read};
-use crate::seam::CallId;
 use crate::service::{Progress, Service};
 use crate::status::unimplemented;
+use crate::transport::CallId;
+use crate::wait_queue::{JoinParams, WaitQueue, read};
 
 /// The Lock service of one frontend thread.
 pub(crate) struct Lock {
-    line: Line,
+    queue: WaitQueue,
     /// Maps an internal DeleteRange to the client's Unlock RPC.
     unlocking: IdMap<CallId>,
 }
 
 impl Default for Lock {
     fn default() -> Self {
-        Lock { line: Line::new(ServiceId::Lock, "mutex: session is expired"), unlocking: IdMap::default() }
+        Lock { queue: WaitQueue::new(ServiceId::Lock, "mutex: session is expired"), unlocking: IdMap::default() }
     }
 }
 
@@ -34,13 +34,14 @@ impl<N: NodeAccess> Service<N> for Lock {
         match call.method.id {
             MethodId::Lock => {
                 let LockRequest { name, lease } = decode(body)?;
-                self.line.enter(cx, call, Wish { name: &name, lease, value: None });
+                self.queue.join(cx, call, JoinParams { name: &name, lease, value: None });
             }
             MethodId::Unlock => {
                 let UnlockRequest { key } = decode(body)?;
                 let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() }.encode_to_vec();
-                let asked = cx.ask(ServiceId::Lock, MethodId::DeleteRange, &call.caller, [delete.into()]);
-                self.unlocking.insert(asked, call.id);
+                let internal_call =
+                    cx.call_internal(ServiceId::Lock, MethodId::DeleteRange, &call.caller, [delete.into()]);
+                self.unlocking.insert(internal_call, call.id);
                 cx.stream(call.id, ServiceId::Lock);
             }
             _ => return Err(unimplemented(call.method)),
@@ -48,24 +49,27 @@ impl<N: NodeAccess> Service<N> for Lock {
         Ok(())
     }
 
-    fn heard(&mut self, cx: &mut Context<N>, asked: CallId, heard: Heard) {
-        if let Some(call) = self.unlocking.remove(&asked) {
-            let result = heard.message().and_then(|body| read::<DeleteRangeResponse>(&body));
-            return cx.answer(call, result.map(|deleted| UnlockResponse { header: deleted.header }));
+    fn on_internal_output(&mut self, cx: &mut Context<N>, internal_call: CallId, output: CallOutput) {
+        if let Some(call) = self.unlocking.remove(&internal_call) {
+            let result = output.message().and_then(|body| read::<DeleteRangeResponse>(&body));
+            return cx.respond_result(call, result.map(|deleted| UnlockResponse { header: deleted.header }));
         }
-        if let Some((call, result)) = self.line.heard(cx, asked, heard) {
-            cx.answer(call, result.map(|turn| LockResponse { header: Some(turn.admitted), key: turn.key }));
+        if let Some((call, result)) = self.queue.on_internal_output(cx, internal_call, output) {
+            cx.respond_result(
+                call,
+                result.map(|acquisition| LockResponse { header: Some(acquisition.admitted), key: acquisition.key }),
+            );
         }
     }
 
     fn cancel(&mut self, cx: &mut Context<N>, call: CallId) {
-        self.line.give_up(cx, call);
+        self.queue.cancel(cx, call);
     }
 }
 
 impl Lock {
     /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        self.line.tick(cx);
+        self.queue.tick(cx);
     }
 }

@@ -13,10 +13,10 @@ use cetera_state::auth::tokens::{self, SimpleTokens};
 use cetera_state::auth::{TokenEffect, jwt};
 
 use self::passwords::Passwords;
-use self::secret::{Known, Print, Secret};
+use self::secret::{Digest, Secret, VerifiedCache};
 use crate::caller::{User, token_text};
-use crate::seam::Status;
 use crate::status::{Code, Error, other};
+use crate::transport::Status;
 
 /// Authentication settings.
 pub struct LoginOptions {
@@ -54,7 +54,7 @@ pub trait Signer: Send + Sync {
     /// Signs `text`. Returns `None` if this member has no signing key.
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>>;
     /// Returns whether `signature` is valid for `text`.
-    fn is_good(&self, text: &[u8], signature: &[u8]) -> bool;
+    fn verify(&self, text: &[u8], signature: &[u8]) -> bool;
 }
 
 /// Capacity of the cache of verified signatures (about 2 MB).
@@ -68,9 +68,9 @@ pub struct Logins {
     simple: RwLock<SimpleTokens>,
     pub(crate) passwords: Passwords,
     /// Signed tokens whose signature has been verified.
-    signed: Known,
+    signed: VerifiedCache,
     secret: Secret,
-    drawn: AtomicU64,
+    counter: AtomicU64,
 }
 
 /// The minimum cost that bcrypt accepts.
@@ -97,10 +97,10 @@ impl Logins {
             tokens,
             certificates,
             simple: RwLock::new(SimpleTokens::new(token_ttl_ms)),
-            passwords: Passwords::new(bcrypt_cost, Secret::new(secret.print(&[b"passwords"]))),
-            signed: Known::new(SIGNED_MAX),
+            passwords: Passwords::new(bcrypt_cost, Secret::new(secret.digest(&[b"passwords"]))),
+            signed: VerifiedCache::new(SIGNED_MAX),
             secret,
-            drawn: AtomicU64::new(0),
+            counter: AtomicU64::new(0),
         }
     }
 
@@ -121,12 +121,12 @@ impl Logins {
             }
             Tokens::Signed { method, signer, .. } => {
                 let read = jwt::read(token, *method)?;
-                let print = self.secret.print(&[b"signed", token.as_bytes()]);
-                if !self.signed.contains(&print) {
-                    if !signer.is_good(read.signed.as_bytes(), &read.signature) {
+                let digest = self.secret.digest(&[b"signed", token.as_bytes()]);
+                if !self.signed.contains(&digest) {
+                    if !signer.verify(read.signed.as_bytes(), &read.signature) {
                         return None;
                     }
-                    self.signed.insert(print);
+                    self.signed.insert(digest);
                 }
                 let jwt::Claims { user, revision } = read.claims(unix_ms() as f64 / 1_000.0)?;
                 Some(User { name: user.into(), auth_revision: Some(revision) })
@@ -152,7 +152,7 @@ impl Logins {
 
     /// Generates the random prefix of a simple token, to which apply appends the log index. Returns an empty string if
     /// tokens are signed.
-    pub(crate) fn draw_token(&self) -> Result<String, Status> {
+    pub(crate) fn generate_token(&self) -> Result<String, Status> {
         match &self.tokens {
             Tokens::Simple => {}
             Tokens::Signed { signer, .. } if signer.sign(b"").is_some() => return Ok(String::new()),
@@ -161,11 +161,11 @@ impl Logins {
             }
             Tokens::Off => return Err(Error::AuthFailed.into()),
         }
-        let mut drawn = Vec::new();
+        let mut counter = Vec::new();
         let random = || loop {
-            match drawn.pop() {
+            match counter.pop() {
                 Some(byte) => return byte,
-                None => drawn.extend(self.draw()),
+                None => counter.extend(self.random_bytes()),
             }
         };
         Ok(tokens::random_prefix(random))
@@ -181,14 +181,14 @@ impl Logins {
     }
 
     /// Generates a password salt.
-    pub(crate) fn draw_salt(&self) -> [u8; 16] {
-        let drawn = self.draw();
-        std::array::from_fn(|at| drawn[at])
+    pub(crate) fn generate_salt(&self) -> [u8; 16] {
+        let counter = self.random_bytes();
+        std::array::from_fn(|at| counter[at])
     }
 
     /// Generates bytes that never repeat and are unpredictable without the secret.
-    fn draw(&self) -> Print {
-        self.secret.print(&[&self.drawn.fetch_add(1, Ordering::Relaxed).to_le_bytes()])
+    fn random_bytes(&self) -> Digest {
+        self.secret.digest(&[&self.counter.fetch_add(1, Ordering::Relaxed).to_le_bytes()])
     }
 }
 
@@ -203,13 +203,13 @@ mod tests {
             Logins::new(LoginOptions { tokens, token_ttl_ms: 0, certificates, bcrypt_cost: 4, secret })
         };
         let (one, other) = (logins([1; 32]), logins([2; 32]));
-        let mut tokens: Vec<_> = [&one, &one, &other, &other].iter().map(|logins| logins.draw_token()).collect();
+        let mut tokens: Vec<_> = [&one, &one, &other, &other].iter().map(|logins| logins.generate_token()).collect();
         assert!(tokens.iter().all(|token| token.as_ref().is_ok_and(|token| token.len() == 16)), "{tokens:?}");
         tokens.sort_by_key(|token| token.clone().unwrap());
         tokens.dedup();
         assert_eq!(tokens.len(), 4);
-        assert_ne!(one.draw_salt(), one.draw_salt());
-        assert!(Logins::default().draw_token().is_err());
+        assert_ne!(one.generate_salt(), one.generate_salt());
+        assert!(Logins::default().generate_token().is_err());
     }
 
     /// Uses the text itself as its signature.
@@ -220,7 +220,7 @@ mod tests {
             Some(text.to_vec())
         }
 
-        fn is_good(&self, text: &[u8], signature: &[u8]) -> bool {
+        fn verify(&self, text: &[u8], signature: &[u8]) -> bool {
             text == signature
         }
     }

@@ -4,7 +4,7 @@ mod downgrade;
 mod snapshot;
 
 use bytes::Bytes;
-use cetera_node::event::{Event, Refusal, Reply};
+use cetera_node::event::{Event, Rejection, Reply};
 use cetera_node::published::Published;
 use cetera_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, DowngradeInfo, HashKvRequest, HashKvResponse, HashResponse,
@@ -12,7 +12,7 @@ use cetera_proto::etcdserverpb::{
 };
 use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use cetera_state::version::Version;
 use prost::Message as _;
 
@@ -22,9 +22,9 @@ use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::maintenance::Wait;
 use crate::calls::{Call, IdMap};
 use crate::context::{Context, decode};
-use crate::seam::{CallId, Made, Status};
 use crate::service::{Progress, Service};
 use crate::status::{Error, unimplemented};
+use crate::transport::{CallId, JobOutput, Status};
 
 /// The cluster version until all members have reported theirs (`MinClusterVersion`).
 pub const CLUSTER_VERSION_MIN: Version = Version { major: 3, minor: 0, patch: 0 };
@@ -48,8 +48,8 @@ impl<N: NodeAccess> Service<N> for Maintenance {
             MethodId::Alarm => {
                 // M-1.
                 let request: AlarmRequest = decode(body.clone())?;
-                let looks = request.action == AlarmAction::Get as i32;
-                cx.check(&call.caller, if looks { Need::Login } else { Need::Root })?;
+                let is_get = request.action == AlarmAction::Get as i32;
+                cx.check(&call.caller, if is_get { Requirement::Login } else { Requirement::Root })?;
                 cx.propose(&call, raft_request::ALARM, &body)
             }
             MethodId::Status => {
@@ -85,7 +85,7 @@ impl<N: NodeAccess> Service<N> for Maintenance {
         self.resume_snapshot(cx, call);
     }
 
-    fn made(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<Made, Status>) {
+    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<JobOutput, Status>) {
         self.snapshot_piece(cx, call, piece.map(|(_, messages)| messages));
     }
 }
@@ -100,7 +100,7 @@ impl Maintenance {
         reply: Reply,
     ) -> Progress {
         match (wait, reply) {
-            (Wait::Downgrade(asked), Reply::Read) => downgrade::serve(cx, *asked),
+            (Wait::Downgrade(request), Reply::Read) => downgrade::serve(cx, *request),
             (Wait::DowngradeSet, Reply::Applied(result)) => {
                 result?;
                 downgrade::respond(cx, call)
@@ -114,8 +114,8 @@ impl Maintenance {
                 self.serve_snapshot(cx, call, *state);
                 Ok(())
             }
-            (Wait::Transfer, Reply::Refused(Refusal::Timeout)) => Err(Error::TimeoutLeaderTransfer.into()),
-            (_, reply) => Err(cx.refusal(reply)),
+            (Wait::Transfer, Reply::Rejected(Rejection::Timeout)) => Err(Error::TimeoutLeaderTransfer.into()),
+            (_, reply) => Err(cx.reply_to_status(reply)),
         }
     }
 }

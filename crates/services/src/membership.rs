@@ -14,9 +14,9 @@ use crate::url::Url;
 const HEALTHY_AFTER_MS: u64 = 5_000;
 
 /// One member's view of the cluster.
-pub(crate) struct Known<'a> {
+pub(crate) struct ClusterView<'a> {
     /// This member's ID.
-    pub(crate) myself: u64,
+    pub(crate) local_id: u64,
     /// All members.
     pub(crate) members: &'a [Member],
     /// Returns the time since which a member has been continuously connected, or `None` if it is disconnected.
@@ -27,7 +27,7 @@ pub(crate) struct Known<'a> {
     pub(crate) strict: bool,
 }
 
-impl Known<'_> {
+impl ClusterView<'_> {
     /// Checks that a member may be added (C-2, C-3).
     pub(crate) fn may_add(&self, learner: bool) -> Result<(), Error> {
         if !self.strict {
@@ -58,7 +58,7 @@ impl Known<'_> {
             return Err(Error::MemberNotEnoughStarted);
         }
         // A member that is down is not part of the active quorum, so removing it does not weaken the quorum.
-        if id != self.myself && (self.connected_since_ms)(id).is_none() {
+        if id != self.local_id && (self.connected_since_ms)(id).is_none() {
             return Ok(());
         }
         let voters = self.voters().count();
@@ -79,7 +79,7 @@ impl Known<'_> {
         }
         let of = |wanted: u64| matched.iter().find(|(member, _)| *member == wanted).map(|(_, index)| *index);
         let its = of(id).ok_or(Error::MemberNotFound)?;
-        let own = of(self.myself).unwrap_or(0);
+        let own = of(self.local_id).unwrap_or(0);
         if u128::from(its) * 100 < u128::from(own) * u128::from(LEARNER_READY_PERCENT) {
             return Err(Error::LearnerNotReady);
         }
@@ -106,7 +106,7 @@ impl Known<'_> {
 
     fn count_connected<'m>(&self, members: impl Iterator<Item = &'m Member>, since_ms: u64) -> usize {
         let connected = |id| (self.connected_since_ms)(id).is_some_and(|connected_ms| connected_ms <= since_ms);
-        members.filter(|member| member.id == self.myself || connected(member.id)).count()
+        members.filter(|member| member.id == self.local_id || connected(member.id)).count()
     }
 }
 
@@ -116,11 +116,11 @@ fn quorum(members: usize) -> usize {
 
 /// Validates the peer URLs of a member to add or update. Returns them in their stored form: normalized and sorted, as
 /// by Go's `types.NewURLs`.
-pub(crate) fn peer_urls(given: &[String]) -> Result<Vec<String>, Error> {
-    if given.is_empty() {
+pub(crate) fn peer_urls(raw_urls: &[String]) -> Result<Vec<String>, Error> {
+    if raw_urls.is_empty() {
         return Err(Error::MemberBadUrls);
     }
-    let mut urls = given.iter().map(|url| peer_url(url.trim())).collect::<Result<Vec<_>, _>>()?;
+    let mut urls = raw_urls.iter().map(|url| peer_url(url.trim())).collect::<Result<Vec<_>, _>>()?;
     urls.sort_unstable();
     Ok(urls)
 }

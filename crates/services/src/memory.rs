@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cetera_proto::services::{self, Kind};
 
-use crate::seam::{CallId, CallMetadata, Inbound, Mail, Outbound, Services, Status};
+use crate::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services, Status};
 
 /// A frontend that owns the services and records their responses.
-pub struct MemoryFront<S> {
+pub struct MemoryFrontend<S> {
     services: S,
     queue: Vec<Inbound>,
-    answers: BTreeMap<CallId, MemoryAnswer>,
+    responses: BTreeMap<CallId, MemoryResponse>,
     next: u64,
 }
 
 /// The output that an RPC has received so far.
 #[derive(Clone, Debug, Default)]
-pub struct MemoryAnswer {
+pub struct MemoryResponse {
     /// Messages, in order.
     pub messages: Vec<Bytes>,
     /// The final status, once the RPC has ended.
     pub status: Option<Status>,
 }
 
-impl<S: Services> MemoryFront<S> {
+impl<S: Services> MemoryFrontend<S> {
     /// Creates a frontend for `services`.
     pub fn new(services: S) -> Self {
-        MemoryFront { services, queue: Vec::new(), answers: BTreeMap::new(), next: 0 }
+        MemoryFrontend { services, queue: Vec::new(), responses: BTreeMap::new(), next: 0 }
     }
 
     /// Returns the services.
@@ -43,7 +43,7 @@ impl<S: Services> MemoryFront<S> {
         let method = services::method(path).expect("the path names a known method");
         let call = CallId(self.next);
         self.next += 1;
-        self.answers.insert(call, MemoryAnswer::default());
+        self.responses.insert(call, MemoryResponse::default());
         self.queue.push(Inbound::Open { call, method, metadata });
         call
     }
@@ -113,32 +113,32 @@ impl<S: Services> MemoryFront<S> {
         for outbound in out {
             match outbound {
                 Outbound::Message { call, slices } => {
-                    let answer = self.answers.get_mut(&call).expect("services only respond to open RPCs");
-                    assert!(answer.status.is_none(), "a message after the end of {call:?}");
-                    answer.messages.push(slices.concat().into());
+                    let response = self.responses.get_mut(&call).expect("services only respond to open RPCs");
+                    assert!(response.status.is_none(), "a message after the end of {call:?}");
+                    response.messages.push(slices.concat().into());
                 }
                 Outbound::Messages { call, messages } => {
-                    let answer = self.answers.get_mut(&call).expect("services only respond to open RPCs");
-                    assert!(answer.status.is_none(), "messages after the end of {call:?}");
-                    answer.messages.extend(messages.into_messages());
+                    let response = self.responses.get_mut(&call).expect("services only respond to open RPCs");
+                    assert!(response.status.is_none(), "messages after the end of {call:?}");
+                    response.messages.extend(messages.into_messages());
                 }
-                Outbound::Refused { .. } => {}
+                Outbound::Rejected { .. } => {}
                 Outbound::Finish { call, status } => {
-                    let answer = self.answers.get_mut(&call).expect("services only end open RPCs");
-                    assert!(answer.status.is_none(), "{call:?} ended twice");
-                    answer.status = Some(status);
+                    let response = self.responses.get_mut(&call).expect("services only end open RPCs");
+                    assert!(response.status.is_none(), "{call:?} ended twice");
+                    response.status = Some(status);
                 }
             }
         }
     }
 
     /// Returns the output that an RPC has received so far.
-    pub fn answer(&self, call: CallId) -> &MemoryAnswer {
-        &self.answers[&call]
+    pub fn response(&self, call: CallId) -> &MemoryResponse {
+        &self.responses[&call]
     }
 
     /// Takes the messages that an RPC has received since they were last taken.
     pub fn take_messages(&mut self, call: CallId) -> Vec<Bytes> {
-        self.answers.get_mut(&call).map(|answer| std::mem::take(&mut answer.messages)).unwrap_or_default()
+        self.responses.get_mut(&call).map(|response| std::mem::take(&mut response.messages)).unwrap_or_default()
     }
 }

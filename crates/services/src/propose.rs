@@ -15,15 +15,15 @@ use prost::Message as _;
 use crate::access::NodeAccess;
 use crate::caller::{Caller, User};
 use crate::calls::wait::Wait;
-use crate::calls::{Again, Call, State};
+use crate::calls::{Call, RetryState, State};
 use crate::context::Context;
-use crate::seam::CallId;
 use crate::service::Progress;
 use crate::status::Error;
 use crate::timeout;
+use crate::transport::CallId;
 
 /// Maximum number of times that a write is retried with a freshly identified user.
-const IDENTIFIED_AGAIN_MAX: u32 = 3;
+const REAUTH_RETRIES_MAX: u32 = 3;
 
 impl<N: NodeAccess> Context<N> {
     /// Proposes the encoded `message` as field `field` of an `InternalRaftRequest`. The RPC responds with the result of
@@ -35,49 +35,49 @@ impl<N: NodeAccess> Context<N> {
     /// Proposes a write like `propose`, but resumes `wait` with the result.
     pub(crate) fn propose_for(&mut self, call: &Call, field: u32, message: &[u8], wait: impl Into<Wait>) -> Progress {
         let user = if self.published.auth.is_enabled() { Some(self.identify(&call.caller)?) } else { None };
-        self.order((call.id, &call.caller), user.as_ref(), (field, message), wait.into(), IDENTIFIED_AGAIN_MAX)
+        self.submit((call.id, &call.caller), user.as_ref(), (field, message), wait.into(), REAUTH_RETRIES_MAX)
     }
 
     /// Retries a write whose identity was stale because users or roles changed, or auth was enabled, while it was in
     /// flight. Fails with `error` if a retry cannot help.
-    pub(crate) fn propose_again(&mut self, call: CallId, wait: Wait, again: Again, error: AuthError) -> Progress {
-        let Again { caller, field, message, left } = again;
+    pub(crate) fn retry_proposal(&mut self, call: CallId, wait: Wait, retry: RetryState, error: AuthError) -> Progress {
+        let RetryState { caller, field, message, retries_left } = retry;
         let user = if self.published.auth.is_enabled() { Some(self.identify(&caller)?) } else { None };
         // A signed token fixes its auth revision, so a retry would fail again.
         let is_fixed = user.as_ref().is_some_and(|user| user.auth_revision.is_some());
-        match left.checked_sub(1).filter(|_| !is_fixed) {
-            Some(left) => self.order((call, &caller), user.as_ref(), (field, &message), wait, left),
+        match retries_left.checked_sub(1).filter(|_| !is_fixed) {
+            Some(retries_left) => self.submit((call, &caller), user.as_ref(), (field, &message), wait, retries_left),
             None => Err(Error::from(error).into()),
         }
     }
 
-    fn order(
+    fn submit(
         &mut self,
         (call, caller): (CallId, &Caller),
         user: Option<&User>,
         (field, message): (u32, &[u8]),
         wait: Wait,
-        left: u32,
+        retries_left: u32,
     ) -> Progress {
         let id = self.settings.ids.next_id();
         let request = self.wrap(id, user, field, message);
         if request.len() > self.settings.max_request_bytes {
             return Err(Error::RequestTooLarge.into());
         }
-        let again = caller.shows_something().then(|| {
+        let retry = caller.has_credentials().then(|| {
             let start = varint_len(message_key(field)) + varint_len(message.len() as u64);
             let message = request.slice(start..start + message.len());
-            Box::new(Again { caller: caller.clone(), field, message, left })
+            Box::new(RetryState { caller: caller.clone(), field, message, retries_left })
         });
         self.outbox.proposals.push(Proposal { ticket: self.ticket(call), id, request });
-        self.calls.insert(call, State::Writes(wait, again));
+        self.calls.insert(call, State::Proposing(wait, retry));
         Ok(())
     }
 
     /// Encodes `InternalRaftRequest { <field>: message, header: { id, username, auth_revision } }` without decoding the
     /// message.
     fn wrap(&mut self, id: u64, user: Option<&User>, field: u32, message: &[u8]) -> Bytes {
-        let identity = user.map_or(Identity::NOBODY, |user| user.identity(&self.published.auth));
+        let identity = user.map_or(Identity::ANONYMOUS, |user| user.identity(&self.published.auth));
         let out = &mut self.proposals_arena;
         let header_len = 1 + varint_len(id) + name_len(identity.user) + int_field_len(identity.revision);
         out.reserve(message.len() + header_len + 16);
@@ -139,7 +139,9 @@ impl<N: NodeAccess> Context<N> {
         let published = &self.published;
         let begun_ms = self.node.now_ms().saturating_sub(self.settings.request_timeout_ms());
         let election_ms = self.settings.election_ms;
-        self.known(|known| timeout::blame(known, published.leader, published.leader_since_ms, election_ms, begun_ms))
+        self.with_cluster_view(|cluster| {
+            timeout::timeout_error(cluster, published.leader, published.leader_since_ms, election_ms, begun_ms)
+        })
     }
 }
 

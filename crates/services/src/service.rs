@@ -10,9 +10,9 @@ use bytes::Bytes;
 use crate::access::NodeAccess;
 use crate::calls::Call;
 use crate::context::Context;
-use crate::context::inner::Heard;
-use crate::seam::{CallId, Made, Status};
+use crate::context::internal::CallOutput;
 use crate::status::unimplemented;
+use crate::transport::{CallId, JobOutput, Status};
 
 /// The outcome of a handler. `Ok` means that the RPC has responded or is waiting; `Err` ends it with that status.
 pub(crate) type Progress = Result<(), Status>;
@@ -46,8 +46,8 @@ pub(crate) trait Service<N: NodeAccess> {
     }
 
     /// Handles the result of a background job for a stream.
-    fn made(&mut self, cx: &mut Context<N>, call: CallId, made: Result<Made, Status>) {
-        let _ = (cx, call, made);
+    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, output: Result<JobOutput, Status>) {
+        let _ = (cx, call, output);
     }
 
     /// Pauses a stream whose output has exceeded its budget.
@@ -60,8 +60,8 @@ pub(crate) trait Service<N: NodeAccess> {
         let _ = (cx, call);
     }
 
-    /// Handles the output of an internal RPC that this service started with [`Context::ask`].
-    fn heard(&mut self, cx: &mut Context<N>, asked: CallId, heard: Heard) {
-        let _ = (cx, asked, heard);
+    /// Handles the output of an internal RPC that this service started with [`Context::call_internal`].
+    fn on_internal_output(&mut self, cx: &mut Context<N>, internal_call: CallId, output: CallOutput) {
+        let _ = (cx, internal_call, output);
     }
 }

@@ -1,11 +1,11 @@
 //! Defines the errors that the services return, with the codes and messages that etcd 3.7 sends (G-17).
 
-use cetera_mvcc::{ANSWER_BYTES_MAX, MvccError};
-use cetera_node::event::Refusal;
+use cetera_mvcc::{MvccError, RESPONSE_BYTES_MAX};
+use cetera_node::event::Rejection;
 use cetera_state::auth::AuthError;
 use cetera_state::{ApplyError, ReadError};
 
-use crate::seam::Status;
+use crate::transport::Status;
 
 macro_rules! errors {
     ($($(#[$doc:meta])* $name:ident $code:ident $text:literal,)*) => {
@@ -198,25 +198,25 @@ impl From<AuthError> for Error {
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Error {
-        match refusal {
-            Refusal::NoLeader => Error::NoLeader,
-            Refusal::LeaderChanged => Error::LeaderChanged,
-            Refusal::Timeout => Error::Timeout,
-            Refusal::LeaderFailed => Error::TimeoutDueToLeaderFail,
-            Refusal::Stopped => Error::Stopped,
-            Refusal::TooManyRequests => Error::RequestTooManyRequests,
-            Refusal::NoSpace => Error::NoSpace,
-            Refusal::NotPrimaryLessor => Error::NotPrimaryLessor,
-            Refusal::DeadlineExceeded => Error::DeadlineExceeded,
-            Refusal::NotLeader => Error::NotLeader,
-            Refusal::LearnerNotReady => Error::LearnerNotReady,
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Error {
+        match rejection {
+            Rejection::NoLeader => Error::NoLeader,
+            Rejection::LeaderChanged => Error::LeaderChanged,
+            Rejection::Timeout => Error::Timeout,
+            Rejection::LeaderFailed => Error::TimeoutDueToLeaderFail,
+            Rejection::Stopped => Error::Stopped,
+            Rejection::TooManyRequests => Error::RequestTooManyRequests,
+            Rejection::NoSpace => Error::NoSpace,
+            Rejection::NotPrimaryLessor => Error::NotPrimaryLessor,
+            Rejection::DeadlineExceeded => Error::DeadlineExceeded,
+            Rejection::NotLeader => Error::NotLeader,
+            Rejection::LearnerNotReady => Error::LearnerNotReady,
             // etcd lets such a request wait until it times out.
-            Refusal::ChangeUnderWay => Error::Timeout,
-            Refusal::BadLeaderTransferee => Error::BadLeaderTransferee,
+            Rejection::ChangeInProgress => Error::Timeout,
+            Rejection::BadLeaderTransferee => Error::BadLeaderTransferee,
             // Another member can serve the request, and clients fail over on this error.
-            Refusal::Corrupt => Error::Unhealthy,
+            Rejection::Corrupt => Error::Unhealthy,
         }
     }
 }
@@ -227,12 +227,12 @@ impl From<ApplyError> for Status {
     }
 }
 
-impl From<Refusal> for Status {
-    fn from(refusal: Refusal) -> Status {
-        match refusal {
+impl From<Rejection> for Status {
+    fn from(rejection: Rejection) -> Status {
+        match rejection {
             // This is grpc-go's message for an expired context, not etcd's (G-11).
-            Refusal::DeadlineExceeded => other(Code::DeadlineExceeded, "context deadline exceeded"),
-            refusal => Error::from(refusal).into(),
+            Rejection::DeadlineExceeded => other(Code::DeadlineExceeded, "context deadline exceeded"),
+            rejection => Error::from(rejection).into(),
         }
     }
 }
@@ -251,7 +251,7 @@ impl From<MvccError> for Status {
 impl From<ReadError> for Status {
     fn from(error: ReadError) -> Status {
         match error {
-            ReadError::Refused(error) => error.into(),
+            ReadError::Rejected(error) => error.into(),
             ReadError::Log(error) => MvccError::Log(error).into(),
         }
     }
@@ -297,7 +297,7 @@ pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
 pub fn too_long(len: usize) -> Status {
     other(
         Code::ResourceExhausted,
-        format!("grpc: trying to send message larger than max ({len} vs. {ANSWER_BYTES_MAX})"),
+        format!("grpc: trying to send message larger than max ({len} vs. {RESPONSE_BYTES_MAX})"),
     )
 }
 

@@ -33,9 +33,9 @@ use prost::Message;
 use crate::context::respond;
 use crate::kv::RANGES_PER_TURN_BYTES;
 use crate::log::LogLine;
-use crate::memory::MemoryFront;
-use crate::seam::{CallId, CallMetadata, Mail, Outbound, PeerIdentity, STREAM_BUDGET_BYTES, Services, Status};
+use crate::memory::MemoryFrontend;
 use crate::status::{Error, ok};
+use crate::transport::{CallId, CallMetadata, Mail, Outbound, PeerIdentity, STREAM_BUDGET_BYTES, Services, Status};
 use crate::watch::WatchService;
 use crate::{ClientCalls, LoginOptions, Logins, NodeAccess, RequestIds, RpcServices, Settings, Tokens, Work, WorkKind};
 
@@ -77,9 +77,9 @@ impl NodeAccess for TestNode {
         Arc::clone(&self.0.borrow().published)
     }
 
-    fn want_changes(&self, front: u16, wanted: bool) {
+    fn subscribe_changes(&self, frontend: u16, wanted: bool) {
         let inner = &mut *self.0.borrow_mut();
-        assert_eq!((front, inner.wants_changes), (0, !wanted), "only subscription changes are reported");
+        assert_eq!((frontend, inner.wants_changes), (0, !wanted), "only subscription changes are reported");
         inner.wants_changes = wanted;
         if let Some(published) = inner.published_then.take() {
             inner.published = published;
@@ -114,9 +114,9 @@ impl NodeAccess for TestNode {
         Arc::clone(&self.1)
     }
 
-    fn ask_feature_level(&self, ticket: Ticket, _: u64) {
-        let answer = if self.0.borrow().all_know { Ok((0, Vec::new())) } else { Err(Error::NotCapable.into()) };
-        self.run_job(WorkKind::Hash, ticket, Box::new(|_| answer));
+    fn check_feature_level(&self, ticket: Ticket, _: u64) {
+        let response = if self.0.borrow().all_know { Ok((0, Vec::new())) } else { Err(Error::NotCapable.into()) };
+        self.run_job(WorkKind::Hash, ticket, Box::new(|_| response));
     }
 
     fn log(&self, line: &LogLine) {
@@ -131,7 +131,7 @@ impl NodeAccess for TestNode {
 impl TestNode {
     fn new() -> TestNode {
         let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
-        let founder = StateMember {
+        let initial_member = StateMember {
             id: MEMBER,
             peer_urls: vec!["http://localhost:2380".into()],
             name: "m".into(),
@@ -140,7 +140,13 @@ impl TestNode {
         let opened = recovery::open(
             &vfs,
             Path::new("/data"),
-            Start { founders: vec![founder], member_id: MEMBER, cluster_id: CLUSTER, nonce: 1, ..Start::default() },
+            Start {
+                initial_members: vec![initial_member],
+                member_id: MEMBER,
+                cluster_id: CLUSTER,
+                nonce: 1,
+                ..Start::default()
+            },
         )
         .expect("an empty disk opens");
         let published = opened.node.published();
@@ -210,7 +216,7 @@ impl TestNode {
             ..Default::default()
         };
         while self.published().cluster_version.is_empty() {
-            let ticket = Ticket { front: 9, slot: 0 };
+            let ticket = Ticket { frontend: 9, slot: 0 };
             let request = request.encode_to_vec().into();
             self.send(Event::Propose(vec![Proposal { ticket, id: 1, request }]));
             self.settle();
@@ -220,7 +226,7 @@ impl TestNode {
 
 struct Harness {
     node: TestNode,
-    front: MemoryFront<RpcServices<TestNode>>,
+    frontend: MemoryFrontend<RpcServices<TestNode>>,
 }
 
 impl Harness {
@@ -248,14 +254,14 @@ impl Harness {
         });
         let watch = WatchService::new(cetera_node::watch::HubOptions::default(), &node.published());
         let services = RpcServices::new(0, node.clone(), settings, watch);
-        Harness { node, front: MemoryFront::new(services) }
+        Harness { node, frontend: MemoryFrontend::new(services) }
     }
 
     /// Runs the frontend and the node until both are idle.
     fn turn(&mut self) {
         let mut mail = Vec::new();
         loop {
-            self.front.turn(&mut mail);
+            self.frontend.turn(&mut mail);
             mail = self.node.settle();
             if mail.is_empty() {
                 return;
@@ -264,7 +270,7 @@ impl Harness {
     }
 
     fn call(&mut self, path: &str, request: &impl Message) -> CallId {
-        let call = self.front.call(path, request);
+        let call = self.frontend.call(path, request);
         self.turn();
         call
     }
@@ -272,18 +278,18 @@ impl Harness {
     /// Makes a unary RPC that must succeed.
     fn ok<R: Message + Default>(&mut self, path: &str, request: &impl Message) -> R {
         let call = self.call(path, request);
-        let answer = self.front.answer(call);
-        assert_eq!(answer.status, Some(ok()), "{path}");
-        assert_eq!(answer.messages.len(), 1);
-        R::decode(answer.messages[0].clone()).expect("a response")
+        let response = self.frontend.response(call);
+        assert_eq!(response.status, Some(ok()), "{path}");
+        assert_eq!(response.messages.len(), 1);
+        R::decode(response.messages[0].clone()).expect("a response")
     }
 
     /// Makes an RPC that must fail, and returns its status.
     fn fails(&mut self, path: &str, request: &impl Message) -> Status {
         let call = self.call(path, request);
-        let answer = self.front.answer(call);
-        assert!(answer.messages.is_empty(), "{path} answered");
-        answer.status.clone().expect("the call ended")
+        let response = self.frontend.response(call);
+        assert!(response.messages.is_empty(), "{path} answered");
+        response.status.clone().expect("the call ended")
     }
 
     fn put(&mut self, key: &'static str, value: impl Into<Bytes>) -> PutResponse {
@@ -351,26 +357,27 @@ fn keys_live_and_die() {
 fn one_batch_of_many_calls() {
     let mut harness = Harness::new();
     let puts: Vec<CallId> = (0..100)
-        .map(|n| harness.front.call(PUT, &PutRequest { key: format!("{n:02}").into(), ..Default::default() }))
+        .map(|n| harness.frontend.call(PUT, &PutRequest { key: format!("{n:02}").into(), ..Default::default() }))
         .collect();
     let range = RangeRequest { key: "0".into(), range_end: "\0".into(), count_only: true, ..Default::default() };
-    let early = harness.front.call(RANGE, &RangeRequest { serializable: true, ..range.clone() });
+    let early = harness.frontend.call(RANGE, &RangeRequest { serializable: true, ..range.clone() });
     harness.turn();
     // The puts form one event and are applied in one pass. A serializable read does not wait for them.
-    let counted = |front: &MemoryFront<_>, call| {
-        RangeResponse::decode(front.answer(call).messages[0].clone()).expect("a response").count
+    let counted = |frontend: &MemoryFrontend<_>, call| {
+        RangeResponse::decode(frontend.response(call).messages[0].clone()).expect("a response").count
     };
-    assert_eq!(counted(&harness.front, early), 0);
+    assert_eq!(counted(&harness.frontend, early), 0);
     let revisions: Vec<i64> = puts
         .iter()
         .map(|call| {
-            let response = PutResponse::decode(harness.front.answer(*call).messages[0].clone()).expect("a response");
+            let response =
+                PutResponse::decode(harness.frontend.response(*call).messages[0].clone()).expect("a response");
             response.header.expect("a header").revision
         })
         .collect();
     assert_eq!(revisions, (2..102).collect::<Vec<_>>());
     let late = harness.call(RANGE, &range);
-    assert_eq!(counted(&harness.front, late), 100);
+    assert_eq!(counted(&harness.frontend, late), 100);
 }
 
 #[test]
@@ -384,21 +391,21 @@ fn many_large_ranges_take_turns() {
     }
     let all =
         |serializable| RangeRequest { key: "k".into(), range_end: "l".into(), serializable, ..Default::default() };
-    let calls: Vec<CallId> = (0..CALLS).map(|n| harness.front.call(RANGE, &all(n % 2 == 0))).collect();
-    let answered =
-        |harness: &Harness| calls.iter().filter(|call| harness.front.answer(**call).status.is_some()).count();
+    let calls: Vec<CallId> = (0..CALLS).map(|n| harness.frontend.call(RANGE, &all(n % 2 == 0))).collect();
+    let responded =
+        |harness: &Harness| calls.iter().filter(|call| harness.frontend.response(**call).status.is_some()).count();
     harness.turn();
-    assert!((1..CALLS).contains(&answered(&harness)), "all at once, or none");
-    assert!(harness.front.services().pending());
+    assert!((1..CALLS).contains(&responded(&harness)), "all at once, or none");
+    assert!(harness.frontend.services().pending());
     // A range that is canceled while queued gets no response.
     let gone =
-        *calls.iter().rev().find(|call| harness.front.answer(**call).status.is_none()).expect("a range is queued");
-    harness.front.cancel(gone);
+        *calls.iter().rev().find(|call| harness.frontend.response(**call).status.is_none()).expect("a range is queued");
+    harness.frontend.cancel(gone);
     harness.turn();
-    harness.front.settle();
-    assert_eq!(answered(&harness), CALLS - 1);
-    let first = harness.front.answer(calls[0]).messages.clone();
-    assert!(calls.iter().all(|call| *call == gone || harness.front.answer(*call).messages == first));
+    harness.frontend.settle();
+    assert_eq!(responded(&harness), CALLS - 1);
+    let first = harness.frontend.response(calls[0]).messages.clone();
+    assert!(calls.iter().all(|call| *call == gone || harness.frontend.response(*call).messages == first));
 }
 
 #[test]
@@ -411,29 +418,29 @@ fn what_reads_much_is_answered_in_the_background() {
     }
     let all = RangeRequest { key: "k".into(), range_end: "l".into(), serializable: true, ..Default::default() };
     let within = |harness: &mut Harness, path, request: &dyn Fn() -> Bytes| {
-        let call = harness.front.open(path, CallMetadata::default());
-        harness.front.send_bytes(call, request());
-        harness.front.turn(&mut Vec::new());
-        let at_once = harness.front.answer(call).status.is_some();
+        let call = harness.frontend.open(path, CallMetadata::default());
+        harness.frontend.send_bytes(call, request());
+        harness.frontend.turn(&mut Vec::new());
+        let at_once = harness.frontend.response(call).status.is_some();
         harness.turn();
-        assert_eq!(harness.front.answer(call).status, Some(ok()));
-        (at_once, harness.front.answer(call).messages[0].clone())
+        assert_eq!(harness.frontend.response(call).status, Some(ok()));
+        (at_once, harness.frontend.response(call).messages[0].clone())
     };
     let few = RangeRequest { limit: 100, ..all.clone() };
     assert!(within(&mut harness, RANGE, &|| few.encode_to_vec().into()).0);
-    let (at_once, answer) = within(&mut harness, RANGE, &|| all.encode_to_vec().into());
-    let answer = RangeResponse::decode(answer).expect("a response");
-    assert_eq!((at_once, answer.kvs.len(), answer.header.expect("a header").revision), (false, 400, 401));
+    let (at_once, response) = within(&mut harness, RANGE, &|| all.encode_to_vec().into());
+    let response = RangeResponse::decode(response).expect("a response");
+    assert_eq!((at_once, response.kvs.len(), response.header.expect("a header").revision), (false, 400, 401));
     let txn = TxnRequest { success: vec![range_op(all.clone())], ..Default::default() };
-    let (at_once, answer) = within(&mut harness, TXN, &|| txn.encode_to_vec().into());
-    let answer = TxnResponse::decode(answer).expect("a response");
-    let Some(response_op::Response::ResponseRange(range)) = &answer.responses[0].response else { panic!("no range") };
-    assert_eq!((at_once, range.kvs.len(), answer.header.expect("a header").revision), (false, 400, 401));
+    let (at_once, response) = within(&mut harness, TXN, &|| txn.encode_to_vec().into());
+    let response = TxnResponse::decode(response).expect("a response");
+    let Some(response_op::Response::ResponseRange(range)) = &response.responses[0].response else { panic!("no range") };
+    assert_eq!((at_once, range.kvs.len(), response.header.expect("a header").revision), (false, 400, 401));
     // A canceled range is not read at all.
-    let gone = harness.front.call(RANGE, &all);
-    harness.front.turn(&mut Vec::new());
-    harness.front.cancel(gone);
-    harness.front.turn(&mut Vec::new());
+    let gone = harness.frontend.call(RANGE, &all);
+    harness.frontend.turn(&mut Vec::new());
+    harness.frontend.cancel(gone);
+    harness.frontend.turn(&mut Vec::new());
     let mail = harness.node.settle();
     assert!(matches!(&mail[..], [Mail::Work(_, Err(status))] if *status == Error::Canceled.into()));
 }
@@ -464,32 +471,32 @@ fn requests_are_refused_in_etcds_words() {
     assert_eq!(harness.fails(PUT, &large(4_096 - overhead + 1)), Error::RequestTooLarge.into());
     assert_eq!(harness.revision(), 2);
     // A malformed message.
-    let call = harness.front.open(PUT, CallMetadata::default());
-    harness.front.send_bytes(call, Bytes::from_static(&[0x0a, 0xff]));
+    let call = harness.frontend.open(PUT, CallMetadata::default());
+    harness.frontend.send_bytes(call, Bytes::from_static(&[0x0a, 0xff]));
     harness.turn();
-    let status = harness.front.answer(call).status.clone().expect("the call ended");
+    let status = harness.frontend.response(call).status.clone().expect("the call ended");
     assert!(status.code == 13 && status.message.starts_with("grpc: error unmarshalling request: "), "{status:?}");
-    let call = harness.front.open(RANGE, CallMetadata::default());
-    harness.front.half_close(call);
+    let call = harness.frontend.open(RANGE, CallMetadata::default());
+    harness.frontend.half_close(call);
     harness.turn();
-    assert_eq!(harness.front.answer(call).status.as_ref().map(|status| status.code), Some(13));
+    assert_eq!(harness.frontend.response(call).status.as_ref().map(|status| status.code), Some(13));
 }
 
 impl Harness {
     fn call_status(&mut self, path: &str, request: &impl Message) -> Option<Status> {
         let call = self.call(path, request);
-        self.front.answer(call).status.clone()
+        self.frontend.response(call).status.clone()
     }
 
     /// Runs turns until the RPC has a response, and then marks its stream as full.
-    fn answer_until_full(&mut self, call: CallId) {
+    fn respond_until_full(&mut self, call: CallId) {
         let mut mail = Vec::new();
-        while self.front.answer(call).messages.is_empty() {
-            self.front.turn(&mut mail);
+        while self.frontend.response(call).messages.is_empty() {
+            self.frontend.turn(&mut mail);
             mail = self.node.settle();
         }
-        self.front.services().full(call);
-        self.front.turn(&mut mail);
+        self.frontend.services().full(call);
+        self.frontend.turn(&mut mail);
     }
 }
 
@@ -540,13 +547,13 @@ fn leases_are_granted_renewed_and_told() {
     let put = PutRequest { key: "k".into(), lease: 7, ..Default::default() };
     let _: PutResponse = harness.ok(PUT, &put);
     let path = "/etcdserverpb.Lease/LeaseTimeToLive";
-    let told: LeaseTimeToLiveResponse = harness.ok(path, &LeaseTimeToLiveRequest { id: 7, keys: true });
-    assert_eq!((told.granted_ttl, told.keys), (100, vec![Bytes::from("k")]));
-    assert!(told.ttl == 99 || told.ttl == 100, "{}", told.ttl);
-    let told: LeaseTimeToLiveResponse = harness.ok(path, &LeaseTimeToLiveRequest { id: 8, keys: false });
-    assert_eq!((told.ttl, told.granted_ttl), (-1, 0));
-    let told: LeaseLeasesResponse = harness.ok("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
-    assert_eq!((told.leases.len(), told.leases[1].id), (2, 7));
+    let received: LeaseTimeToLiveResponse = harness.ok(path, &LeaseTimeToLiveRequest { id: 7, keys: true });
+    assert_eq!((received.granted_ttl, received.keys), (100, vec![Bytes::from("k")]));
+    assert!(received.ttl == 99 || received.ttl == 100, "{}", received.ttl);
+    let received: LeaseTimeToLiveResponse = harness.ok(path, &LeaseTimeToLiveRequest { id: 8, keys: false });
+    assert_eq!((received.ttl, received.granted_ttl), (-1, 0));
+    let received: LeaseLeasesResponse = harness.ok("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
+    assert_eq!((received.leases.len(), received.leases[1].id), (2, 7));
     let revoke = LeaseRevokeRequest { id: 7 };
     let revoked: LeaseRevokeResponse = harness.ok("/etcdserverpb.Lease/LeaseRevoke", &revoke);
     assert_eq!(revoked.header.expect("a header").revision, 3);
@@ -557,30 +564,30 @@ fn leases_are_granted_renewed_and_told() {
 fn keep_alives_are_answered_in_order_on_a_stream_that_stays() {
     let mut harness = Harness::new();
     let _: LeaseGrantResponse = harness.ok(GRANT, &LeaseGrantRequest { ttl: 100, id: 7 });
-    let call = harness.front.open(KEEP_ALIVE, CallMetadata::default());
+    let call = harness.frontend.open(KEEP_ALIVE, CallMetadata::default());
     for id in [7, 8, 7] {
-        harness.front.send(call, &LeaseKeepAliveRequest { id });
+        harness.frontend.send(call, &LeaseKeepAliveRequest { id });
     }
     harness.turn();
-    let answers = |messages: Vec<Bytes>| -> Vec<(i64, i64)> {
+    let responses = |messages: Vec<Bytes>| -> Vec<(i64, i64)> {
         let decode = |bytes| LeaseKeepAliveResponse::decode(bytes).expect("a response");
         messages.into_iter().map(decode).map(|response| (response.id, response.ttl)).collect()
     };
-    assert_eq!(answers(harness.front.take_messages(call)), [(7, 100), (8, 0), (7, 100)]);
-    assert_eq!(harness.front.answer(call).status, None);
+    assert_eq!(responses(harness.frontend.take_messages(call)), [(7, 100), (8, 0), (7, 100)]);
+    assert_eq!(harness.frontend.response(call).status, None);
     // The stream ends after its last response.
-    harness.front.send(call, &LeaseKeepAliveRequest { id: 7 });
-    harness.front.half_close(call);
+    harness.frontend.send(call, &LeaseKeepAliveRequest { id: 7 });
+    harness.frontend.half_close(call);
     harness.turn();
-    assert_eq!(answers(harness.front.take_messages(call)), [(7, 100)]);
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
+    assert_eq!(responses(harness.frontend.take_messages(call)), [(7, 100)]);
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
     // Responses for a canceled stream are dropped.
-    let call = harness.front.open(KEEP_ALIVE, CallMetadata::default());
-    harness.front.send(call, &LeaseKeepAliveRequest { id: 7 });
-    harness.front.turn(&mut Vec::new());
-    harness.front.cancel(call);
+    let call = harness.frontend.open(KEEP_ALIVE, CallMetadata::default());
+    harness.frontend.send(call, &LeaseKeepAliveRequest { id: 7 });
+    harness.frontend.turn(&mut Vec::new());
+    harness.frontend.cancel(call);
     harness.turn();
-    assert!(harness.front.take_messages(call).is_empty());
+    assert!(harness.frontend.take_messages(call).is_empty());
 }
 
 #[test]
@@ -652,11 +659,11 @@ fn calls_wait_for_a_version_and_streams_need_a_leader() {
     assert_eq!(harness.fails(PUT, &PutRequest::default()), Error::NotCapable.into());
     harness.node.lead();
     let metadata = || CallMetadata { has_leader: Some("true".into()), ..Default::default() };
-    let call = harness.front.open(KEEP_ALIVE, metadata());
-    let unary = harness.front.open(RANGE, metadata());
-    harness.front.send(unary, &RangeRequest { key: "a".into(), ..Default::default() });
+    let call = harness.frontend.open(KEEP_ALIVE, metadata());
+    let unary = harness.frontend.open(RANGE, metadata());
+    harness.frontend.send(unary, &RangeRequest { key: "a".into(), ..Default::default() });
     harness.turn();
-    assert_eq!(harness.front.answer(unary).status, Some(ok()));
+    assert_eq!(harness.frontend.response(unary).status, Some(ok()));
     let mut leaderless = (*harness.node.published()).clone();
     leaderless.leader = 0;
     leaderless.no_leader_since_ms = Some(harness.node.now_ms());
@@ -664,25 +671,25 @@ fn calls_wait_for_a_version_and_streams_need_a_leader() {
     // A new leader may be elected within an election timeout.
     for (passed_ms, status) in [(999, None), (1, Some(Error::NoLeader.into()))] {
         harness.node.0.borrow_mut().now_ms += passed_ms;
-        let opened = harness.front.open("/etcdserverpb.Watch/Watch", metadata());
-        harness.front.turn(&mut Vec::new());
-        assert_eq!(harness.front.answer(opened).status, status);
+        let opened = harness.frontend.open("/etcdserverpb.Watch/Watch", metadata());
+        harness.frontend.turn(&mut Vec::new());
+        assert_eq!(harness.frontend.response(opened).status, status);
     }
     // The stream ends after three election timeouts, not two.
     for poll in 0..3 {
-        assert_eq!(harness.front.answer(call).status, None, "poll {poll}");
-        harness.front.tick(10_000 + 1_000 * poll);
+        assert_eq!(harness.frontend.response(call).status, None, "poll {poll}");
+        harness.frontend.tick(10_000 + 1_000 * poll);
     }
-    assert_eq!(harness.front.answer(call).status, Some(Error::NoLeader.into()));
+    assert_eq!(harness.frontend.response(call).status, Some(Error::NoLeader.into()));
     let odd = CallMetadata { client_api_version: Some(Bytes::from_static(&[0xff])), ..Default::default() };
-    let call = harness.front.open(RANGE, odd);
-    harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.front.answer(call).status, Some(Error::InvalidClientApiVersion.into()));
+    let call = harness.frontend.open(RANGE, odd);
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.frontend.response(call).status, Some(Error::InvalidClientApiVersion.into()));
     // Versions are counted (G-7).
     for (path, kind) in [(RANGE, "unary"), (KEEP_ALIVE, "stream")] {
-        let tells = CallMetadata { client_api_version: Some("of-this-test".into()), ..Default::default() };
-        harness.front.open(path, tells);
-        harness.front.turn(&mut Vec::new());
+        let with_version = CallMetadata { client_api_version: Some("of-this-test".into()), ..Default::default() };
+        harness.frontend.open(path, with_version);
+        harness.frontend.turn(&mut Vec::new());
         let calls = harness.node.client_calls("of-this-test");
         let counter = if kind == "unary" { &calls.unary } else { &calls.stream };
         assert_eq!(counter.load(Ordering::Relaxed), 1, "{kind}");
@@ -692,14 +699,14 @@ fn calls_wait_for_a_version_and_streams_need_a_leader() {
 #[test]
 fn a_call_that_was_cancelled_is_not_answered() {
     let mut harness = Harness::new();
-    let put = harness.front.call(PUT, &PutRequest { key: "a".into(), ..Default::default() });
-    let range = harness.front.call(RANGE, &RangeRequest { key: "a".into(), ..Default::default() });
-    harness.front.turn(&mut Vec::new());
-    harness.front.cancel(put);
-    harness.front.cancel(range);
+    let put = harness.frontend.call(PUT, &PutRequest { key: "a".into(), ..Default::default() });
+    let range = harness.frontend.call(RANGE, &RangeRequest { key: "a".into(), ..Default::default() });
+    harness.frontend.turn(&mut Vec::new());
+    harness.frontend.cancel(put);
+    harness.frontend.cancel(range);
     harness.turn();
-    assert!(harness.front.answer(put).messages.is_empty() && harness.front.answer(put).status.is_none());
-    assert!(harness.front.answer(range).messages.is_empty() && harness.front.answer(range).status.is_none());
+    assert!(harness.frontend.response(put).messages.is_empty() && harness.frontend.response(put).status.is_none());
+    assert!(harness.frontend.response(range).messages.is_empty() && harness.frontend.response(range).status.is_none());
     // The write itself had already been proposed.
     assert_eq!(harness.get("a").count, 1);
 }

@@ -1,12 +1,18 @@
 //! Chooses among the three errors for a write that timed out (G-13; etcd `parseProposeCtxErr`). All of them mean that
 //! the outcome is unknown; they differ in the likely cause.
 
-use crate::membership::Known;
+use crate::membership::ClusterView;
 use crate::status::Error;
 
 /// Returns the error for a write that started at `begun_ms`. `leader` is 0 if there is none, and has been known since
 /// `leader_since_ms`.
-pub(super) fn blame(known: &Known<'_>, leader: u64, leader_since_ms: u64, election_ms: u64, begun_ms: u64) -> Error {
+pub(super) fn timeout_error(
+    cluster: &ClusterView<'_>,
+    leader: u64,
+    leader_since_ms: u64,
+    election_ms: u64,
+    begun_ms: u64,
+) -> Error {
     if leader == 0 {
         return Error::Timeout;
     }
@@ -14,10 +20,10 @@ pub(super) fn blame(known: &Known<'_>, leader: u64, leader_since_ms: u64, electi
     if before_election_ms < begun_ms && begun_ms < leader_since_ms {
         return Error::TimeoutDueToLeaderFail;
     }
-    let connected = if leader == known.myself {
-        known.had_quorum_since(begun_ms)
+    let connected = if leader == cluster.local_id {
+        cluster.had_quorum_since(begun_ms)
     } else {
-        (known.connected_since_ms)(leader).is_some_and(|since_ms| since_ms <= begun_ms)
+        (cluster.connected_since_ms)(leader).is_some_and(|since_ms| since_ms <= begun_ms)
     };
     if connected { Error::Timeout } else { Error::TimeoutDueToConnectionLost }
 }
@@ -31,7 +37,7 @@ mod tests {
     fn what_is_blamed() {
         const BEGUN: u64 = 50_000;
         let members: Vec<Member> = (1..=3).map(|id| Member { id, ..Member::default() }).collect();
-        for (myself, leader, leader_since_ms, connected, error) in [
+        for (local_id, leader, leader_since_ms, connected, error) in [
             (1, 0, 10_000, &[][..], Error::Timeout),
             // A follower checks its connection to the leader.
             (1, 2, 10_000, &[(2, 10_000)], Error::Timeout),
@@ -50,10 +56,15 @@ mod tests {
             (1, 2, BEGUN, &[(2, 10_000)], Error::Timeout),
         ] {
             let since = |id| connected.iter().find(|(member, _)| *member == id).map(|(_, since)| *since);
-            let known =
-                Known { myself, members: &members, connected_since_ms: &since, now_ms: BEGUN + 7_000, strict: true };
-            let blamed = blame(&known, leader, leader_since_ms, 1_000, BEGUN);
-            assert_eq!(blamed, error, "{myself} of leader {leader} since {leader_since_ms}, {connected:?}");
+            let cluster = ClusterView {
+                local_id,
+                members: &members,
+                connected_since_ms: &since,
+                now_ms: BEGUN + 7_000,
+                strict: true,
+            };
+            let error_for = timeout_error(&cluster, leader, leader_since_ms, 1_000, BEGUN);
+            assert_eq!(error_for, error, "{local_id} of leader {leader} since {leader_since_ms}, {connected:?}");
         }
     }
 }

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use cetera_mvcc::{ANSWER_BYTES_MAX, LogError};
+use cetera_mvcc::{LogError, RESPONSE_BYTES_MAX};
 use cetera_node::event::EventBatch;
 use cetera_node::published::Published;
 use cetera_node::watch::{Create, Hub, HubOptions, HubStats, Origin, Sink, StreamKey};
@@ -20,7 +20,7 @@ use cetera_proto::etcdserverpb::watch_create_request::FilterType;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use cetera_proto::services::ServiceId;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use prost::Message as _;
 
 use crate::access::NodeAccess;
@@ -28,9 +28,9 @@ use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::context::{Context, decode_of_stream};
 use crate::log::{Level, LogLine};
-use crate::seam::{CallId, Framed, Outbound, Status};
 use crate::service::Service;
 use crate::status::{Error, too_long};
+use crate::transport::{CallId, Framed, Outbound, Status};
 
 /// The ID of a watcher that could not be created (`clientv3.InvalidWatchID`).
 const NO_WATCH: i64 = -1;
@@ -41,7 +41,7 @@ pub struct WatchService {
     calls: IdMap<(StreamKey, Caller)>,
     output: Output,
     /// Whether this thread is subscribed to changes.
-    is_told: bool,
+    is_subscribed: bool,
     /// Whether this is the only member of the cluster.
     is_alone: bool,
     /// The statistics last reported to the metrics.
@@ -97,7 +97,7 @@ impl Sink for Output {
             self.touched.push(stream);
         }
         let len = head.len() + events.len();
-        if len > ANSWER_BYTES_MAX {
+        if len > RESPONSE_BYTES_MAX {
             *too_long = Some(len);
         } else {
             framed.push(head, events);
@@ -118,10 +118,10 @@ fn origin(published: &Published) -> Origin {
 
 impl<N: NodeAccess> Service<N> for WatchService {
     fn open(&mut self, cx: &mut Context<N>, call: Call) {
-        if !self.is_told {
-            self.is_told = true;
+        if !self.is_subscribed {
+            self.is_subscribed = true;
             // Subscribe first and then reload the state, so that every change is either delivered or in that state.
-            cx.node.want_changes(cx.front, true);
+            cx.node.subscribe_changes(cx.frontend, true);
             cx.refresh();
             self.begin(&cx.published);
         }
@@ -144,16 +144,16 @@ impl<N: NodeAccess> Service<N> for WatchService {
                 // An empty key means the first key. A negative start revision is canceled by the hub regardless of
                 // permissions (W-3, W-4).
                 let key: &[u8] = if request.key.is_empty() { &[0] } else { &request.key };
-                let need = Need::Read { key, range_end: &request.range_end };
+                let need = Requirement::Read { key, range_end: &request.range_end };
                 match cx.check(caller, need) {
                     Err(_) if request.start_revision < 0 => {
                         self.hub.create(stream, create(request), &mut self.output);
                     }
                     Ok(()) => self.hub.create(stream, create(request), &mut self.output),
                     Err(error) => {
-                        self.output.response(stream, &refused(cx, error), &Bytes::new());
+                        self.output.response(stream, &rejected(cx, error), &Bytes::new());
                         let WatchCreateRequest { key, range_end, .. } = request;
-                        cx.out.push(Outbound::Refused { call, key, range_end, status: error.into() });
+                        cx.out.push(Outbound::Rejected { call, key, range_end, status: error.into() });
                     }
                 }
             }
@@ -188,7 +188,7 @@ impl WatchService {
     pub fn new(options: HubOptions, published: &Published) -> Self {
         let hub = Hub::new(options, published.view.clone(), origin(published));
         let (calls, output, counted) = (IdMap::default(), Output::default(), HubStats::default());
-        WatchService { hub, calls, output, is_told: false, is_alone: true, counted }
+        WatchService { hub, calls, output, is_subscribed: false, is_alone: true, counted }
     }
 
     /// Starts a turn with the latest published state.
@@ -254,9 +254,9 @@ impl WatchService {
             let before = std::mem::replace(&mut self.counted, stats);
             cx.counts.watches.add(&before, &stats);
         }
-        if self.is_told && !self.hub.wants_changes() {
-            self.is_told = false;
-            cx.node.want_changes(cx.front, false);
+        if self.is_subscribed && !self.hub.wants_changes() {
+            self.is_subscribed = false;
+            cx.node.subscribe_changes(cx.frontend, false);
         }
     }
 
@@ -286,7 +286,7 @@ impl WatchService {
 }
 
 /// Builds the response for a rejected watcher (W-7). The stream stays open.
-fn refused<N: NodeAccess>(cx: &Context<N>, error: Error) -> BytesMut {
+fn rejected<N: NodeAccess>(cx: &Context<N>, error: Error) -> BytesMut {
     let (code, text) = error.row();
     let mut response = BytesMut::new();
     cx.headers.put(cx.published.view.revision(), &mut response);

@@ -10,17 +10,17 @@ use cetera_state::range_query;
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::Wait;
 use crate::context::Context;
-use crate::seam::{CallId, Status};
 use crate::service::Progress;
 use crate::status::Error;
+use crate::transport::{CallId, Status};
 
 /// Maximum number of bytes that a response may read on the frontend thread.
-const READ_AT_ONCE_BYTES: u64 = 1 << 20;
+const INLINE_READ_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns whether these ranges read enough data to run in the background.
 pub(crate) fn is_heavy<'a>(view: &View, requests: impl IntoIterator<Item = &'a RangeRequest>) -> bool {
     let queries = requests.into_iter().filter_map(|request| range_query(request).ok());
-    queries.map(|query| view.weight(&query)).fold(0, u64::saturating_add) > READ_AT_ONCE_BYTES
+    queries.map(|query| view.weight(&query)).fold(0, u64::saturating_add) > INLINE_READ_BYTES_MAX
 }
 
 impl<N: NodeAccess> Context<N> {
@@ -43,7 +43,7 @@ impl<N: NodeAccess> Context<N> {
             let view = allowed.as_ref().unwrap_or(view);
             Ok((view.revision(), vec![make(view)?]))
         };
-        self.wait(call, Wait::Made { _awaited: Some(awaited) });
+        self.wait(call, Wait::Background { _awaited: Some(awaited) });
         self.node.run_job(kind, self.ticket(call), Box::new(work));
         Ok(())
     }

@@ -93,20 +93,20 @@ fn put_of_user(n: u64, auth_revision: u64) -> Bytes {
 fn run(state: &mut State, name: &str, entries: &[Bytes]) {
     let mut events = Vec::new();
     let mut index = state.applied_index();
-    let mut refused = 0;
+    let mut rejected = 0;
     let start = cpu_us();
     for batch in entries.chunks(BATCH) {
         for data in batch {
             index += 1;
             let outcome = state.apply(index, 1, data, &mut events, |_| true).expect("entries are sound");
-            refused += u64::from(outcome.result.is_err());
+            rejected += u64::from(outcome.result.is_err());
         }
         let view = state.view().expect("the disk has room");
         assert_eq!(view.revision(), state.revision());
         events.clear();
     }
     let each = (cpu_us() - start) / entries.len() as f64;
-    println!("{name:<34} {each:6.2} us, {refused} of {} refused", entries.len());
+    println!("{name:<34} {each:6.2} us, {rejected} of {} refused", entries.len());
 }
 
 fn main() {

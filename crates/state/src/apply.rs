@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use crate::auth::{Identity, TokenEffect};
 use crate::error::{ApplyError, Failure, Fatal, split};
-use crate::kv::{Answer, Writing, compact, delete, put, range, txn};
-use crate::member::{Member, MemberChange, Refusal};
+use crate::kv::{OpResult, WriteContext, compact, delete, put, range, txn};
+use crate::member::{Member, MemberChange, Rejection};
 use crate::quota;
 use crate::request::{Request, decode};
 use crate::state::State;
@@ -90,7 +90,7 @@ pub struct ConfOutcome {
 
 /// The side effects of an entry besides its reply. See [`Outcome`].
 #[derive(Default)]
-struct Besides {
+struct SideEffects {
     compaction_hash: Option<CompactionHash>,
     token_effect: Option<TokenEffect>,
 }
@@ -113,11 +113,11 @@ impl State {
         self.advance(index, term);
         self.epochs.mark(request);
         let entry = decode(index, request)?;
-        let answers = is_awaited(entry.request_id);
-        let mut besides = Besides::default();
+        let needs_response = is_awaited(entry.request_id);
+        let mut side_effects = SideEffects::default();
         let (caller, op) = (Identity::from(&entry.header), entry.request.op());
-        let result = split(self.perform(index, caller, entry.request, answers, events, &mut besides))?;
-        let Besides { compaction_hash, token_effect } = besides;
+        let result = split(self.perform(index, caller, entry.request, needs_response, events, &mut side_effects))?;
+        let SideEffects { compaction_hash, token_effect } = side_effects;
         Ok(Outcome { request_id: entry.request_id, op, result, compaction_hash, token_effect })
     }
 
@@ -129,8 +129,8 @@ impl State {
         self.advance(index, term);
         let result = match self.members.apply(change, self.limits.max_learners) {
             Ok(done) => Ok(done),
-            Err(Refusal::Refused(error)) => Err(error),
-            Err(Refusal::Malformed(what)) => return Err(Fatal::Malformed { index, what }),
+            Err(Rejection::Rejected(error)) => Err(error),
+            Err(Rejection::Malformed(what)) => return Err(Fatal::Malformed { index, what }),
         };
         let conf_state = self.members.conf_state();
         Ok(ConfOutcome { request_id: change.id, result, members: self.members.list(), conf_state })
@@ -142,7 +142,7 @@ impl State {
         match entry.r#type() {
             EntryType::EntryNormal => entry.data.is_empty() || decode(entry.index, &entry.data).is_ok(),
             EntryType::EntryConfChange => ConfChange::decode(entry.data.clone()).is_ok_and(|change| {
-                !matches!(self.members.clone().apply(&change, self.limits.max_learners), Err(Refusal::Malformed(_)))
+                !matches!(self.members.clone().apply(&change, self.limits.max_learners), Err(Rejection::Malformed(_)))
             }),
             EntryType::EntryConfChangeV2 => false,
         }
@@ -182,22 +182,24 @@ impl State {
         index: u64,
         caller: Identity<'_>,
         request: Request,
-        answers: bool,
+        needs_response: bool,
         events: &mut Vec<EventRec>,
-        besides: &mut Besides,
+        side_effects: &mut SideEffects,
     ) -> Result<Applied, Failure> {
         self.check_alarms(&request)?;
         if self.auth.is_enabled() {
             self.auth.check_request(caller, &request, &self.leases)?;
         }
         match request {
-            Request::Range(_) if !answers => Ok(self.done()),
-            Request::Range(request) => answered(range::apply(&self.writing(answers), &request)?),
-            Request::Put(request) => answered(put::apply(self.writing(answers), &request, events)?),
-            Request::DeleteRange(request) => answered(delete::apply(self.writing(answers), &request, events)?),
-            Request::Txn(request) => answered(txn::apply(self.writing(answers), &request, events)?),
+            Request::Range(_) if !needs_response => Ok(self.done()),
+            Request::Range(request) => to_applied(range::apply(&self.write_context(needs_response), &request)?),
+            Request::Put(request) => to_applied(put::apply(self.write_context(needs_response), &request, events)?),
+            Request::DeleteRange(request) => {
+                to_applied(delete::apply(self.write_context(needs_response), &request, events)?)
+            }
+            Request::Txn(request) => to_applied(txn::apply(self.write_context(needs_response), &request, events)?),
             Request::Compaction(request) => {
-                besides.compaction_hash = compact::apply(&mut self.store, request.revision)?;
+                side_effects.compaction_hash = compact::apply(&mut self.store, request.revision)?;
                 Ok(self.done())
             }
             Request::LeaseGrant(request) => self.lease_grant(&request),
@@ -228,7 +230,7 @@ impl State {
             }
             Request::Auth(request) => {
                 let (body, token_effect) = request.apply(&mut self.auth, caller, index)?;
-                besides.token_effect = token_effect;
+                side_effects.token_effect = token_effect;
                 Ok(Applied { body: body.into(), ..self.done() })
             }
         }
@@ -337,12 +339,12 @@ impl State {
         Applied { revision: self.store.revision(), ..Applied::default() }
     }
 
-    fn writing(&mut self, answers: bool) -> Writing<'_> {
+    fn write_context(&mut self, needs_response: bool) -> WriteContext<'_> {
         let compacted = self.store.compacted();
-        Writing { txn: self.store.begin(), leases: &mut self.leases, compacted, answers }
+        WriteContext { txn: self.store.begin(), leases: &mut self.leases, compacted, needs_response }
     }
 }
 
-fn answered(answer: Answer) -> Result<Applied, Failure> {
-    Ok(Applied { revision: answer.revision, body: answer.body, lease_effect: None })
+fn to_applied(result: OpResult) -> Result<Applied, Failure> {
+    Ok(Applied { revision: result.revision, body: result.body, lease_effect: None })
 }

@@ -21,7 +21,7 @@ pub mod token_options;
 pub mod tokens;
 
 pub use self::{
-    check::{Identity, Need, system_header},
+    check::{Identity, Requirement, system_header},
     error::AuthError,
     intervals::SortedKeys,
     read::Credentials,

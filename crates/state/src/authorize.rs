@@ -8,7 +8,7 @@ use cetera_proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op,
 };
 
-use crate::auth::{AuthError, AuthStore, Identity, Need, SortedKeys};
+use crate::auth::{AuthError, AuthStore, Identity, Requirement, SortedKeys};
 use crate::lease::{LeaseTable, NO_LEASE};
 use crate::request::Request;
 
@@ -25,10 +25,10 @@ impl AuthStore {
             Request::Put(request) => self.check_put(identity, request, leases),
             Request::DeleteRange(request) => self.check_delete(identity, request),
             Request::Txn(request) => self.check_txn(identity, request, leases),
-            Request::Compaction(_) => self.check(identity, Need::Root),
-            Request::LeaseGrant(_) => self.check(identity, Need::Login),
+            Request::Compaction(_) => self.check(identity, Requirement::Root),
+            Request::LeaseGrant(_) => self.check(identity, Requirement::Login),
             Request::LeaseRevoke(request) => {
-                self.check(identity, Need::Login)?;
+                self.check(identity, Requirement::Login)?;
                 self.check_lease(identity, request.id, leases)
             }
             // Each auth request checks its own permissions.
@@ -47,7 +47,7 @@ impl AuthStore {
 
     /// Requires READ on the range.
     pub fn check_range(&self, identity: Identity<'_>, request: &RangeRequest) -> Result<(), AuthError> {
-        self.check(identity, Need::Read { key: &request.key, range_end: &request.range_end })
+        self.check(identity, Requirement::Read { key: &request.key, range_end: &request.range_end })
     }
 
     /// Checks all comparisons and operations of a transaction, in both branches. A read-only transaction never consults
@@ -62,7 +62,7 @@ impl AuthStore {
             return Ok(());
         }
         for compare in &request.compare {
-            self.check(identity, Need::Read { key: &compare.key, range_end: &compare.range_end })?;
+            self.check(identity, Requirement::Read { key: &compare.key, range_end: &compare.range_end })?;
         }
         request.success.iter().chain(&request.failure).try_for_each(|op| self.check_op(identity, op, leases))
     }
@@ -80,10 +80,10 @@ impl AuthStore {
     /// Requires WRITE on the key and on all keys attached to the lease, because attaching a key gives the caller
     /// influence over when the others expire. Also requires READ if the response includes the previous pair.
     fn check_put(&self, identity: Identity<'_>, request: &PutRequest, leases: &LeaseTable) -> Result<(), AuthError> {
-        self.check(identity, Need::Write { key: &request.key, range_end: &[] })?;
+        self.check(identity, Requirement::Write { key: &request.key, range_end: &[] })?;
         self.check_lease(identity, request.lease, leases)?;
         if request.prev_kv {
-            self.check(identity, Need::Read { key: &request.key, range_end: &[] })?;
+            self.check(identity, Requirement::Read { key: &request.key, range_end: &[] })?;
         }
         Ok(())
     }
@@ -91,14 +91,14 @@ impl AuthStore {
     /// Requires WRITE on the range, and READ if the response includes the deleted pairs.
     fn check_delete(&self, identity: Identity<'_>, request: &DeleteRangeRequest) -> Result<(), AuthError> {
         let DeleteRangeRequest { key, range_end, prev_kv } = request;
-        self.check(identity, Need::Write { key, range_end })?;
-        if *prev_kv { self.check(identity, Need::Read { key, range_end }) } else { Ok(()) }
+        self.check(identity, Requirement::Write { key, range_end })?;
+        if *prev_kv { self.check(identity, Requirement::Read { key, range_end }) } else { Ok(()) }
     }
 
     /// Requires WRITE on all keys of a lease, or nothing if the lease does not exist.
     fn check_lease(&self, identity: Identity<'_>, lease: i64, leases: &LeaseTable) -> Result<(), AuthError> {
         match leases.get(lease).filter(|_| lease != NO_LEASE) {
-            Some(lease) => self.check(identity, Need::WriteAll(lease as &dyn SortedKeys)),
+            Some(lease) => self.check(identity, Requirement::WriteAll(lease as &dyn SortedKeys)),
             None => Ok(()),
         }
     }

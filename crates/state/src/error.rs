@@ -146,8 +146,8 @@ impl fmt::Display for Fatal {
 
 impl Fatal {
     /// Returns whether the local store is corrupt, in which case another member may still have the data.
-    pub fn is_damage(&self) -> bool {
-        matches!(self, Self::Log(error) if error.is_damage())
+    pub fn is_corruption(&self) -> bool {
+        matches!(self, Self::Log(error) if error.is_corruption())
     }
 }
 
@@ -169,19 +169,19 @@ impl From<LogError> for Fatal {
 /// Either kind of error, for use inside apply. [`split`] separates them before apply returns.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    Refused(ApplyError),
+    Rejected(ApplyError),
     Fatal(Fatal),
 }
 
 impl From<ApplyError> for Failure {
     fn from(error: ApplyError) -> Self {
-        Self::Refused(error)
+        Self::Rejected(error)
     }
 }
 
 impl From<AuthError> for Failure {
     fn from(error: AuthError) -> Self {
-        Self::Refused(ApplyError::Auth(error))
+        Self::Rejected(ApplyError::Auth(error))
     }
 }
 
@@ -200,8 +200,8 @@ impl From<LogError> for Failure {
 impl From<MvccError> for Failure {
     fn from(error: MvccError) -> Self {
         match error {
-            MvccError::Compacted => Self::Refused(ApplyError::Compacted),
-            MvccError::FutureRevision => Self::Refused(ApplyError::FutureRevision),
+            MvccError::Compacted => Self::Rejected(ApplyError::Compacted),
+            MvccError::FutureRevision => Self::Rejected(ApplyError::FutureRevision),
             MvccError::Log(error) => Self::Fatal(Fatal::Log(error)),
         }
     }
@@ -211,7 +211,7 @@ impl From<MvccError> for Failure {
 pub(crate) fn split<T>(result: Result<T, Failure>) -> Result<Result<T, ApplyError>, Fatal> {
     match result {
         Ok(value) => Ok(Ok(value)),
-        Err(Failure::Refused(error)) => Ok(Err(error)),
+        Err(Failure::Rejected(error)) => Ok(Err(error)),
         Err(Failure::Fatal(fatal)) => Err(fatal),
     }
 }

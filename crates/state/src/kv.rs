@@ -22,21 +22,21 @@ pub use range::query as range_query;
 pub use read::{ReadError, is_read_only, is_serializable, read_txn};
 
 /// The state that one entry may modify: keys, at a single main revision, and their attachments to leases.
-pub(crate) struct Writing<'a> {
+pub(crate) struct WriteContext<'a> {
     pub(crate) txn: WriteTxn<'a>,
     pub(crate) leases: &'a mut LeaseTable,
     pub(crate) compacted: i64,
     /// Whether a client is waiting for the response. If not, reads that only fill the response are skipped.
-    pub(crate) answers: bool,
+    pub(crate) needs_response: bool,
 }
 
-impl Writing<'_> {
+impl WriteContext<'_> {
     /// Commits the entry and returns its revision together with `result`.
     ///
     /// # Panics
     /// Panics if the request was rejected after its first write.
     fn finish<T>(self, result: Result<T, Failure>, events: &mut Vec<EventRec>) -> Result<(i64, T), Failure> {
-        if let (Err(Failure::Refused(error)), true) = (&result, self.txn.written() > 0) {
+        if let (Err(Failure::Rejected(error)), true) = (&result, self.txn.written() > 0) {
             panic!("request rejected after {} writes: {error}", self.txn.written());
         }
         // Commit even after a log failure. The node then stops, but the transaction must still be closed.
@@ -46,12 +46,12 @@ impl Writing<'_> {
 }
 
 /// The result of an operation: the revision for its header, and the encoded response without the header.
-pub(crate) struct Answer {
+pub(crate) struct OpResult {
     pub(crate) revision: i64,
     pub(crate) body: Bytes,
 }
 
-impl Answer {
+impl OpResult {
     fn new(revision: i64, body: BytesMut) -> Self {
         // An empty body needs no allocation, and any other is passed on without copying.
         Self { revision, body: if body.is_empty() { Bytes::new() } else { body.freeze() } }
@@ -74,7 +74,7 @@ pub(crate) trait Source {
     fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError>;
 }
 
-impl Source for Writing<'_> {
+impl Source for WriteContext<'_> {
     fn revision(&self) -> i64 {
         self.txn.revision()
     }

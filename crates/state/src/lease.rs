@@ -130,10 +130,10 @@ impl LeaseTable {
         self.get(id)?;
         let lease = self.shard_mut(id).remove(&id)?;
         self.len -= 1;
-        self.sum = self.sum.wrapping_sub(lease_print(id, &lease));
+        self.sum = self.sum.wrapping_sub(lease_fingerprint(id, &lease));
         for key in lease.keys.iter() {
             self.attached.remove(key);
-            self.sum = self.sum.wrapping_sub(attachment_print(id, key));
+            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
         }
         Some(lease)
     }
@@ -144,9 +144,9 @@ impl LeaseTable {
             return false;
         }
         let lease = self.shard_mut(id).get_mut(&id).expect("looked up above");
-        let before = lease_print(id, lease);
+        let before = lease_fingerprint(id, lease);
         lease.remaining_ttl = remaining_ttl;
-        let after = lease_print(id, lease);
+        let after = lease_fingerprint(id, lease);
         self.sum = self.sum.wrapping_sub(before).wrapping_add(after);
         true
     }
@@ -173,19 +173,19 @@ impl LeaseTable {
         };
         let lease = self.shard_mut(id).get_mut(&id).expect("an attached key's lease exists");
         Arc::make_mut(&mut lease.keys).remove(key);
-        self.sum = self.sum.wrapping_sub(attachment_print(id, key));
+        self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
     }
 
     pub(crate) fn insert(&mut self, id: i64, ttl: i64, remaining_ttl: i64) {
         let lease = Lease { ttl, remaining_ttl, keys: Arc::default() };
-        self.sum = self.sum.wrapping_add(lease_print(id, &lease));
+        self.sum = self.sum.wrapping_add(lease_fingerprint(id, &lease));
         let replaced = self.shard_mut(id).insert(id, lease);
         assert!(replaced.is_none(), "lease {id:x} granted twice");
         self.len += 1;
     }
 
     pub(crate) fn attach(&mut self, id: i64, key: Key) {
-        self.sum = self.sum.wrapping_add(attachment_print(id, &key));
+        self.sum = self.sum.wrapping_add(attachment_fingerprint(id, &key));
         let lease = self.shard_mut(id).get_mut(&id).expect("the caller looked the lease up");
         Arc::make_mut(&mut lease.keys).insert(key.clone());
         self.attached.insert(key, id);
@@ -200,10 +200,10 @@ impl LeaseTable {
         let mut sum = 0u64;
         let mut attachments = 0;
         for (id, lease) in self.iter() {
-            sum = sum.wrapping_add(lease_print(id, lease));
+            sum = sum.wrapping_add(lease_fingerprint(id, lease));
             for key in lease.keys() {
                 assert_eq!(self.lease_of(key), id, "the reverse index must map a key to its lease");
-                sum = sum.wrapping_add(attachment_print(id, key));
+                sum = sum.wrapping_add(attachment_fingerprint(id, key));
                 attachments += 1;
             }
         }
@@ -239,11 +239,11 @@ fn shard_of(id: i64) -> usize {
     ((id as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as usize % SHARDS
 }
 
-fn lease_print(id: i64, lease: &Lease) -> u64 {
+fn lease_fingerprint(id: i64, lease: &Lease) -> u64 {
     fingerprint(Kind::Lease, &[id as u64, lease.ttl as u64, lease.remaining_ttl as u64], b"")
 }
 
-fn attachment_print(id: i64, key: &[u8]) -> u64 {
+fn attachment_fingerprint(id: i64, key: &[u8]) -> u64 {
     fingerprint(Kind::Attachment, &[id as u64], key)
 }
 

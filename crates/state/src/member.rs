@@ -50,22 +50,22 @@ pub enum MemberChange {
 
 /// The reason why a membership entry had no effect.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     /// The change was rejected, with the same error on all members.
-    Refused(ApplyError),
+    Rejected(ApplyError),
     /// The entry is invalid; no member would write it.
     Malformed(String),
 }
 
-impl From<ApplyError> for Refusal {
+impl From<ApplyError> for Rejection {
     fn from(error: ApplyError) -> Self {
-        Refusal::Refused(error)
+        Rejection::Rejected(error)
     }
 }
 
-impl From<JsonError> for Refusal {
+impl From<JsonError> for Rejection {
     fn from(error: JsonError) -> Self {
-        Refusal::Malformed(error.to_string())
+        Rejection::Malformed(error.to_string())
     }
 }
 
@@ -147,7 +147,7 @@ impl Membership {
     /// Validates and applies a membership entry (etcd `ValidateConfigurationChange`, `applyConfChange`). A rejected
     /// entry changes nothing and must be passed to Raft as a change of node 0. `max_learners` applies to entries that
     /// carry no limit of their own.
-    pub(crate) fn apply(&mut self, change: &ConfChange, max_learners: usize) -> Result<MemberChange, Refusal> {
+    pub(crate) fn apply(&mut self, change: &ConfChange, max_learners: usize) -> Result<MemberChange, Rejection> {
         let id = change.node_id;
         if self.removed.contains(&id) {
             return Err(ApplyError::MemberNotFound.into());
@@ -160,7 +160,7 @@ impl Membership {
                 same_id(id, member.id)?;
                 // Raft follows the entry's type and the member list follows its context, so the two must agree.
                 if learner != member.is_learner || (is_promote && learner) {
-                    return Err(Refusal::Malformed(format!(
+                    return Err(Rejection::Malformed(format!(
                         "the entry's type and context disagree on whether {id:x} is a learner"
                     )));
                 }
@@ -176,7 +176,7 @@ impl Membership {
             }
             Ok(ConfChangeType::ConfChangeRemoveNode) => self.remove(id)?,
             Ok(ConfChangeType::ConfChangeUpdateNode) => self.update(id, &change.context)?,
-            Err(_) => return Err(Refusal::Malformed(format!("unknown membership change type {}", change.r#type))),
+            Err(_) => return Err(Rejection::Malformed(format!("unknown membership change type {}", change.r#type))),
         };
         self.refresh();
         Ok(done)
@@ -191,7 +191,7 @@ impl Membership {
         Ok(())
     }
 
-    fn promote(&mut self, id: u64) -> Result<MemberChange, Refusal> {
+    fn promote(&mut self, id: u64) -> Result<MemberChange, Rejection> {
         let member = self.members.get_mut(&id).ok_or(ApplyError::MemberNotFound)?;
         if !member.is_learner {
             return Err(ApplyError::MemberNotLearner.into());
@@ -200,7 +200,7 @@ impl Membership {
         Ok(MemberChange::Promoted(id))
     }
 
-    fn add(&mut self, member: Member, learner: bool, max_learners: usize) -> Result<MemberChange, Refusal> {
+    fn add(&mut self, member: Member, learner: bool, max_learners: usize) -> Result<MemberChange, Rejection> {
         if self.members.contains_key(&member.id) {
             return Err(ApplyError::MemberExist.into());
         }
@@ -213,7 +213,7 @@ impl Membership {
         Ok(MemberChange::Added(member))
     }
 
-    fn remove(&mut self, id: u64) -> Result<MemberChange, Refusal> {
+    fn remove(&mut self, id: u64) -> Result<MemberChange, Rejection> {
         if !self.members.contains_key(&id) {
             return Err(ApplyError::MemberNotFound.into());
         }
@@ -229,7 +229,7 @@ impl Membership {
     }
 
     /// Updates only the peer URLs (C-5).
-    fn update(&mut self, id: u64, context: &[u8]) -> Result<MemberChange, Refusal> {
+    fn update(&mut self, id: u64, context: &[u8]) -> Result<MemberChange, Rejection> {
         if !self.members.contains_key(&id) {
             return Err(ApplyError::MemberNotFound.into());
         }
@@ -252,11 +252,11 @@ impl Membership {
     }
 }
 
-fn same_id(entry: u64, context: u64) -> Result<(), Refusal> {
+fn same_id(entry: u64, context: u64) -> Result<(), Rejection> {
     if entry == context {
         return Ok(());
     }
-    Err(Refusal::Malformed(format!("membership change for {entry:x} has a context for {context:x}")))
+    Err(Rejection::Malformed(format!("membership change for {entry:x} has a context for {context:x}")))
 }
 
 #[cfg(test)]

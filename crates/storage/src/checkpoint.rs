@@ -54,7 +54,7 @@ pub enum CheckpointError {
         error: io::Error,
     },
     /// The file is corrupt.
-    Damaged {
+    Corrupt {
         /// The file.
         path: PathBuf,
         /// The offset of the corrupt header or chunk.
@@ -73,7 +73,7 @@ impl fmt::Display for CheckpointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Damaged { path, offset } => write!(f, "{}: checkpoint is corrupt at offset {offset}", path.display()),
+            Self::Corrupt { path, offset } => write!(f, "{}: checkpoint is corrupt at offset {offset}", path.display()),
             Self::NewerFormat { path, format } => {
                 write!(f, "{}: checkpoint format {format} is newer than the supported format {FORMAT}", path.display())
             }
@@ -256,10 +256,10 @@ impl CheckpointReader {
     /// A read failed, or the file changed after it was verified.
     pub fn next_chunk(&mut self) -> Result<Option<(u8, Vec<u8>)>, CheckpointError> {
         let (path, at) = (&self.path, self.at);
-        let damaged = || CheckpointError::Damaged { path: path.clone(), offset: at };
+        let corrupt = || CheckpointError::Corrupt { path: path.clone(), offset: at };
         let read = |buffer: &mut [u8], offset: u64| match self.file.read_at(buffer, offset) {
             Ok(count) if count == buffer.len() => Ok(()),
-            Ok(_) => Err(damaged()),
+            Ok(_) => Err(corrupt()),
             Err(error) => Err(io_error(path)(error)),
         };
         let mut header = [0; CHUNK_HEADER_BYTES];
@@ -267,16 +267,16 @@ impl CheckpointReader {
         let crc = u32::from_le_bytes(header[..4].try_into().expect("slice has four bytes"));
         let length = u32::from_le_bytes(header[4..8].try_into().expect("slice has four bytes")) as usize;
         if length > CHUNK_BYTES_MAX {
-            return Err(damaged());
+            return Err(corrupt());
         }
         let mut data = vec![0; length];
         read(&mut data, at + CHUNK_HEADER_BYTES as u64)?;
         if chunk_crc(self.index, self.chunks, &header[4..], &data) != crc {
-            return Err(damaged());
+            return Err(corrupt());
         }
         if header[8] == END {
             let complete = data[..] == self.chunks.to_le_bytes();
-            return if complete { Ok(None) } else { Err(damaged()) };
+            return if complete { Ok(None) } else { Err(corrupt()) };
         }
         self.at += (CHUNK_HEADER_BYTES + length) as u64;
         self.chunks += 1;
@@ -302,7 +302,7 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
         let path = dir.join(name(index, log));
         match check(&vfs, &path, index, log) {
             Ok(reader) => return Ok(Some(CheckpointReader { skipped, ..reader })),
-            Err(error @ CheckpointError::Damaged { .. }) => skipped.push(error),
+            Err(error @ CheckpointError::Corrupt { .. }) => skipped.push(error),
             Err(error) => return Err(error),
         }
         let copy = copy_name(index, log);
@@ -316,7 +316,7 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
                 let _ = keep_copy(&vfs, dir, index, log);
                 return Ok(Some(CheckpointReader { skipped, ..open_at_start(&vfs, &path, index, log)? }));
             }
-            Err(error @ CheckpointError::Damaged { .. }) => skipped.push(error),
+            Err(error @ CheckpointError::Corrupt { .. }) => skipped.push(error),
             Err(error) => return Err(error),
         }
     }
@@ -373,7 +373,7 @@ fn open_at_start(vfs: &Arc<dyn Vfs>, path: &Path, index: u64, log: u32) -> Resul
     let crc = u32::from_le_bytes(header[12..16].try_into().expect("slice has four bytes"));
     let whole = count == header.len() && header[..8] == *MAGIC && header[16..] == index.to_le_bytes();
     if !whole || crc32c::crc32c(&header[16..]) != crc {
-        return Err(CheckpointError::Damaged { path, offset: 0 });
+        return Err(CheckpointError::Corrupt { path, offset: 0 });
     }
     let format = u32::from_le_bytes(header[8..12].try_into().expect("slice has four bytes"));
     if format != FORMAT {
@@ -486,8 +486,8 @@ mod tests {
         assert!(matches!(open_newest(vfs.clone(), Path::new(DIR)), Err(CheckpointError::Io { .. })));
         let newer = vfs.open(&Path::new(DIR).join(name(7, 0))).unwrap();
         newer.write_at(&[&[2]], 8).unwrap();
-        let refused = open_newest(vfs.clone(), Path::new(DIR));
-        assert!(matches!(refused, Err(CheckpointError::NewerFormat { format: 2, .. })));
+        let rejected = open_newest(vfs.clone(), Path::new(DIR));
+        assert!(matches!(rejected, Err(CheckpointError::NewerFormat { format: 2, .. })));
     }
 
     #[test]

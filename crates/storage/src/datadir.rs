@@ -98,7 +98,7 @@ impl DataDir {
     /// See [`DataDirError`]. A rejected directory is left unchanged.
     pub fn open(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Self, DataDirError> {
         let member = dir.join("member");
-        refuse_foreign(vfs.as_ref(), dir, &member)?;
+        reject_foreign(vfs.as_ref(), dir, &member)?;
         vfs.create_dir_all(&member).map_err(io_error(&member))?;
         let lock = vfs.lock(&member.join(LOCK_FILE)).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => DataDirError::Locked(dir.to_owned()),
@@ -173,13 +173,13 @@ pub fn logs(vfs: &dyn Vfs, member: &Path) -> Result<Vec<u32>, DataDirError> {
     Ok(numbers)
 }
 
-/// Removes each revision log in `member` for which `goes` returns true, with all files in its directory. The directory
-/// of log 0 is emptied but kept.
+/// Removes each revision log in `member` for which `should_remove` returns true, with all files in its directory. The
+/// directory of log 0 is emptied but kept.
 ///
 /// # Errors
 /// A file or directory could not be removed.
-pub fn remove_logs(vfs: &dyn Vfs, member: &Path, goes: impl Fn(u32) -> bool) -> Result<(), DataDirError> {
-    for number in logs(vfs, member)?.into_iter().filter(|number| goes(*number)) {
+pub fn remove_logs(vfs: &dyn Vfs, member: &Path, should_remove: impl Fn(u32) -> bool) -> Result<(), DataDirError> {
+    for number in logs(vfs, member)?.into_iter().filter(|number| should_remove(*number)) {
         let dir = member.join(log_name(number));
         for name in vfs.list(&dir).map_err(io_error(&dir))? {
             let path = dir.join(name);
@@ -228,7 +228,7 @@ pub fn sync_ancestors(vfs: &dyn Vfs, dir: &Path) -> Result<(), DataDirError> {
 }
 
 /// Rejects a directory that contains other files but neither a format file nor a Cetera write-ahead log.
-fn refuse_foreign(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<(), DataDirError> {
+fn reject_foreign(vfs: &dyn Vfs, dir: &Path, member: &Path) -> Result<(), DataDirError> {
     let names = |path: &Path| match vfs.list(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         other => other.map_err(io_error(path)),
@@ -329,18 +329,18 @@ mod tests {
         let vfs = MemoryVfs::new();
         drop(open(&vfs).unwrap());
         let path = Path::new("/data/member/format");
-        let damage = |text: Option<&[u8]>| {
+        let corruption = |text: Option<&[u8]>| {
             vfs.remove(path).unwrap();
             if let Some(text) = text {
                 vfs.create(path).unwrap().write_at(&[text], 0).unwrap();
             }
         };
-        damage(Some(b""));
+        corruption(Some(b""));
         assert!(matches!(open(&vfs), Err(DataDirError::NotOurs { .. })), "nothing says that it is ours");
         let log = vfs.create(Path::new("/data/member/wal/0000000000000001.wal")).unwrap();
         log.write_at(&[SEGMENT_MAGIC], 0).unwrap();
         for text in [Some(&b""[..]), Some(&[0; 9][..]), None] {
-            damage(text);
+            corruption(text);
             drop(open(&vfs).unwrap());
             let mut found = [0; 9];
             vfs.open(path).unwrap().read_at(&mut found, 0).unwrap();

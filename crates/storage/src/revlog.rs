@@ -122,8 +122,8 @@ pub struct RevLog {
     planned: Weak<()>,
     /// Whether the caller is still updating its index for an installed rewrite.
     relocating: bool,
-    /// See [`RevLog::set_short_of_room`].
-    is_short_of_room: bool,
+    /// See [`RevLog::set_low_on_space`].
+    is_low_on_space: bool,
     removed_at_open: Vec<String>,
 }
 
@@ -274,7 +274,7 @@ impl RevLog {
         {
             return match record::parse(bytes) {
                 Parsed::Record(record) => Ok(f(record)),
-                _ => Err(self.damaged(location)),
+                _ => Err(self.corrupt(location)),
             };
         }
         match self.table.get(location.segment) {
@@ -345,8 +345,8 @@ impl RevLog {
     }
 
     /// Returns whether a reader on any thread has found a corrupt record.
-    pub fn is_damaged(&self) -> bool {
-        self.table.segments.iter().chain(&self.table.retired).any(|segment| segment.is_damaged())
+    pub fn is_corrupt(&self) -> bool {
+        self.table.segments.iter().chain(&self.table.retired).any(|segment| segment.is_corrupt())
     }
 
     /// Returns the total size of the unreleased records, including pending ones.
@@ -355,7 +355,7 @@ impl RevLog {
             + self.pending.chunks.iter().map(|chunk| chunk.live).sum::<u64>()
     }
 
-    fn damaged(&self, location: Location) -> LogError {
-        LogError::Damaged { file: segment::file_name(location.segment), offset: u64::from(location.offset) }
+    fn corrupt(&self, location: Location) -> LogError {
+        LogError::Corrupt { file: segment::file_name(location.segment), offset: u64::from(location.offset) }
     }
 }

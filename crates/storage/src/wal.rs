@@ -164,7 +164,7 @@ pub enum WalError {
     /// `create` found an existing log.
     Exists(PathBuf),
     /// Synced data is corrupt, so the member must not start.
-    Damaged {
+    Corrupt {
         /// The segment.
         file: PathBuf,
         /// The offset at which reading stopped.
@@ -204,7 +204,7 @@ impl fmt::Display for WalError {
             Self::NoSpace => write!(f, "wal: out of disk space or file descriptors, or at the log's size limit"),
             Self::Failed => write!(f, "wal: stopped after a failed write or sync"),
             Self::Exists(path) => write!(f, "wal: {} already contains a log", path.display()),
-            Self::Damaged { file, offset, reason } => {
+            Self::Corrupt { file, offset, reason } => {
                 write!(f, "wal: {} is corrupt at offset {offset}: {reason}", file.display())
             }
             Self::Gap { expected, found: 0 } => write!(f, "wal: entries from index {expected} are missing"),
@@ -423,7 +423,7 @@ impl Wal {
         let payload =
             format::payload_bytes(batch.restart, batch.state.as_ref().or(self.last_state.as_ref()), &batch.entries);
         let bytes = BATCH_HEADER_BYTES + payload.next_multiple_of(format::ALIGN);
-        self.make_room(bytes, self.open_reserve())?;
+        self.ensure_capacity(bytes, self.open_reserve())?;
         let encoded = self.encode(batch.restart, &batch.entries, batch.state.as_ref(), 0);
         let at = Position { sequence: self.active().sequence, offset: self.active().end };
         self.write(&encoded, steps)?;
@@ -462,17 +462,17 @@ impl Wal {
         if !fits && self.bytes() + self.next_len(bytes + reserve) > self.options.max_bytes {
             return Err(WalError::NoSpace);
         }
-        self.make_room(bytes, reserve)
+        self.ensure_capacity(bytes, reserve)
     }
 
     /// Returns the number of bytes that can be appended to the active segment.
-    pub fn room(&self) -> u64 {
+    pub fn remaining_bytes(&self) -> u64 {
         let active = self.active();
         active.len.saturating_sub(active.end + self.open_reserve())
     }
 
     /// Returns the number of bytes that can be appended to the next segment, or 0 if it is not ready.
-    pub fn room_ahead(&self) -> u64 {
+    pub fn next_segment_capacity(&self) -> u64 {
         let next = self.ready.as_ref().filter(|next| self.bytes() + next.len <= self.options.max_bytes);
         next.map_or(0, |next| next.len.saturating_sub(header_bytes(&self.metadata) + self.open_reserve()))
     }
@@ -627,7 +627,7 @@ impl Wal {
     }
 
     /// Rolls over to a new segment unless the active one can take `bytes` and still have `reserve` bytes left.
-    fn make_room(&mut self, bytes: u64, reserve: u64) -> Result<(), WalError> {
+    fn ensure_capacity(&mut self, bytes: u64, reserve: u64) -> Result<(), WalError> {
         let active = self.active();
         if active.end + bytes + reserve <= active.len {
             return Ok(());
@@ -768,7 +768,7 @@ impl Wal {
     /// Appends and syncs the first batch of a new epoch, which permanently invalidates any data after the end of the
     /// log.
     fn open_epoch(&mut self) -> Result<(), WalError> {
-        self.make_room(BATCH_HEADER_BYTES, 0)?;
+        self.ensure_capacity(BATCH_HEADER_BYTES, 0)?;
         let encoded = self.encode(None, &[], None, FLAG_OPEN);
         self.write(&encoded, Steps::Two)?;
         self.sync()

@@ -87,8 +87,8 @@ fn restore(invocation: &Invocation) -> Result<(), Exit> {
     let added: Vec<_> = founding.members.iter().map(|member| added(member, founding.cluster_id)).collect();
     target.fill(|vfs, dir| {
         let start = start(founding);
-        let members = start.founders.clone();
-        recovery::make(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))
+        let members = start.initial_members.clone();
+        recovery::create_restored(vfs, dir, &start, |log| Ok(import::read(log, &snapshot, tables, members, bump)?))
             .map_err(|Failed { text, is_of_file }| if is_of_file { unreadable(file, text) } else { Exit::error(text) })
     })?;
     for fields in added {
@@ -121,7 +121,7 @@ fn open(path: &Path, any_sum: bool) -> Result<Database<File>, Exit> {
 
 fn start(founding: Founding) -> Start {
     let Founding { members, member_id, cluster_id } = founding;
-    let mut start = Start { founders: members, member_id, cluster_id, ..Start::default() };
+    let mut start = Start { initial_members: members, member_id, cluster_id, ..Start::default() };
     // The salt distinguishes this WAL's segments from stale ones.
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     start.wal.salt = now.as_nanos() as u64 ^ u64::from(std::process::id()) << 48;

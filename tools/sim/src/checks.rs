@@ -180,13 +180,13 @@ impl Checks {
     /// For machines with these members on them, 0 for none; all of them are founders.
     pub(crate) fn new(ids: &[u64]) -> Self {
         let members = ids.len();
-        let founders: Vec<u64> = ids.iter().copied().filter(|id| *id != 0).collect();
+        let initial_members: Vec<u64> = ids.iter().copied().filter(|id| *id != 0).collect();
         Self {
             violations: Vec::new(),
-            lineages: vec![Lineage { committed: founders.len() as u64, ..Lineage::default() }],
+            lineages: vec![Lineage { committed: initial_members.len() as u64, ..Lineage::default() }],
             lineage_of: vec![0; members],
             applied: vec![0; members],
-            voters: vec![founders.clone(); members],
+            voters: vec![initial_members.clone(); members],
             ids: ids.to_vec(),
             mirrors: vec![Mirror::default(); members],
             rotten: vec![false; members],

@@ -10,8 +10,8 @@ use cetera_check::generate::rights::call_of;
 use cetera_check::history::{Call, History, News as Word, Outcome, Request, Response, Told, Watcher};
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
-use cetera_services::seam::Status;
 use cetera_services::status::Code;
+use cetera_services::transport::Status;
 use prost::Message as _;
 
 use self::download::Download;

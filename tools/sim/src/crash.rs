@@ -118,7 +118,7 @@ fn live(
             let id = *next_id;
             *next_id += 1;
             let request = workload.request(id);
-            batch.push(Proposal { ticket: Ticket { front: 0, slot: id }, id, request });
+            batch.push(Proposal { ticket: Ticket { frontend: 0, slot: id }, id, request });
         }
         member.propose(batch)?;
         known.take(member);
@@ -196,7 +196,7 @@ impl Known {
     fn founding_entry(&self, _member: &SimMember, index: u64) -> Result<Bytes, String> {
         let start = crate::member::start(0, 0);
         let founder =
-            start.founders.get(index as usize - 1).ok_or_else(|| format!("entry {index} was never written"))?;
+            start.initial_members.get(index as usize - 1).ok_or_else(|| format!("entry {index} was never written"))?;
         let change = raftpb::ConfChange {
             node_id: founder.id,
             context: cetera_state::member::write_member(founder).into(),

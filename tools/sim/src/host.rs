@@ -18,8 +18,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Start};
-use cetera_node::room::room_below;
 use cetera_plant::{Bug, is_planted};
 use cetera_raft::log::Keep;
 use cetera_state::id;
@@ -64,7 +64,7 @@ pub(crate) enum Seat {
 #[derive(Clone, Debug)]
 pub(crate) struct Flags {
     /// Empty for a member that joins.
-    pub(crate) founders: Vec<Member>,
+    pub(crate) initial_members: Vec<Member>,
     pub(crate) cluster_id: u64,
 }
 
@@ -235,8 +235,8 @@ impl Host {
         let vfs: Arc<dyn Vfs> = Arc::new(self.disk.clone());
         let nonce = core.dice.bits();
         let mut wanted = start_of(&core.options, self.seat, core.ids[self.index], nonce, self.now_ms(core));
-        if let Some(Flags { founders, cluster_id }) = self.flags.clone() {
-            wanted = Start { founders, cluster_id, force_new_cluster: self.force_new_cluster, ..wanted };
+        if let Some(Flags { initial_members, cluster_id }) = self.flags.clone() {
+            wanted = Start { initial_members, cluster_id, force_new_cluster: self.force_new_cluster, ..wanted };
         }
         let opened = recovery::open(&vfs, Path::new(DATA_DIR), wanted);
         let outcome = opened.as_ref().map(|opened| opened.report.clone()).map_err(ToString::to_string);
@@ -411,11 +411,11 @@ impl Host {
             Thread::Front(front) => self.front_turn(front, core),
             Thread::FrontTick(front) => self.front_tick(front, core),
         }
-        self.look_at_disk(core);
+        self.check_disk_space(core);
     }
 
     /// The machine may have lost power at an operation of its disk.
-    fn look_at_disk(&mut self, core: &mut Core) {
+    fn check_disk_space(&mut self, core: &mut Core) {
         if self.disk.has_stopped() && self.life.is_some() {
             self.lose_power(core, true);
         }
@@ -435,7 +435,7 @@ impl Host {
         }
         core.trace.say(core.now_us, &self.name(), || format!("from m{from}: {}", crate::core::show(&message)));
         self.hear(message, core);
-        self.look_at_disk(core);
+        self.check_disk_space(core);
     }
 
     /// A connection to another member is gone.
@@ -478,7 +478,7 @@ impl Host {
 }
 
 /// The founders of a group of this size.
-pub(crate) fn founders(members: usize) -> Vec<Member> {
+pub(crate) fn initial_members(members: usize) -> Vec<Member> {
     (0..members)
         .map(|index| {
             let peer_urls = vec![format!("http://member-{index}:2380")];
@@ -489,12 +489,12 @@ pub(crate) fn founders(members: usize) -> Vec<Member> {
 
 /// How a member starts.
 pub(crate) fn start_of(options: &Options, seat: Seat, member_id: u64, nonce: u64, now_ms: u64) -> Start {
-    let founders = founders(options.members);
-    let ids: Vec<u64> = founders.iter().map(|founder| founder.id).collect();
+    let initial_members = initial_members(options.members);
+    let ids: Vec<u64> = initial_members.iter().map(|founder| founder.id).collect();
     Start {
         member_id,
         cluster_id: id::cluster_id(&ids),
-        founders: if seat == Seat::Founder { founders } else { Vec::new() },
+        initial_members: if seat == Seat::Founder { initial_members } else { Vec::new() },
         tick_ms: options.tick_ms,
         election_ms: options.election_ms,
         pre_vote: options.pre_vote,
@@ -507,7 +507,7 @@ pub(crate) fn start_of(options: &Options, seat: Seat, member_id: u64, nonce: u64
         // Otherwise no deletion here would be long enough.
         long_deletions: 1,
         laggard_log_bytes: options.laggard_log_bytes,
-        room_below: options.quota_bytes.map(|quota| room_below(Some(quota))),
+        nospace_clear_below: options.quota_bytes.map(|quota| nospace_clear_below(Some(quota))),
         ..Start::default()
     }
 }

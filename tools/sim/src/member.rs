@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cetera_node::event::{Event, EventBatch, Proposal, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
 use cetera_node::recovery::{self, Opened, Report, Start};
-use cetera_node::shell::{Appended, DiskLook, DiskSteps, LogRoom, LogWriter, Options, Outside, Stepper, Written};
+use cetera_node::shell::{Appended, DiskSpace, DiskSteps, Environment, LogSpace, LogWriter, Options, Stepper, Written};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
@@ -57,7 +57,7 @@ enum Work {
 /// What carries out the effects of its steps.
 struct Process {
     log: LogWriter,
-    room: LogRoom,
+    space: LogSpace,
     vfs: Arc<dyn Vfs>,
     checkpoints: PathBuf,
     now_ms: u64,
@@ -85,7 +85,7 @@ pub fn start(now_ms: u64, nonce: u64) -> Start {
     let peer_urls = vec!["http://localhost:2380".to_owned()];
     let member_id = id::member_id(&peer_urls, "etcd-cluster", None);
     Start {
-        founders: vec![Member { id: member_id, peer_urls, ..Default::default() }],
+        initial_members: vec![Member { id: member_id, peer_urls, ..Default::default() }],
         member_id,
         cluster_id: id::cluster_id(&[member_id]),
         tick_ms: TICK_MS,
@@ -116,10 +116,10 @@ impl SimMember {
         let Opened { mut node, wal, checkpoints, data_dir, report, .. } = opened;
         node.campaign();
         let published = node.published();
-        let (log, room) = LogWriter::new(wal, plant != Plant::NoSync);
+        let (log, space) = LogWriter::new(wal, plant != Plant::NoSync);
         let process = Process {
             log,
-            room,
+            space,
             vfs,
             checkpoints,
             now_ms,
@@ -188,15 +188,15 @@ impl SimMember {
     /// # Errors
     /// As [`SimMember::propose`].
     pub fn run_job(&mut self) -> Result<bool, Stopped> {
-        let Process { log, room, vfs, checkpoints, now_ms, events, work, .. } = &mut self.process;
+        let Process { log, space, vfs, checkpoints, now_ms, events, work, .. } = &mut self.process;
         let done = match work.pop_front() {
             None => return Ok(false),
             Some(Work::Node(job)) => {
                 events.push(Event::Job(job.run(vfs, checkpoints)));
                 Ok(())
             }
-            Some(Work::Prepare(job)) => log.install(job.run(|| {}), room, *now_ms),
-            Some(Work::Release(index)) => log.release(index, room),
+            Some(Work::Prepare(job)) => log.install(job.run(|| {}), space, *now_ms),
+            Some(Work::Release(index)) => log.release(index, space),
         };
         done.map_err(|error| Stopped(error.to_string()))?;
         self.turns()?;
@@ -208,7 +208,7 @@ impl SimMember {
     /// # Errors
     /// As [`SimMember::propose`].
     pub fn finish_slices(&mut self) -> Result<(), Stopped> {
-        while !self.stepper.is_at_rest() {
+        while !self.stepper.is_quiescent() {
             self.turns()?;
         }
         Ok(())
@@ -242,13 +242,13 @@ impl Process {
     /// With that bug the node was told before: what the log says of the sync comes too late to matter.
     fn sync_late(&mut self) {
         if let Some((appended, mut writes)) = self.unsynced.take() {
-            let written = self.log.sync(appended, &mut writes, &self.room, self.now_ms);
+            let written = self.log.sync(appended, &mut writes, &self.space, self.now_ms);
             self.written(written);
         }
     }
 }
 
-impl Outside for Process {
+impl Environment for Process {
     /// Time stands still while the member works.
     fn now(&self) -> Duration {
         Duration::from_millis(self.now_ms)
@@ -266,16 +266,16 @@ impl Outside for Process {
         self.events.is_empty()
     }
 
-    fn has_room_at_hand(&self, bytes: u64) -> bool {
-        self.room.is_at_hand(bytes)
+    fn has_preallocated_space(&self, bytes: u64) -> bool {
+        self.space.is_preallocated(bytes)
     }
 
-    fn has_room(&mut self, bytes: u64) -> bool {
-        self.room.has(bytes, Some(&mut self.log))
+    fn has_log_space(&mut self, bytes: u64) -> bool {
+        self.space.has(bytes, Some(&mut self.log))
     }
 
-    fn look_at_disk(&self) -> DiskLook {
-        DiskLook::at(self.vfs.as_ref(), &self.checkpoints)
+    fn check_disk_space(&self) -> DiskSpace {
+        DiskSpace::at(self.vfs.as_ref(), &self.checkpoints)
     }
 
     fn disk_low(&mut self, _low: bool, _reserve_bytes: u64) {}
@@ -296,7 +296,7 @@ impl Outside for Process {
     /// There are no watchers.
     fn changed(&mut self, _: Arc<EventBatch>) {}
 
-    fn answer(&mut self, replies: Vec<(Ticket, Reply)>) {
+    fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {
         self.replies.extend(replies);
     }
 
@@ -322,7 +322,7 @@ impl Outside for Process {
             self.unsynced = Some((appended, writes));
             return last;
         }
-        let written = self.log.write(&mut writes, &self.room, self.now_ms);
+        let written = self.log.write(&mut writes, &self.space, self.now_ms);
         assert!(writes.is_empty(), "this disk is never full");
         self.written(written)
     }

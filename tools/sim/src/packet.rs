@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cetera_proto::services::MethodId;
-use cetera_services::seam::Status;
+use cetera_services::transport::Status;
 
 /// Bytes of a client on their way to a member.
 #[derive(Debug)]

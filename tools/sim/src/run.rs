@@ -176,13 +176,14 @@ fn stages(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64> {
     let election_us = world.core.options.election_ms * 1_000;
     let bound_us = RECOVERY_ELECTIONS * election_us + RECOVERY_US + jobs_us(world, JOBS_OF_A_SNAPSHOT);
     // An alarm NOSPACE ends once somebody has made room, and perhaps the one behind it as well.
-    let bound_us = bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::ROOM_LASTS_MS * 1_000) } else { 0 };
+    let bound_us =
+        bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
     // A member that finds damage when it is started now is not among the living; nor is one that waits for the others' state,
     // which they give it when that holds up nobody, nor one whose removal was under way.
     let serves = |world: &World, (member, probe): (usize, usize)| {
         world.hosts[member].refused.is_some()
             || world.waits_for_state(member)
-            || world.is_at_rest(probe)
+            || world.is_quiescent(probe)
             || !world.belongs(ids[member])
     };
     let served = until(world, bound_us, |world| probes.iter().all(|probe| serves(world, *probe)));

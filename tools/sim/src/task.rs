@@ -1,6 +1,6 @@
 //! What the operator wants done to the group, and what came of it.
 
-use cetera_node::event::{Refusal, Reply};
+use cetera_node::event::{Rejection, Reply};
 
 /// Tickets of the operator begin here: below are those of members that publish themselves.
 pub(crate) const OPERATOR_SLOTS: u64 = 1 << 40;
@@ -58,12 +58,12 @@ pub(crate) fn outcome(reply: &Reply) -> Done {
         Reply::Changed { result: Ok(_), .. } | Reply::Transferred(_) => Done::Yes,
         Reply::Changed { result: Err(error), .. } => Done::No(format!("{error:?}")),
         // The message that asked a leader for a change may have come to another one before, by a line that doubles them.
-        Reply::Refused(
-            Refusal::Timeout
-            | Refusal::LeaderFailed
-            | Refusal::Stopped
-            | Refusal::LeaderChanged
-            | Refusal::ChangeUnderWay,
+        Reply::Rejected(
+            Rejection::Timeout
+            | Rejection::LeaderFailed
+            | Rejection::Stopped
+            | Rejection::LeaderChanged
+            | Rejection::ChangeInProgress,
         ) => Done::Perhaps,
         other => Done::No(format!("{other:?}")),
     }

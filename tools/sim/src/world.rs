@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::connection::WatchSend;
 use crate::core::{Core, Happening};
 use crate::dice::{Dice, Stream};
-use crate::host::{Host, Seat as MachineSeat, founders};
+use crate::host::{Host, Seat as MachineSeat, initial_members};
 use crate::packet::{Answer, Packet};
 use crate::plan::{Options, Plan};
 use crate::trace::{Kind, Trace, digest};
@@ -48,7 +48,7 @@ impl World {
 
     /// The world of a plan, with options that are not drawn.
     pub(crate) fn with(plan: &Plan, options: Options) -> Self {
-        let mut ids: Vec<u64> = founders(plan.members).iter().map(|founder| founder.id).collect();
+        let mut ids: Vec<u64> = initial_members(plan.members).iter().map(|founder| founder.id).collect();
         ids.resize(options.machines, 0);
         let dice = Dice::new(plan.seed, Stream::World);
         let nemesis = Nemesis::new(plan, &options);
@@ -100,7 +100,7 @@ impl World {
     }
 
     /// Whether this client is at rest.
-    pub(crate) fn is_at_rest(&self, client: usize) -> bool {
+    pub(crate) fn is_quiescent(&self, client: usize) -> bool {
         self.seats[client].client.as_ref().is_some_and(|client| client.at_rest())
     }
 

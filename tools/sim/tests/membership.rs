@@ -9,13 +9,13 @@ use cetera_sim::directed::{Script, Stuck, everything_from, get, play, put};
 type Told = Result<(), Stuck>;
 
 /// The story holds with so many founders and machines, and finds each of these bugs.
-fn holds(founders: usize, machines: usize, finds: &[Bug], story: impl Fn(&mut Script) -> Told) {
+fn holds(initial_members: usize, machines: usize, finds: &[Bug], story: impl Fn(&mut Script) -> Told) {
     let tune = |options: &mut Options| options.machines = machines;
-    let violations = play(founders, None, tune, &story);
+    let violations = play(initial_members, None, tune, &story);
     assert!(violations.is_empty(), "{violations:#?}");
     if cfg!(feature = "plants") {
         for bug in finds {
-            let violations = play(founders, Some(*bug), tune, &story);
+            let violations = play(initial_members, Some(*bug), tune, &story);
             assert!(!violations.is_empty(), "the story does not find {}", bug.name());
         }
     }

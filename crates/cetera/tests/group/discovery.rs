@@ -108,8 +108,9 @@ fn members_find_each_other_in_dns() {
         let own = format!("--initial-advertise-peer-urls=http://localhost:{}", port(&place.peer));
         place.start_with(&["--discovery-srv=example.com", &own, more], &[(VARIABLE, &address)])
     };
-    let founders: Vec<Member> = places[..2].iter().map(|place| start(place, "--discovery-srv-name=founders")).collect();
-    founders.iter().for_each(Member::is_ready);
+    let initial_members: Vec<Member> =
+        places[..2].iter().map(|place| start(place, "--discovery-srv-name=founders")).collect();
+    initial_members.iter().for_each(Member::is_ready);
     let third = format!("--peer-urls=http://localhost:{}", port(&places[2].peer));
     // Not before the founders have been connected for a while.
     until(&places[0].client, &["member", "add", "three", &third], |_| true);

@@ -68,7 +68,7 @@ impl Store {
     /// Runs one slice of the pass, visiting or dropping about `max_records` records, or fewer if they are large.
     /// Returns whether work remains. The pass can be resumed after an error.
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {
-        let more = self.go_on(max_records)?;
+        let more = self.continue_pass(max_records)?;
         // Read ahead the garbage that precedes the window; the pass has just read the rest. Faulting these records in
         // one at a time would block the writer on the disk.
         let mut bytes = 0;
@@ -82,7 +82,7 @@ impl Store {
         Ok(more)
     }
 
-    fn go_on(&mut self, max_records: usize) -> Result<bool, LogError> {
+    fn continue_pass(&mut self, max_records: usize) -> Result<bool, LogError> {
         let dropped = self.drop_garbage(max_records)?;
         if !self.garbage.is_empty() {
             return Ok(true);

@@ -64,9 +64,9 @@ impl Store {
         Some(StoreRewrite { plan, index: self.index.clone(), garbage: self.garbage.clone() })
     }
 
-    /// Sets whether the disk is nearly full (see [`cetera_storage::revlog::RevLog::set_short_of_room`]).
-    pub fn set_short_of_room(&mut self, short: bool) {
-        self.log.set_short_of_room(short);
+    /// Sets whether the disk is nearly full (see [`cetera_storage::revlog::RevLog::set_low_on_space`]).
+    pub fn set_low_on_space(&mut self, short: bool) {
+        self.log.set_low_on_space(short);
     }
 
     /// Installs a finished rewrite. Call [`Store::rewrite_step`] to update the index.

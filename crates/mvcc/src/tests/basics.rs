@@ -81,12 +81,12 @@ fn a_long_range_is_deleted_whole_in_order_and_not_beyond_its_end() {
             txn.put(b"l", b"", 0);
         });
         assert_eq!(store.key_count(b"k", b"l"), count as u64);
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         let events = write(&mut store, |txn| {
-            let deleted = txn.delete_range(b"k", b"l", &mut |key, _| told.push(key.to_vec()));
+            let deleted = txn.delete_range(b"k", b"l", &mut |key, _| reported.push(key.to_vec()));
             assert_eq!(deleted, count as u64);
         });
-        assert!(told == keys && events.iter().map(|event| &event.key[..]).eq(keys.iter().map(|key| &key[..])));
+        assert!(reported == keys && events.iter().map(|event| &event.key[..]).eq(keys.iter().map(|key| &key[..])));
         assert_eq!((store.key_count(b"k", b"l"), store.key_count(b"a", b"\0")), (0, 1));
     }
 }
@@ -158,10 +158,10 @@ fn the_limit_is_applied_before_sorting_if_no_order_was_named() {
     use crate::{SortOrder, SortTarget};
     let query = RangeQuery { key: b"a", end: b"\0", limit: 1, sort_target: SortTarget::Value, ..Default::default() };
     // Two pairs are fetched in key order, of which b has the lower value.
-    let answer = range(&view, &query);
-    assert_eq!((&answer.kvs[0].key[..], answer.count, answer.more), (&b"b"[..], 3, true));
-    let answer = range(&view, &RangeQuery { sort_order: SortOrder::Ascend, ..query });
-    assert_eq!((&answer.kvs[0].key[..], answer.count, answer.more), (&b"c"[..], 3, true));
+    let response = range(&view, &query);
+    assert_eq!((&response.kvs[0].key[..], response.count, response.more), (&b"b"[..], 3, true));
+    let response = range(&view, &RangeQuery { sort_order: SortOrder::Ascend, ..query });
+    assert_eq!((&response.kvs[0].key[..], response.count, response.more), (&b"c"[..], 3, true));
 }
 
 #[test]
@@ -185,12 +185,12 @@ fn bounds_follow_etcds_convention() {
     let view = store.view().unwrap();
     let count = |key: &[u8], end: &[u8]| {
         let query = RangeQuery { key, end, ..Default::default() };
-        let answer = range(&view, &query);
-        assert_eq!(answer.count as usize, answer.kvs.len());
-        assert_eq!(range(&view, &RangeQuery { count_only: true, ..query }).count, answer.count);
-        assert_eq!(view.live(key, end).count(), answer.kvs.len());
-        assert_eq!(view.totals(key, end).keys, answer.count as u64);
-        answer.count
+        let response = range(&view, &query);
+        assert_eq!(response.count as usize, response.kvs.len());
+        assert_eq!(range(&view, &RangeQuery { count_only: true, ..query }).count, response.count);
+        assert_eq!(view.live(key, end).count(), response.kvs.len());
+        assert_eq!(view.totals(key, end).keys, response.count as u64);
+        response.count
     };
     assert_eq!(count(b"a", b""), 1);
     assert_eq!(count(b"aa", b""), 0);

@@ -11,12 +11,12 @@ use crate::{Folder, View};
 type Entry = (Vec<u8>, Totals, Records);
 
 /// Lists the enclosing folder and then all folders within it, page by page.
-fn folders(view: &View, at: (&[u8], &[u8]), depth: usize, most: (usize, usize)) -> Vec<Folder> {
-    let mut found = vec![view.folders(at, depth, b"", most).total];
+fn folders(view: &View, at: (&[u8], &[u8]), depth: usize, limit: (usize, usize)) -> Vec<Folder> {
+    let mut found = vec![view.folders(at, depth, b"", limit).total];
     let mut after = Vec::new();
     loop {
-        let page = view.folders(at, depth, &after, most);
-        assert!(page.folders.len() <= most.0 && page.total == found[0]);
+        let page = view.folders(at, depth, &after, limit);
+        assert!(page.folders.len() <= limit.0 && page.total == found[0]);
         found.extend(page.folders);
         let Some(rest) = page.rest else { return found };
         assert!(rest > after, "{rest:?} is not behind {after:?}");
@@ -118,9 +118,12 @@ fn folders_are_those_of_a_walk_over_all_keys_and_their_history() {
             for delimiter in [&b"/"[..], b"//", b"b"] {
                 for depth in 1..4 {
                     let expected = walked(&entries, (prefix, delimiter), depth);
-                    for most in [(1, 1_000), (3, 5), (1_000, 1), (1_000, 1_000)] {
-                        let found = folders(&view, (prefix, delimiter), depth, most);
-                        assert_eq!(found, expected, "seed {seed}, {prefix:?} by {delimiter:?}, {depth} deep, {most:?}");
+                    for limit in [(1, 1_000), (3, 5), (1_000, 1), (1_000, 1_000)] {
+                        let found = folders(&view, (prefix, delimiter), depth, limit);
+                        assert_eq!(
+                            found, expected,
+                            "seed {seed}, {prefix:?} by {delimiter:?}, {depth} deep, {limit:?}"
+                        );
                     }
                 }
             }

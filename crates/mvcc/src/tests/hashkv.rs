@@ -26,7 +26,7 @@ fn operation(txn: &mut WriteTxn<'_>, words: &[&str]) {
     }
 }
 
-fn answer(result: Result<HashKv, MvccError>) -> String {
+fn describe(result: Result<HashKv, MvccError>) -> String {
     match result {
         Ok(hash) => format!("{} {}", hash.hash, hash.compact_revision),
         Err(error) => error.to_string().rsplit(' ').next().unwrap().to_owned(),
@@ -47,7 +47,7 @@ fn replay(script: &str, pass: Pass) -> usize {
                 if let (Ok(hash), true) = (&hash, revision > 0) {
                     assert_eq!(hash.hash_revision, revision);
                 }
-                assert_eq!(answer(hash), want, "line {}: {command}", number + 1);
+                assert_eq!(describe(hash), want, "line {}: {command}", number + 1);
                 compared += 1;
             }
             ["compact", revision] => {
@@ -59,7 +59,7 @@ fn replay(script: &str, pass: Pass) -> usize {
                         store.remember_hash(hash.run().unwrap());
                         "ok".to_owned()
                     }
-                    Err(error) => answer(Err(error)),
+                    Err(error) => describe(Err(error)),
                 };
                 assert_eq!(got, want, "line {}: {command}", number + 1);
             }

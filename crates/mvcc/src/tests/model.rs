@@ -346,10 +346,11 @@ impl World {
                 }
                 Op::Delete(key, end) => {
                     let doomed = before.live(key, end, i64::MAX);
-                    let mut told = Vec::new();
-                    let count = txn.delete_range(key, end, &mut |key, location| told.push((key.to_vec(), location)));
-                    assert_eq!(count as usize, told.len());
-                    for (key, location) in told {
+                    let mut reported = Vec::new();
+                    let count =
+                        txn.delete_range(key, end, &mut |key, location| reported.push((key.to_vec(), location)));
+                    assert_eq!(count as usize, reported.len());
+                    for (key, location) in reported {
                         let old = doomed.iter().find(|change| change.kv.key == key).unwrap();
                         assert_eq!(txn.read(location).unwrap(), old.payload());
                     }

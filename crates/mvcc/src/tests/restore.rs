@@ -68,21 +68,21 @@ fn a_restored_store_is_the_same_down_to_the_unfinished_pass() {
 fn damaged_chunks_are_refused_or_read_but_never_panic() {
     let (disk, mut store) = disk_with_store();
     let good = chunks(&mut store);
-    let mut refused = 0;
+    let mut rejected = 0;
     for at in 0..good.len() {
         for byte in 0..good[at].1.len() {
             let mut bad = good.clone();
             bad[at].1[byte] ^= 0x85;
-            refused += usize::from(restore(&disk, &bad).is_err());
+            rejected += usize::from(restore(&disk, &bad).is_err());
             bad[at].1.truncate(byte);
-            refused += usize::from(restore(&disk, &bad).is_err());
+            rejected += usize::from(restore(&disk, &bad).is_err());
         }
         let mut missing = good.clone();
         let (kind, _) = missing.remove(at);
         let essential = kind == good[0].0 || kind == good[1].0;
         assert_eq!(restore(&disk, &missing).is_err(), essential);
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }
 
 #[test]

@@ -120,7 +120,7 @@ pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> KeyEntry {
             let child = &mut inner.children[at];
             let removed = remove(&mut child.node, key);
             child.sums = child.sums - removed.sums();
-            mend(inner, at);
+            rebalance(inner, at);
             removed
         }
     }
@@ -128,7 +128,7 @@ pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> KeyEntry {
 
 /// Removes child `at` if it is empty. If it is less than a quarter full, merges it with a sibling, provided that the
 /// result is at most three quarters full.
-fn mend(inner: &mut Inner, at: usize) {
+fn rebalance(inner: &mut Inner, at: usize) {
     let fill = |node: &Node| match node {
         Node::Leaf(leaf) => (leaf.entries.len(), LEAF_MAX),
         Node::Inner(inner) => (inner.children.len(), INNER_MAX),

@@ -82,8 +82,8 @@ impl Leaf {
     pub(super) fn insert(&mut self, at: usize, key: &[u8], entry: KeyEntry) {
         self.keys.insert(at, key);
         if self.entries.len() == self.entries.capacity() {
-            let room = LEAF_MAX - self.entries.len();
-            self.entries.reserve_exact((1 + ENTRY_SLACK).min(room));
+            let capacity = LEAF_MAX - self.entries.len();
+            self.entries.reserve_exact((1 + ENTRY_SLACK).min(capacity));
         }
         self.entries.insert(at, entry);
     }
@@ -123,8 +123,8 @@ impl Clone for Leaf {
         // Prefetch the reference counts, as `Inner::clone` does.
         let pasts = self.entries.iter().filter_map(KeyEntry::past);
         std::hint::black_box(pasts.map(Arc::strong_count).sum::<usize>());
-        let room = (self.entries.len() + ENTRY_SLACK).min(LEAF_MAX);
-        let mut entries = Vec::with_capacity(room);
+        let capacity = (self.entries.len() + ENTRY_SLACK).min(LEAF_MAX);
+        let mut entries = Vec::with_capacity(capacity);
         entries.extend_from_slice(&self.entries);
         Leaf { keys: self.keys.clone(), entries }
     }
@@ -164,8 +164,8 @@ impl Inner {
     pub(super) fn insert(&mut self, at: usize, split: Split) {
         self.keys.insert(at, &split.separator);
         if self.children.len() == self.children.capacity() {
-            let room = INNER_MAX - self.children.len();
-            self.children.reserve_exact(2.min(room));
+            let capacity = INNER_MAX - self.children.len();
+            self.children.reserve_exact(2.min(capacity));
         }
         self.children.insert(at + 1, split.right);
     }
@@ -218,8 +218,8 @@ impl Clone for Inner {
         // The children's reference counts are scattered in memory. Reading them first lets the cache misses overlap,
         // whereas the atomic increments would incur them one at a time.
         std::hint::black_box(self.children.iter().map(|child| Arc::strong_count(&child.node)).sum::<usize>());
-        let room = (self.children.len() + 1).min(INNER_MAX);
-        let mut children = Vec::with_capacity(room);
+        let capacity = (self.children.len() + 1).min(INNER_MAX);
+        let mut children = Vec::with_capacity(capacity);
         children.extend_from_slice(&self.children);
         Inner { keys: self.keys.clone(), children }
     }

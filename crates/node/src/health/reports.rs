@@ -23,7 +23,7 @@ pub(super) struct Reports {
     /// The members that report being fenced.
     fenced: BTreeSet<u64>,
     /// Whether a report has arrived since the last comparison.
-    heard: bool,
+    has_new_report: bool,
     reported_ms: u64,
     /// The term of the last applied entry.
     applied_term: u64,
@@ -37,10 +37,10 @@ pub(super) enum Verdict {
     /// States differ, and no majority agrees.
     Undecided {
         /// Whether all voters have reported.
-        all_spoke: bool,
+        all_reported: bool,
     },
     /// A majority of voters agrees on a state that differs from this member's.
-    Wrong,
+    Faulty,
 }
 
 impl Reports {
@@ -77,12 +77,12 @@ impl Reports {
     }
 
     /// Makes the next report due immediately.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn expedite(&mut self) {
         self.reported_ms = 0;
     }
 
     /// Delays the next report by a full interval.
-    pub(super) fn put_off(&mut self, now_ms: u64) {
+    pub(super) fn postpone(&mut self, now_ms: u64) {
         self.reported_ms = now_ms;
     }
 
@@ -95,18 +95,18 @@ impl Reports {
         newest.chain([now]).collect()
     }
 
-    pub(super) fn hear(&mut self, member: u64, report: StateReport) {
+    pub(super) fn record_report(&mut self, member: u64, report: StateReport) {
         if report.fenced {
             self.fenced.insert(member);
         } else {
             self.fenced.remove(&member);
         }
         self.others.insert(member, report);
-        self.heard = true;
+        self.has_new_report = true;
     }
 
-    pub(super) fn has_heard(&mut self) -> bool {
-        std::mem::take(&mut self.heard)
+    pub(super) fn take_has_new_report(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_report)
     }
 
     /// Returns the fenced members.
@@ -115,14 +115,14 @@ impl Reports {
     }
 
     /// Returns the members that have reported and are not fenced.
-    pub(super) fn sound(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn healthy(&self) -> impl Iterator<Item = u64> {
         self.others.keys().copied().filter(|member| !self.fenced.contains(member))
     }
 
     /// Returns the members whose latest report says that they are fenced, once per report.
-    pub(super) fn take_asking(&mut self) -> Vec<u64> {
-        let asking = |(member, it): (&u64, &mut StateReport)| std::mem::take(&mut it.fenced).then_some(*member);
-        self.others.iter_mut().filter_map(asking).collect()
+    pub(super) fn take_repair_requests(&mut self) -> Vec<u64> {
+        let needs_repair = |(member, it): (&u64, &mut StateReport)| std::mem::take(&mut it.fenced).then_some(*member);
+        self.others.iter_mut().filter_map(needs_repair).collect()
     }
 
     pub(super) fn retain(&mut self, is_member: impl Fn(u64) -> bool) {
@@ -162,7 +162,7 @@ impl Reports {
     fn compare_by(&self, member_id: u64, voters: &[u64], hash: impl Fn(&StateAt, &StateAt) -> Option<u64>) -> Verdict {
         let majority = voters.len() / 2 + 1;
         let agree = |sums: &[u64], sum: u64| sums.iter().filter(|other| **other == sum).count() >= majority;
-        let meet = |own: &StateAt| {
+        let compare_at = |own: &StateAt| {
             let sum = hash(own, own)?;
             // Fenced members do not count.
             let others = self.others.iter().filter(|(id, _)| voters.contains(id) && !self.fenced.contains(id));
@@ -173,18 +173,18 @@ impl Reports {
             let sums: Vec<u64> = others.filter_map(|(_, report)| at_own(report)).chain(me).collect();
             Some(((own.index, own.finished), sum, sums))
         };
-        let met: Vec<_> = self.own_states().filter_map(meet).collect();
-        let agreed = met.iter().filter(|(_, own, sums)| agree(sums, *own)).map(|(at, ..)| *at).max();
+        let comparisons: Vec<_> = self.own_states().filter_map(compare_at).collect();
+        let agreed = comparisons.iter().filter(|(_, own, sums)| agree(sums, *own)).map(|(at, ..)| *at).max();
         let verdict = |own: u64, sums: &[u64]| {
             if sums.iter().any(|sum| agree(sums, *sum)) {
-                Verdict::Wrong
+                Verdict::Faulty
             } else if sums.iter().any(|sum| *sum != own) {
-                Verdict::Undecided { all_spoke: sums.len() == voters.len() }
+                Verdict::Undecided { all_reported: sums.len() == voters.len() }
             } else {
                 Verdict::Equal
             }
         };
-        let open = met.iter().filter(|(at, ..)| agreed.is_none_or(|agreed| *at > agreed));
+        let open = comparisons.iter().filter(|(at, ..)| agreed.is_none_or(|agreed| *at > agreed));
         open.map(|(_, own, sums)| verdict(*own, sums)).max().unwrap_or(Verdict::Equal)
     }
 

@@ -26,19 +26,19 @@ impl Leases {
         table: &LeaseTable,
         unapplied: impl Iterator<Item = &'a Bytes>,
     ) -> Vec<i64> {
-        if self.revocations.values().map(|(_, weight)| weight).sum::<usize>() >= limits::EXPIRIES_UNDER_WAY_MAX {
+        if self.revocations.values().map(|(_, weight)| weight).sum::<usize>() >= limits::EXPIRIES_IN_FLIGHT_MAX {
             return Vec::new();
         }
-        let most = limits::EXPIRIES_PER_APPEND_MAX;
-        let mut due = self.lessor.expire(now_ms, limits::REVOKE_RETRY_MS, most, |lease| weight(table, lease));
+        let limit = limits::EXPIRIES_PER_APPEND_MAX;
+        let mut due = self.lessor.expire(now_ms, limits::REVOKE_RETRY_MS, limit, |lease| weight(table, lease));
         if due.is_empty() {
             return due;
         }
         let revoked = revoked_by(unapplied);
-        let under_way: HashSet<i64> = self.revocations.values().map(|(lease, _)| *lease).collect();
+        let in_flight: HashSet<i64> = self.revocations.values().map(|(lease, _)| *lease).collect();
         for lease in due.extract_if(.., |lease| revoked.contains(lease)) {
             // If this member proposed the revocation, renewals must keep failing however long it takes to apply.
-            if !under_way.contains(&lease) {
+            if !in_flight.contains(&lease) {
                 self.lessor.revocation_dropped(lease, now_ms);
             }
         }

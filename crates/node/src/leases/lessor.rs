@@ -45,12 +45,12 @@ struct Timing {
     /// The lease's current slot in the second wheel.
     record_slot: u64,
     /// Remaining seconds when this leader inherited the lease. `None` if this leader has granted or renewed it.
-    taken_over: Option<i64>,
+    inherited_ttl: Option<i64>,
 }
 
 impl Timing {
     /// Returns whether the lease can no longer be renewed, because its revocation is proposed or about to be.
-    fn is_ending(&self, now_ms: u64, hold_until_ms: u64) -> bool {
+    fn is_expiring(&self, now_ms: u64, hold_until_ms: u64) -> bool {
         if is_planted(Bug::RenewalAfterRevocation) {
             return false;
         }
@@ -60,7 +60,7 @@ impl Timing {
     /// Returns when the remaining TTL should next be recorded if the lease stays idle, or `None` for never.
     fn record_at_ms(&self, extend_ms: u64) -> Option<u64> {
         let part = (self.ttl / RECORDED_PARTS).max(1);
-        let (left, least) = match (self.taken_over, self.recorded) {
+        let (left, least) = match (self.inherited_ttl, self.recorded) {
             (Some(first), recorded) => {
                 let last = if recorded == 0 { self.ttl.min(first) } else { recorded };
                 (last - ((first - last) / 2).clamp(1, part), 1)
@@ -73,7 +73,7 @@ impl Timing {
 
     /// Returns the deadline without the extension for the last election, because the next leader adds its own.
     fn ends_unextended_ms(&self, extend_ms: u64) -> u64 {
-        self.deadline_ms - if self.taken_over.is_some() { extend_ms } else { 0 }
+        self.deadline_ms - if self.inherited_ttl.is_some() { extend_ms } else { 0 }
     }
 }
 
@@ -81,11 +81,11 @@ impl Timing {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Renewed {
     /// The lease now expires in this many seconds.
-    For(i64),
+    Ttl(i64),
     /// There is no such lease.
     Unknown,
     /// The lease has expired or is being revoked. The response follows when the revocation is applied.
-    Ending,
+    Expiring,
 }
 
 /// The deadlines of all leases. Empty on members other than the leader.
@@ -99,7 +99,7 @@ pub(super) struct Lessor {
     /// Leases to check for expiry, by slot number (milliseconds / `SLOT_MS`).
     wheel: BTreeMap<u64, Vec<i64>>,
     /// Leases that may be due for recording, by slot number (milliseconds / `RECORD_SLOT_MS`).
-    quiet: BTreeMap<u64, Vec<i64>>,
+    record_wheel: BTreeMap<u64, Vec<i64>>,
     /// The extension that every lease got when this member became leader.
     extend_ms: u64,
     /// Nothing expires before this time. Set after a pause, so that delayed renewals are processed first.
@@ -121,11 +121,11 @@ impl Lessor {
         self.demote();
         (self.primary_in, self.extend_ms) = (Some(term), extend_ms);
         for (lease, ttl, recorded) in leases {
-            self.begin_anew(lease, ttl, recorded, now_ms, extend_ms);
+            self.reset_deadline(lease, ttl, recorded, now_ms, extend_ms);
         }
     }
 
-    fn begin_anew(&mut self, lease: i64, ttl: i64, recorded: i64, now_ms: u64, extend_ms: u64) {
+    fn reset_deadline(&mut self, lease: i64, ttl: i64, recorded: i64, now_ms: u64, extend_ms: u64) {
         if is_planted(Bug::LeaseEarlyAfterLeaderChange) && self.leases.contains_key(&lease) {
             return;
         }
@@ -141,7 +141,7 @@ impl Lessor {
         }
         self.leases.clear();
         self.wheel.clear();
-        self.quiet.clear();
+        self.record_wheel.clear();
     }
 
     /// Returns whether this member tracks deadlines.
@@ -174,13 +174,13 @@ impl Lessor {
     pub(super) fn renew(&mut self, lease: i64, now_ms: u64) -> Renewed {
         match self.leases.get_mut(&lease) {
             None => Renewed::Unknown,
-            Some(timing) if timing.is_ending(now_ms, self.hold_until_ms) => Renewed::Ending,
+            Some(timing) if timing.is_expiring(now_ms, self.hold_until_ms) => Renewed::Expiring,
             Some(timing) => {
                 timing.deadline_ms = now_ms + ttl_ms(timing.ttl);
-                timing.taken_over = None;
+                timing.inherited_ttl = None;
                 self.set += 1;
                 timing.set_by = self.set;
-                Renewed::For(timing.ttl)
+                Renewed::Ttl(timing.ttl)
             }
         }
     }
@@ -206,15 +206,21 @@ impl Lessor {
         self.hold_until_ms = self.hold_until_ms.max(until_ms);
     }
 
-    /// Takes expired leases until their total weight reaches `most`, marks them as being revoked, and returns them in
+    /// Takes expired leases until their total weight reaches `limit`, marks them as being revoked, and returns them in
     /// deadline order. A lease whose revocation is still unapplied after `retry_ms` is returned again.
-    pub(super) fn expire(&mut self, now_ms: u64, retry_ms: u64, most: usize, weigh: impl Fn(i64) -> usize) -> Vec<i64> {
+    pub(super) fn expire(
+        &mut self,
+        now_ms: u64,
+        retry_ms: u64,
+        limit: usize,
+        weigh: impl Fn(i64) -> usize,
+    ) -> Vec<i64> {
         let (mut due, mut weight): (Vec<(u64, i64)>, _) = (Vec::new(), 0);
         if !self.is_primary() || now_ms < self.hold_until_ms {
             return Vec::new();
         }
         while let Some(slot) = self.wheel.first_entry() {
-            if *slot.key() * SLOT_MS > now_ms || weight >= most {
+            if *slot.key() * SLOT_MS > now_ms || weight >= limit {
                 break;
             }
             let (number, mut leases) = slot.remove_entry();
@@ -224,7 +230,7 @@ impl Lessor {
                     Some(since) => since + retry_ms,
                     None => timing.deadline_ms,
                 };
-                if wait_until <= now_ms && weight >= most {
+                if wait_until <= now_ms && weight >= limit {
                     // Leave the rest of the slot unvisited, so that mass expiry takes linear time.
                     leases.push(lease);
                     self.wheel.insert(number, leases);
@@ -234,9 +240,9 @@ impl Lessor {
                     timing.revoking_since_ms = Some(now_ms);
                     due.push((timing.deadline_ms, lease));
                     weight += weigh(lease);
-                    self.hang(lease, now_ms, now_ms + retry_ms);
+                    self.schedule_expiry(lease, now_ms, now_ms + retry_ms);
                 } else {
-                    self.hang(lease, now_ms, wait_until);
+                    self.schedule_expiry(lease, now_ms, wait_until);
                 }
             }
         }
@@ -248,16 +254,16 @@ impl Lessor {
     pub(super) fn revocation_dropped(&mut self, lease: i64, now_ms: u64) {
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.revoking_since_ms = None;
-            self.hang(lease, now_ms, now_ms);
+            self.schedule_expiry(lease, now_ms, now_ms);
         }
     }
 
-    /// Takes up to `most` idle leases whose remaining TTL is due to be recorded, and returns them with that TTL in
+    /// Takes up to `limit` idle leases whose remaining TTL is due to be recorded, and returns them with that TTL in
     /// seconds. They count as recorded from now on.
-    pub(super) fn unrecorded(&mut self, now_ms: u64, most: usize) -> Vec<(i64, i64)> {
+    pub(super) fn unrecorded(&mut self, now_ms: u64, limit: usize) -> Vec<(i64, i64)> {
         let mut due = Vec::new();
-        while let Some(slot) = self.quiet.first_entry() {
-            if *slot.key() * RECORD_SLOT_MS > now_ms || due.len() >= most {
+        while let Some(slot) = self.record_wheel.first_entry() {
+            if *slot.key() * RECORD_SLOT_MS > now_ms || due.len() >= limit {
                 break;
             }
             let (number, mut leases) = slot.remove_entry();
@@ -272,9 +278,9 @@ impl Lessor {
                     timing.recorded = left.clamp(1, timing.ttl);
                     due.push((lease, timing.recorded));
                 }
-                self.hang_record(lease, now_ms);
-                if due.len() >= most && !leases.is_empty() {
-                    self.quiet.insert(number, leases);
+                self.schedule_record(lease, now_ms);
+                if due.len() >= limit && !leases.is_empty() {
+                    self.record_wheel.insert(number, leases);
                     break;
                 }
             }
@@ -291,14 +297,14 @@ impl Lessor {
     pub(super) fn record_cleared(&mut self, lease: i64, now_ms: u64) {
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.recorded = 0;
-            self.hang_record(lease, now_ms);
+            self.schedule_record(lease, now_ms);
         }
     }
 
     fn insert(
         &mut self,
         lease: i64,
-        (ttl, recorded, taken_over): (i64, i64, Option<i64>),
+        (ttl, recorded, inherited_ttl): (i64, i64, Option<i64>),
         now_ms: u64,
         deadline_ms: u64,
     ) {
@@ -306,23 +312,23 @@ impl Lessor {
         let (set_by, slot) = (self.set, slot_of(now_ms, deadline_ms));
         let (revoking_since_ms, record_slot) = (None, 0);
         let mut timing =
-            Timing { ttl, deadline_ms, set_by, revoking_since_ms, slot, recorded, record_slot, taken_over };
+            Timing { ttl, deadline_ms, set_by, revoking_since_ms, slot, recorded, record_slot, inherited_ttl };
         self.wheel.entry(slot).or_default().push(lease);
         if let Some(at_ms) = timing.record_at_ms(self.extend_ms) {
             timing.record_slot = record_slot_of(now_ms, at_ms);
-            self.quiet.entry(timing.record_slot).or_default().push(lease);
+            self.record_wheel.entry(timing.record_slot).or_default().push(lease);
         }
         self.leases.insert(lease, timing);
     }
 
-    fn hang_record(&mut self, lease: i64, now_ms: u64) {
+    fn schedule_record(&mut self, lease: i64, now_ms: u64) {
         let Some(timing) = self.leases.get_mut(&lease) else { return };
         let Some(at_ms) = timing.record_at_ms(self.extend_ms) else { return };
         timing.record_slot = record_slot_of(now_ms, at_ms);
-        self.quiet.entry(timing.record_slot).or_default().push(lease);
+        self.record_wheel.entry(timing.record_slot).or_default().push(lease);
     }
 
-    fn hang(&mut self, lease: i64, now_ms: u64, at_ms: u64) {
+    fn schedule_expiry(&mut self, lease: i64, now_ms: u64, at_ms: u64) {
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.slot = slot_of(now_ms, at_ms);
             self.wheel.entry(timing.slot).or_default().push(lease);
@@ -362,13 +368,13 @@ mod tests {
         let mut lessor = lessor(&[(1, 5)]);
         assert!(lessor.expire(4_999, 7_000, 10, |_| 1).is_empty());
         assert_eq!(lessor.expire(5_000, 7_000, 10, |_| 1), [1]);
-        assert_eq!(lessor.renew(1, 5_000), Renewed::Ending);
+        assert_eq!(lessor.renew(1, 5_000), Renewed::Expiring);
     }
 
     #[test]
     fn a_renewal_moves_the_deadline() {
         let mut lessor = lessor(&[(1, 5)]);
-        assert_eq!(lessor.renew(1, 4_000), Renewed::For(5));
+        assert_eq!(lessor.renew(1, 4_000), Renewed::Ttl(5));
         assert!(lessor.expire(8_999, 7_000, 10, |_| 1).is_empty());
         assert_eq!(lessor.time_left(1, 8_500), Some((0, 5)));
         assert_eq!(lessor.expire(9_000, 7_000, 10, |_| 1), [1]);
@@ -447,9 +453,9 @@ mod tests {
     fn a_renewal_that_waited_through_a_pause_counts() {
         let mut lessor = lessor(&[(1, 5), (2, 5)]);
         lessor.hold(60_300);
-        assert_eq!(lessor.renew(1, 60_100), Renewed::For(5));
+        assert_eq!(lessor.renew(1, 60_100), Renewed::Ttl(5));
         assert_eq!(lessor.expire(60_300, 7_000, 10, |_| 1), [2]);
-        assert_eq!(lessor.renew(2, 60_300), Renewed::Ending);
+        assert_eq!(lessor.renew(2, 60_300), Renewed::Expiring);
     }
 
     #[test]
@@ -459,7 +465,7 @@ mod tests {
         assert_eq!(lessor.time_left(1, 1_000), Some((10, 50)));
         assert_eq!(lessor.time_left(1, 1_500), Some((9, 50)));
         assert!(lessor.expire(11_499, 7_000, 10, |_| 1).is_empty());
-        assert_eq!(lessor.renew(1, 11_499), Renewed::For(50));
+        assert_eq!(lessor.renew(1, 11_499), Renewed::Ttl(50));
         assert!(lessor.expire(61_498, 7_000, 10, |_| 1).is_empty());
     }
 
@@ -494,7 +500,7 @@ mod tests {
     fn a_lease_that_was_taken_over_and_renewed_is_one_like_any_other() {
         let mut lessor = lessor(&[(1, 60)]);
         assert_eq!(lessor.unrecorded(2_000, 10), [(1, 58)]);
-        assert_eq!(lessor.renew(1, 3_000), Renewed::For(60));
+        assert_eq!(lessor.renew(1, 3_000), Renewed::Ttl(60));
         lessor.record_cleared(1, 3_000);
         assert!((4..33).all(|second| lessor.unrecorded(second * 1_000, 10).is_empty()));
         assert_eq!(lessor.unrecorded(34_000, 10), [(1, 29)]);

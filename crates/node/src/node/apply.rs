@@ -32,7 +32,7 @@ impl Node {
         self.dirty = true;
         if entry.term > self.state.applied_term() {
             // Unapplied proposals from earlier terms were lost with the old leader, unless it is still forwarding them.
-            self.proposals.hurry(entry.term, self.now_ms + self.config.lost_proposal_ms());
+            self.proposals.expedite(entry.term, self.now_ms + self.config.lost_proposal_ms());
         }
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() || self.health.is_broken() || self.skips(entry.index) => {
@@ -42,7 +42,7 @@ impl Node {
                 let is_awaited = |id| self.proposals.is_awaited(id);
                 let outcome = match self.state.apply(entry.index, entry.term, &entry.data, &mut self.events, is_awaited)
                 {
-                    Err(error) if error.is_damage() && has_other_voter(&self.state, self.config.member_id) => {
+                    Err(error) if error.is_corruption() && has_other_voter(&self.state, self.config.member_id) => {
                         self.fence(Trust::Broken, effects);
                         return Ok(());
                     }
@@ -124,13 +124,13 @@ impl Node {
             self.peer_gone(*id);
         }
         let reply = Reply::Changed { result: outcome.result, members: outcome.members };
-        self.writes.answer_when_durable(outcome.request_id, reply);
-        self.tell_changed(effects);
+        self.writes.reply_when_durable(outcome.request_id, reply);
+        self.reply_to_changes(effects);
         Ok(())
     }
 
     /// Responds to the membership changes that are now durable on this member.
-    pub(super) fn tell_changed(&mut self, effects: &mut Effects) {
+    pub(super) fn reply_to_changes(&mut self, effects: &mut Effects) {
         while let Some((id, reply)) = self.writes.next_durable() {
             effects.replies.extend(self.proposals.take_waiter(id).map(|ticket| (ticket, reply)));
         }

@@ -12,17 +12,17 @@ use crate::limits;
 impl Node {
     /// Runs one slice each of compaction and of index relocation after a rewrite.
     ///
-    /// Both stop permanently at a corrupt record. The member then gets a replacement state (see `take_over`). If it is
-    /// the only voter, it serves what it can read and reports the location of the corruption.
+    /// Both stop permanently at a corrupt record. The member then gets a replacement state (see `install_snapshot`). If
+    /// it is the only voter, it serves what it can read and reports the location of the corruption.
     pub(super) fn slices(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         if !self.has_slices() {
             return Ok(());
         }
         match self.slice() {
-            Err(error) if error.is_damage() => {
-                self.health.meet_damage();
+            Err(error) if error.is_corruption() => {
+                self.health.record_corruption();
                 if !has_other_voter(&self.state, self.config.member_id) {
-                    effects.jobs.push(Job::LookForDamage(self.state.store().log().reader(), Revision::default()));
+                    effects.jobs.push(Job::Scrub(self.state.store().log().reader(), Revision::default()));
                 }
                 Ok(())
             }
@@ -45,7 +45,9 @@ impl Node {
 
     fn has_slices(&self) -> bool {
         let store = self.state.store();
-        (store.is_compacting() || store.is_relocating()) && !self.health.is_broken() && !self.health.has_met_damage()
+        (store.is_compacting() || store.is_relocating())
+            && !self.health.is_broken()
+            && !self.health.has_hit_corruption()
     }
 
     /// Responds to requests that wait for compaction, and starts the jobs that are due.
@@ -60,19 +62,20 @@ impl Node {
         }
         // A fenced member postpones checkpoints, up to a limit, so that its log keeps the entries for its replacement
         // state.
-        let is_short = self.checkpoints.log_bytes() < self.retention.following_bytes && !self.checkpoints.is_making();
+        let is_short =
+            self.checkpoints.log_bytes() < self.retention.following_bytes && !self.checkpoints.is_in_progress();
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
             return Ok(());
         }
         // Slices have stopped after corruption, so the index would never be updated for a rewrite.
-        if !self.health.has_met_damage()
+        if !self.health.has_hit_corruption()
             && self.checkpoints.may_rewrite(self.now_ms)
             && let Some(job) = self.state.store_mut().plan_rewrite(limits::REWRITE_BYTES_MAX)
         {
             self.checkpoints.rewriting();
             effects.jobs.push(Job::Rewrite(Box::new(job)));
         }
-        if self.checkpoints.is_to_be_written() {
+        if self.checkpoints.should_write() {
             self.write_checkpoint(effects)?;
         }
         if self.checkpoints.is_due(self.state.store(), &self.published.view, self.now_ms) {
@@ -109,14 +112,14 @@ impl Node {
         match done {
             JobDone::LogSynced => {
                 if !self.checkpoints.log_synced() {
-                    self.outgoing.made(None, self.now_ms);
+                    self.outgoing.on_created(None, self.now_ms);
                 }
             }
             JobDone::Checkpoint { index, bytes, manifest, snapshot } => {
-                if !self.checkpoints.made(index, bytes) {
-                    return self.outgoing.made(None, self.now_ms);
+                if !self.checkpoints.finished(index, bytes) {
+                    return self.outgoing.on_created(None, self.now_ms);
                 }
-                self.outgoing.made(snapshot, self.now_ms);
+                self.outgoing.on_created(snapshot, self.now_ms);
                 match self.state.store_mut().remove_retired(&manifest) {
                     // The disk space is freed only once no published state holds the files open.
                     Ok(removed) => self.dirty |= !removed.is_empty(),
@@ -131,9 +134,9 @@ impl Node {
                 }
             }
             JobDone::Fetched { low, entries } => self.group.fetched(low, entries),
-            JobDone::CaughtUp(given) => self.incoming.replacement = Some(given),
-            JobDone::Looked(more) => {
-                effects.jobs.extend(more.map(|(log, next)| Job::LookForDamage(log, next)));
+            JobDone::CaughtUp(replacement) => self.incoming.replacement = Some(replacement),
+            JobDone::Scrubbed(more) => {
+                effects.jobs.extend(more.map(|(log, next)| Job::Scrub(log, next)));
             }
             JobDone::Quarantined(_) => self.quarantine.saved(),
             JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
@@ -150,14 +153,14 @@ impl Node {
     fn job_failed(&mut self, what: Work) {
         match what {
             Work::Checkpoint => {
-                self.outgoing.made(None, self.now_ms);
+                self.outgoing.on_created(None, self.now_ms);
                 self.checkpoints.failed(&self.published.view, self.now_ms);
             }
             Work::Rewrite => self.checkpoints.rewrite_failed(self.now_ms),
             Work::Quarantine => self.quarantine.failed(self.now_ms),
             Work::CompactionHash => _ = self.compaction.hashed(),
             // These jobs are started again if they are still needed.
-            Work::CatchUp | Work::LookForDamage | Work::KeepEvidence => {}
+            Work::CatchUp | Work::Scrub | Work::KeepEvidence => {}
         }
     }
 }

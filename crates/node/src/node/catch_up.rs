@@ -12,8 +12,8 @@ use crate::snapshot::SnapshotFiles;
 
 impl Node {
     /// Starts disk reads and offers snapshots for lagging members. Returns whether the group was offered a snapshot.
-    pub(super) fn help_to_catch_up(&mut self, effects: &mut Effects) -> bool {
-        let wanted = self.group.take_snapshot_wants();
+    pub(super) fn serve_lagging_members(&mut self, effects: &mut Effects) -> bool {
+        let wanted = self.group.take_snapshot_requests();
         if self.mode == Mode::Running {
             for low in self.group.take_fetches() {
                 let high = self.group.dropped() + 1;
@@ -23,14 +23,14 @@ impl Node {
         let serves = self.leads() && !self.health.is_fenced() && self.mode == Mode::Running;
         if serves {
             self.outgoing.want(wanted);
-            self.review_sendings();
-            if self.outgoing.suspects_files(self.now_ms) {
-                effects.jobs.push(Job::LookForDamage(self.state.store().log().reader(), Revision::default()));
+            self.review_transfers();
+            if self.outgoing.should_scrub(self.now_ms) {
+                effects.jobs.push(Job::Scrub(self.state.store().log().reader(), Revision::default()));
             }
         } else {
             self.outgoing.stop();
         }
-        self.outgoing.forget_made(self.group.first_index(), self.now_ms);
+        self.outgoing.expire_current(self.group.first_index(), self.now_ms);
         if !self.outgoing.is_wanted() {
             return false;
         }
@@ -42,7 +42,7 @@ impl Node {
         true
     }
 
-    fn review_sendings(&mut self) {
+    fn review_transfers(&mut self) {
         if self.outgoing.is_sending() {
             for (to, ok) in self.outgoing.review(&self.group.progress(), self.now_ms) {
                 self.group.report_snapshot(to, ok);
@@ -63,7 +63,7 @@ impl Node {
             message.set_type(raftpb::MessageType::MsgSnap);
             self.begin_sending(files, message, true, effects);
         }
-        if self.outgoing.wants_another(&members, self.state.applied_index()) && !self.checkpoints.is_making() {
+        if self.outgoing.wants_another(&members, self.state.applied_index()) && !self.checkpoints.is_in_progress() {
             self.outgoing.make();
             self.begin_checkpoint(effects)?;
         }

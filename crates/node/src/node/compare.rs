@@ -5,7 +5,7 @@ use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmActi
 use cetera_raft::Role;
 
 use super::{Mode, Node};
-use crate::event::{Effects, Refusal};
+use crate::event::{Effects, Rejection};
 use crate::health::{Finding, Trust};
 use crate::job::Job;
 use crate::limits;
@@ -20,21 +20,21 @@ impl Node {
         if due && !self.group.is_alone() {
             self.report_state(effects);
         }
-        if !due && !self.health.has_heard() {
+        if !due && !self.health.take_has_new_report() {
             return false;
         }
-        self.answer_fenced();
-        let heard_ms = |member| self.heard_ms.get(&member).copied();
-        let is_there = |member| heard_ms(member).is_some_and(|at| self.now_ms < at + limits::REPORT_STALE_MS);
-        self.dirty |= self.health.verify(is_there, self.now_ms);
+        self.schedule_repairs();
+        let last_contact_ms = |member| self.last_contact_ms.get(&member).copied();
+        let is_running = |member| last_contact_ms(member).is_some_and(|at| self.now_ms < at + limits::REPORT_STALE_MS);
+        self.dirty |= self.health.verify(is_running, self.now_ms);
         if self.health.is_fenced() {
             self.give_up_leadership(effects);
             return false;
         }
-        match self.health.judge(self.config.member_id, &self.state, is_there, self.now_ms) {
-            Finding::Sound => self.has_unrepairable_member() && self.raise_corrupt(),
-            Finding::Wrong => {
-                self.fence(Trust::Wrong, effects);
+        match self.health.evaluate(self.config.member_id, &self.state, is_running, self.now_ms) {
+            Finding::Healthy => self.has_unrepairable_member() && self.raise_corrupt(),
+            Finding::Faulty => {
+                self.fence(Trust::Faulty, effects);
                 false
             }
             Finding::Undecided => self.raise_corrupt(),
@@ -55,12 +55,12 @@ impl Node {
         self.health.fence(trust);
         self.quarantine.request(&self.state);
         self.dirty = true;
-        effects.jobs.push(Job::MarkWrong { log: self.checkpoints.log() });
+        effects.jobs.push(Job::MarkFaulty { log: self.checkpoints.log() });
         self.group.bar(true);
         self.demote_lessor(effects);
-        self.proposals.refuse_proposed(Refusal::Timeout, &mut effects.replies);
-        self.proposals.refuse_held(Refusal::Corrupt, &mut effects.replies);
-        self.refuse_waiting(u64::MAX, Refusal::Corrupt, effects);
+        self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
+        self.proposals.reject_held(Rejection::Corrupt, &mut effects.replies);
+        self.reject_waiting(u64::MAX, Rejection::Corrupt, effects);
         self.give_up_leadership(effects);
     }
 
@@ -72,20 +72,20 @@ impl Node {
     }
 
     /// Schedules the leader's state to be sent to fenced members.
-    fn answer_fenced(&mut self) {
+    fn schedule_repairs(&mut self) {
         if self.leads()
             && !self.health.is_fenced()
-            && let Some((fenced, mut asking)) = self.health.take_asking()
+            && let Some((fenced, mut needs_repair)) = self.health.take_repair_requests()
         {
-            asking.retain(|member| !self.is_unrepairable(*member));
-            self.outgoing.replace(&fenced, &asking, self.group.last_index());
+            needs_repair.retain(|member| !self.is_unrepairable(*member));
+            self.outgoing.replace(&fenced, &needs_repair, self.group.last_index());
         }
     }
 
     /// Returns whether a running member is fenced with a state that may be the only complete one. If so, this member's
     /// state is in doubt too.
     fn has_unrepairable_member(&self) -> bool {
-        let mut running = self.heard_ms.iter().filter(|(_, at)| self.now_ms < **at + limits::REPORT_STALE_MS);
+        let mut running = self.last_contact_ms.iter().filter(|(_, at)| self.now_ms < **at + limits::REPORT_STALE_MS);
         running.any(|(member, _)| self.health.is_known_fenced(*member) && self.is_unrepairable(*member))
     }
 

@@ -24,7 +24,7 @@ pub struct NodeConfig {
     pub long_deletions: u64,
     /// The store size ([`crate::Published::db_bytes`]) below which a NOSPACE alarm clears automatically. If `None`, the
     /// alarm must be disarmed manually.
-    pub room_below: Option<u64>,
+    pub nospace_clear_below: Option<u64>,
 }
 
 impl NodeConfig {

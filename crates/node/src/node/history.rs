@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// An initial member without an ID greets the others on every tick, so that conflicts surface before the first election.
-    pub(super) fn greet_founders(&self, effects: &mut Effects) {
+    pub(super) fn greet_initial_members(&self, effects: &mut Effects) {
         if !self.peers.history().is_decided() {
             for member in self.state.members().iter().filter(|member| member.id != self.config.member_id) {
                 self.greet(member.id, effects);

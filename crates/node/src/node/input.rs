@@ -6,12 +6,12 @@ use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType;
 
 use super::{Mode, Node, was_removed};
-use crate::event::{Effects, Event, Refusal, Renewal, Reply};
+use crate::event::{Effects, Event, Rejection, Renewal, Reply};
 use crate::health::Trust;
 use crate::history::{Conflict, History};
 use crate::limits;
-use crate::read::{LeaseWant, Waiting};
-use crate::replies::refuse_all;
+use crate::read::{LeaseRequest, Waiting};
+use crate::replies::reject_all;
 
 impl Node {
     pub(super) fn take(&mut self, event: Event, effects: &mut Effects) {
@@ -26,10 +26,10 @@ impl Node {
             }
             Event::Renew(renewals) => {
                 for Renewal { ticket, lease } in renewals {
-                    self.want(ticket, LeaseWant::Renew(lease), effects);
+                    self.submit_lease_request(ticket, LeaseRequest::Renew(lease), effects);
                 }
             }
-            Event::Lease(ticket, question) => self.want(ticket, LeaseWant::Ask(question), effects),
+            Event::Lease(ticket, question) => self.submit_lease_request(ticket, LeaseRequest::Query(question), effects),
             Event::CheckLeases(checks) => self.check_leases(checks, &mut effects.replies),
             Event::Settle(ticket) => self.compaction.wait(ticket),
             Event::Export(ticket) => {
@@ -39,7 +39,7 @@ impl Node {
             Event::Peer(messages) => {
                 if self.mode == Mode::Running {
                     for message in messages {
-                        self.hear(message, effects);
+                        self.on_peer_message(message, effects);
                     }
                 }
             }
@@ -65,48 +65,48 @@ impl Node {
                 self.writes.persisted(number);
                 self.group.persisted(number);
                 self.group.applied(self.state.applied_index());
-                self.tell_changed(effects);
+                self.reply_to_changes(effects);
             }
             Event::LogFailed if self.mode == Mode::Stopped => {}
             Event::LogFailed => {
                 self.mode = Mode::Failed;
                 self.dirty = true;
-                self.proposals.refuse_proposed(Refusal::Timeout, &mut effects.replies);
-                self.proposals.refuse_held(Refusal::Stopped, &mut effects.replies);
-                self.transfers.refuse(Refusal::Stopped, &mut effects.replies);
+                self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
+                self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
+                self.transfers.reject(Rejection::Stopped, &mut effects.replies);
                 if self.is_cut_off() {
                     self.demote_lessor(effects);
-                    self.leases.refuse_asks(Refusal::NoLeader, &mut effects.replies);
-                    self.refuse_waiting(u64::MAX, Refusal::NoLeader, effects);
+                    self.leases.reject_forwarded(Rejection::NoLeader, &mut effects.replies);
+                    self.reject_waiting(u64::MAX, Rejection::NoLeader, effects);
                 }
             }
             Event::Job(done) => self.job_done(done, effects),
             Event::Stop => {
                 self.mode = Mode::Stopped;
-                self.proposals.refuse_proposed(Refusal::Stopped, &mut effects.replies);
-                self.proposals.refuse_held(Refusal::Stopped, &mut effects.replies);
-                self.transfers.refuse(Refusal::Stopped, &mut effects.replies);
-                self.leases.refuse_asks(Refusal::Stopped, &mut effects.replies);
-                self.refuse_waiting(u64::MAX, Refusal::Stopped, effects);
-                self.leases.refuse_delayed(Refusal::Stopped, &mut effects.replies);
-                self.compaction.refuse(Refusal::Stopped, &mut effects.replies);
+                self.proposals.reject_proposed(Rejection::Stopped, &mut effects.replies);
+                self.proposals.reject_held(Rejection::Stopped, &mut effects.replies);
+                self.transfers.reject(Rejection::Stopped, &mut effects.replies);
+                self.leases.reject_forwarded(Rejection::Stopped, &mut effects.replies);
+                self.reject_waiting(u64::MAX, Rejection::Stopped, effects);
+                self.leases.reject_delayed(Rejection::Stopped, &mut effects.replies);
+                self.compaction.reject(Rejection::Stopped, &mut effects.replies);
             }
         }
     }
 
     fn export(&mut self) -> Reply {
         if self.mode == Mode::Stopped {
-            Reply::Refused(Refusal::Stopped)
+            Reply::Rejected(Rejection::Stopped)
         } else if self.health.is_fenced() {
-            Reply::Refused(Refusal::Corrupt)
+            Reply::Rejected(Rejection::Corrupt)
         } else {
             // If the revision log failed, the next publish stops the member.
-            self.state.export().map_or(Reply::Refused(Refusal::Stopped), |state| Reply::Exported(Box::new(state)))
+            self.state.export().map_or(Reply::Rejected(Rejection::Stopped), |state| Reply::Exported(Box::new(state)))
         }
     }
 
     /// Handles a message from another member.
-    fn hear(&mut self, message: PeerMessage, effects: &mut Effects) {
+    fn on_peer_message(&mut self, message: PeerMessage, effects: &mut Effects) {
         let PeerMessage { from, body, history, .. } = message;
         if !self.admits(from, history.as_ref()) {
             // Answer the greeting of an initial member without an ID, so that it adopts this history or learns of the
@@ -118,9 +118,9 @@ impl Node {
         }
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
-            self.heard_ms.insert(from, self.now_ms);
+            self.last_contact_ms.insert(from, self.now_ms);
             if self.peers.shows_missing_data(history.as_ref()) && !self.health.is_fenced() {
-                self.fence(Trust::Wrong, effects);
+                self.fence(Trust::Faulty, effects);
             }
         }
         match body {
@@ -138,26 +138,28 @@ impl Node {
             Some(Body::Raft(message)) if self.has_to_wait(&message) => {
                 self.proposals.forward_later(message, self.now_ms + self.config.request_timeout_ms());
             }
-            Some(Body::Raft(message)) if message.r#type() == MessageType::MsgProp => self.pass_on(message, effects),
+            Some(Body::Raft(message)) if message.r#type() == MessageType::MsgProp => {
+                self.step_forwarded(message, effects)
+            }
             Some(Body::Raft(message)) if message.r#type() == MessageType::MsgTimeoutNow => {
-                self.told_to_stand = Some(message)
+                self.pending_timeout_now = Some(message)
             }
             Some(Body::Raft(message)) => {
                 self.yield_to(&message);
                 self.group.step(message);
             }
-            Some(Body::LeaseAsk(ask)) if is_member => self.hear_lease_ask(from, ask, effects),
-            Some(Body::LeaseAnswer(answer)) if is_member => {
-                self.leases.answered(answer, self.now_ms, &mut effects.replies)
+            Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),
+            Some(Body::LeaseAnswer(response)) if is_member => {
+                self.leases.on_response(response, self.now_ms, &mut effects.replies)
             }
             Some(Body::StateReport(mut report)) if is_member => {
                 // Members that lack the restored data agree with each other, and must not outvote the ones that have it.
                 if !self.peers.trusts_state_of(History::of(history.as_ref())) {
                     report.states.clear();
                 }
-                self.health.hear(from, report);
+                self.health.record_report(from, report);
             }
-            Some(Body::ChangeRefused(id)) if is_member => self.change_refused(id, effects),
+            Some(Body::ChangeRefused(id)) if is_member => self.on_change_rejected(id, effects),
             // Ignore messages from non-members and message types from newer releases.
             Some(Body::LeaseAsk(_) | Body::LeaseAnswer(_) | Body::StateReport(_) | Body::ChangeRefused(_)) | None => {}
         }
@@ -165,13 +167,13 @@ impl Node {
 
     pub(super) fn enqueue(&mut self, waiting: Waiting, effects: &mut Effects) {
         if self.mode == Mode::Stopped {
-            self.refuse(waiting, Refusal::Stopped, effects);
+            self.reject(waiting, Rejection::Stopped, effects);
         } else if self.health.is_fenced() {
-            self.refuse(waiting, Refusal::Corrupt, effects);
+            self.reject(waiting, Rejection::Corrupt, effects);
         } else if self.is_cut_off() {
-            self.refuse(waiting, Refusal::NoLeader, effects);
+            self.reject(waiting, Rejection::NoLeader, effects);
         } else if self.reads.len() >= limits::WAITING_READS_MAX {
-            self.refuse(waiting, Refusal::TooManyRequests, effects);
+            self.reject(waiting, Rejection::TooManyRequests, effects);
         } else {
             self.reads.push(waiting, self.now_ms + self.config.request_timeout_ms());
         }
@@ -185,7 +187,8 @@ impl Node {
         let last = *self.ticked_ms.get_or_insert(now_ms);
         if now_ms - last >= self.config.election_ms {
             self.leases.hold(now_ms + 2 * self.config.tick_ms);
-            if self.leads() && !self.group.is_sole_voter() && !std::mem::replace(&mut self.unsure, true) {
+            if self.leads() && !self.group.is_sole_voter() && !std::mem::replace(&mut self.leadership_unconfirmed, true)
+            {
                 self.reads.push(Waiting::Leadership, u64::MAX);
             }
         }
@@ -198,30 +201,30 @@ impl Node {
             self.applied_at_tick = self.state.applied_index();
             if self.mode == Mode::Running {
                 self.group.tick();
-                self.greet_founders(effects);
+                self.greet_initial_members(effects);
             }
-            self.look_at_progress();
+            self.refresh_progress();
             self.release_held(effects);
             self.leases.expire_delayed(now_ms, &mut effects.replies);
         }
         self.proposals.expire(now_ms, &mut effects.replies);
-        let refusal = if self.leader() == 0 { Refusal::NoLeader } else { Refusal::Timeout };
-        self.leases.expire_asks(now_ms, refusal, &mut effects.replies);
-        self.refuse_waiting(now_ms, Refusal::Timeout, effects);
+        let rejection = if self.leader() == 0 { Rejection::NoLeader } else { Rejection::Timeout };
+        self.leases.expire_forwarded(now_ms, rejection, &mut effects.replies);
+        self.reject_waiting(now_ms, Rejection::Timeout, effects);
     }
 
     /// Rejects the requests in the read queue whose deadline is at or before `now_ms`.
-    pub(super) fn refuse_waiting(&mut self, now_ms: u64, refusal: Refusal, effects: &mut Effects) {
+    pub(super) fn reject_waiting(&mut self, now_ms: u64, rejection: Rejection, effects: &mut Effects) {
         for waiting in self.reads.expire(now_ms) {
-            self.refuse(waiting, refusal, effects);
+            self.reject(waiting, rejection, effects);
         }
     }
 
-    fn refuse(&mut self, waiting: Waiting, refusal: Refusal, effects: &mut Effects) {
+    fn reject(&mut self, waiting: Waiting, rejection: Rejection, effects: &mut Effects) {
         match waiting {
-            Waiting::Read(ticket) => refuse_all([ticket], refusal, &mut effects.replies),
-            Waiting::Leadership => self.unsure = false,
-            Waiting::Lease(asker, _) => self.leases.refuse(asker, refusal, &mut effects.replies),
+            Waiting::Read(ticket) => reject_all([ticket], rejection, &mut effects.replies),
+            Waiting::Leadership => self.leadership_unconfirmed = false,
+            Waiting::Lease(requester, _) => self.leases.reject(requester, rejection, &mut effects.replies),
         }
     }
 }

@@ -1,24 +1,24 @@
 //! Routes lease requests to the leader, and proposes lease revocations and remaining-TTL records.
 
 use cetera_plant::{Bug, is_planted};
-use cetera_proto::ceterapb::{LeaseAsk, LeaseQuestion as Asked, peer_message::Body};
+use cetera_proto::ceterapb::{LeaseAsk, LeaseQuestion as WireRequest, peer_message::Body};
 use cetera_proto::etcdserverpb as pb;
-use cetera_state::auth::{Identity, Need};
+use cetera_state::auth::{Identity, Requirement};
 
 use super::{Mode, Node};
-use crate::event::{Effects, LeaseAccess, LeaseCheck, Refusal, Reply, Ticket};
-use crate::leases::wanted;
+use crate::event::{Effects, LeaseAccess, LeaseCheck, Rejection, Reply, Ticket};
+use crate::leases::decode_request;
 use crate::plants;
-use crate::read::{Asker, LeaseWant, Waiting};
+use crate::read::{LeaseRequest, Requester, Waiting};
 use crate::replies::Replies;
 
 impl Node {
     /// Queues a client's lease request for the local lessor, or for forwarding to the leader.
-    pub(super) fn want(&mut self, ticket: Ticket, want: LeaseWant, effects: &mut Effects) {
+    pub(super) fn submit_lease_request(&mut self, ticket: Ticket, request: LeaseRequest, effects: &mut Effects) {
         if self.mode == Mode::Running && (self.health.is_fenced() || !self.leads()) {
-            self.leases.ask(ticket, want, self.now_ms, &mut effects.replies);
+            self.leases.forward(ticket, request, self.now_ms, &mut effects.replies);
         } else {
-            self.enqueue(Waiting::Lease(Asker::Client(ticket), want), effects);
+            self.enqueue(Waiting::Lease(Requester::Client(ticket), request), effects);
         }
     }
 
@@ -30,24 +30,24 @@ impl Node {
             let identity = Identity { user: &user, revision: auth_revision.unwrap_or(auth.revision()) };
             let checked = match access {
                 LeaseAccess::Renew(id) => {
-                    leases.get(id).map_or(Ok(()), |lease| auth.check(identity, Need::WriteAll(lease)))
+                    leases.get(id).map_or(Ok(()), |lease| auth.check(identity, Requirement::WriteAll(lease)))
                 }
-                LeaseAccess::List => auth.check(identity, Need::ReadAll(leases)),
+                LeaseAccess::List => auth.check(identity, Requirement::ReadAll(leases)),
             };
             replies.push((ticket, Reply::Checked(checked)));
         }
     }
 
     /// Handles lease requests forwarded by another member.
-    pub(super) fn hear_lease_ask(&mut self, member: u64, ask: LeaseAsk, effects: &mut Effects) {
-        for Asked { number, question } in ask.questions {
+    pub(super) fn on_forwarded_leases(&mut self, member: u64, batch: LeaseAsk, effects: &mut Effects) {
+        for WireRequest { number, question } in batch.questions {
             // Ignore a request type from a newer release, as if the message had been lost.
-            let Some(want) = question.map(wanted) else { continue };
-            let asker = Asker::Member { member, number };
+            let Some(request) = question.map(decode_request) else { continue };
+            let requester = Requester::Member { member, number };
             if self.leads() && !self.health.is_fenced() {
-                self.enqueue(Waiting::Lease(asker, want), effects);
+                self.enqueue(Waiting::Lease(requester, request), effects);
             } else {
-                self.leases.refuse(asker, Refusal::NotPrimaryLessor, &mut effects.replies);
+                self.leases.reject(requester, Rejection::NotPrimaryLessor, &mut effects.replies);
             }
         }
     }
@@ -56,24 +56,24 @@ impl Node {
     /// to other members' requests.
     pub(super) fn exchange_leases(&mut self, effects: &mut Effects) {
         if self.mode != Mode::Running {
-            drop(self.leases.take_answers());
+            drop(self.leases.take_responses());
             return;
         }
         let (leader, term) = (self.leader(), self.group.term());
         if self.leads() && !self.health.is_fenced() {
-            for (ticket, want, deadline_ms) in self.leases.take_asks() {
-                self.reads.push(Waiting::Lease(Asker::Client(ticket), want), deadline_ms);
+            for (ticket, request, deadline_ms) in self.leases.take_forwarded() {
+                self.reads.push(Waiting::Lease(Requester::Client(ticket), request), deadline_ms);
             }
         } else if !self.leads() && leader != 0 {
-            if self.leases.turn_to(term, leader) && is_planted(Bug::RenewalAnsweredByFollower) {
-                plants::answer_renewals(&mut self.leases, self.state.leases(), &mut effects.replies);
+            if self.leases.set_leader(term, leader) && is_planted(Bug::RenewalAnsweredByFollower) {
+                plants::acknowledge_renewals(&mut self.leases, self.state.leases(), &mut effects.replies);
             }
-            while let Some(ask) = self.leases.next_ask(self.now_ms) {
-                self.send(leader, Body::LeaseAsk(ask), effects);
+            while let Some(batch) = self.leases.next_forward_batch(self.now_ms) {
+                self.send(leader, Body::LeaseAsk(batch), effects);
             }
         }
-        for (member, answer) in self.leases.take_answers() {
-            self.send(member, Body::LeaseAnswer(answer), effects);
+        for (member, response) in self.leases.take_responses() {
+            self.send(member, Body::LeaseAnswer(response), effects);
         }
     }
 
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// Handles a change of leadership after which this member is not the leader.
-    pub(super) fn lead_no_more(&mut self, effects: &mut Effects) {
+    pub(super) fn on_step_down(&mut self, effects: &mut Effects) {
         if is_planted(Bug::RevokeByOldLeader) {
             return;
         }

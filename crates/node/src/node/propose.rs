@@ -8,20 +8,20 @@ use cetera_state::ApplyError;
 use prost::Message as _;
 
 use super::{Mode, Node};
-use crate::event::{Change, Effects, Proposal, Refusal, Reply};
+use crate::event::{Change, Effects, Proposal, Rejection, Reply};
 use crate::limits;
-use crate::replies::refuse_all;
+use crate::replies::reject_all;
 
 impl Node {
     /// Proposes all held requests if a leader can accept them. The writes enter the log as one append or not at all.
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
-        if !is_ready || self.unsure || !self.group.takes_proposals() || self.leader_is_gone() {
+        if !is_ready || self.leadership_unconfirmed || !self.group.takes_proposals() || self.leader_is_gone() {
             return;
         }
         for message in self.proposals.take_forwarded() {
-            self.pass_on(message, effects);
+            self.step_forwarded(message, effects);
         }
         let proposals = self.proposals.take_held();
         if !proposals.is_empty() {
@@ -34,7 +34,7 @@ impl Node {
             } else {
                 // A leader is accepting proposals, so the only possible cause is too much uncommitted data.
                 let tickets = proposals.into_iter().map(|(_, proposal)| proposal.ticket);
-                refuse_all(tickets, Refusal::TooManyRequests, &mut effects.replies);
+                reject_all(tickets, Rejection::TooManyRequests, &mut effects.replies);
             }
         }
         // A leader rejects membership changes until it has applied the entries of earlier terms.
@@ -47,12 +47,13 @@ impl Node {
 
     /// Returns whether `message` is a forwarded proposal that must be held until a leader can accept it.
     pub(super) fn has_to_wait(&self, message: &raftpb::Message) -> bool {
-        message.r#type() == raftpb::MessageType::MsgProp && (self.unsure || !self.group.takes_proposals())
+        message.r#type() == raftpb::MessageType::MsgProp
+            && (self.leadership_unconfirmed || !self.group.takes_proposals())
     }
 
     /// Passes a forwarded proposal to the group. The library would silently discard a membership change while another
     /// is in progress, so such a change is rejected explicitly. Its proposer then revalidates it and retries.
-    pub(super) fn pass_on(&mut self, message: raftpb::Message, effects: &mut Effects) {
+    pub(super) fn step_forwarded(&mut self, message: raftpb::Message, effects: &mut Effects) {
         if self.leads() && !message.entries.iter().all(|entry| self.state.takes(entry)) {
             // Drop the proposal as if it were lost.
             return;
@@ -66,8 +67,8 @@ impl Node {
             && (!self.group.takes_changes() || self.strands(&change))
         {
             // Do not reject a duplicate of the change that is in progress.
-            if !self.group.is_under_way(data) {
-                self.refuse_change(change.id, effects);
+            if !self.group.is_in_progress(data) {
+                self.reject_change(change.id, effects);
             }
             return;
         }
@@ -87,8 +88,8 @@ impl Node {
 
     /// Broadcasts the rejection of a change, because its sender may not be its proposer. Only the proposer waits for
     /// its ID.
-    fn refuse_change(&mut self, id: u64, effects: &mut Effects) {
-        self.change_refused(id, effects);
+    fn reject_change(&mut self, id: u64, effects: &mut Effects) {
+        self.on_change_rejected(id, effects);
         let others = self.state.members();
         for other in others.iter().filter(|member| member.id != self.config.member_id) {
             self.send(other.id, Body::ChangeRefused(id), effects);
@@ -96,8 +97,8 @@ impl Node {
     }
 
     /// Fails a forwarded membership change that the leader rejected.
-    pub(super) fn change_refused(&mut self, id: u64, effects: &mut Effects) {
-        refuse_all(self.proposals.take_waiter(id), Refusal::ChangeUnderWay, &mut effects.replies);
+    pub(super) fn on_change_rejected(&mut self, id: u64, effects: &mut Effects) {
+        reject_all(self.proposals.take_waiter(id), Rejection::ChangeInProgress, &mut effects.replies);
     }
 
     /// Moves newly arrived proposals to the held queue, or rejects them if the member is unavailable or overloaded.
@@ -106,18 +107,18 @@ impl Node {
             return;
         }
         let behind = self.group.committed().saturating_sub(self.state.applied_index());
-        let refusal = if self.mode != Mode::Running {
-            Some(Refusal::Stopped)
+        let rejection = if self.mode != Mode::Running {
+            Some(Rejection::Stopped)
         } else if self.health.is_fenced() {
-            Some(Refusal::Corrupt)
+            Some(Rejection::Corrupt)
         } else if behind > limits::UNAPPLIED_ENTRIES_MAX {
-            Some(Refusal::TooManyRequests)
+            Some(Rejection::TooManyRequests)
         } else {
             None
         };
-        let most = if self.leads() { limits::WAITING_BYTES_MAX } else { limits::FORWARDED_BYTES_MAX };
+        let limit = if self.leads() { limits::WAITING_BYTES_MAX } else { limits::FORWARDED_BYTES_MAX };
         let deadline_ms = self.now_ms + self.config.request_timeout_ms();
-        self.proposals.admit(refusal, most, deadline_ms, &mut effects.replies);
+        self.proposals.admit(rejection, limit, deadline_ms, &mut effects.replies);
     }
 
     fn propose_change(&mut self, deadline_ms: u64, change: Change, effects: &mut Effects) {
@@ -127,15 +128,15 @@ impl Node {
             return;
         }
         if self.strands(&change) {
-            return refuse_all([ticket], Refusal::ChangeUnderWay, &mut effects.replies);
+            return reject_all([ticket], Rejection::ChangeInProgress, &mut effects.replies);
         }
         match self.group.propose_conf_change(&change) {
             Ok(ConfProposal::Accepted) => {
                 let term = self.group.term();
                 self.proposals.proposed(change.id, ticket, change.context.len(), deadline_ms, term);
             }
-            Ok(ConfProposal::Refused) => refuse_all([ticket], Refusal::ChangeUnderWay, &mut effects.replies),
-            Err(_) => refuse_all([ticket], Refusal::TooManyRequests, &mut effects.replies),
+            Ok(ConfProposal::Rejected) => reject_all([ticket], Rejection::ChangeInProgress, &mut effects.replies),
+            Err(_) => reject_all([ticket], Rejection::TooManyRequests, &mut effects.replies),
         }
     }
 
@@ -143,7 +144,7 @@ impl Node {
     /// learner.
     fn may_promote(&self, member: u64) -> Result<(), Reply> {
         if !self.leads() {
-            return Err(Reply::Refused(Refusal::NotLeader));
+            return Err(Reply::Rejected(Rejection::NotLeader));
         }
         let progress = self.group.progress();
         let matched = |id: u64| progress.iter().find(|progress| progress.member == id).map(|progress| progress.matched);
@@ -151,7 +152,7 @@ impl Node {
             return Err(Reply::Changed { result: Err(ApplyError::MemberNotFound), members: self.state.members() });
         };
         let ours = matched(self.config.member_id).unwrap_or_default();
-        if is_ready(theirs, ours) { Ok(()) } else { Err(Reply::Refused(Refusal::LearnerNotReady)) }
+        if is_ready(theirs, ours) { Ok(()) } else { Err(Reply::Rejected(Rejection::LearnerNotReady)) }
     }
 }
 

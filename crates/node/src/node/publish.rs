@@ -8,8 +8,8 @@ use cetera_state::State;
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
 use crate::event::{Effects, EventBatch, Fatal};
 use crate::history::HistoryStatus;
+use crate::nospace::db_bytes;
 use crate::published::{MemberProgress, Published};
-use crate::room::db_bytes;
 
 impl Node {
     /// Replaces the published state if anything changed, and hands the changes to the watch hubs.
@@ -18,7 +18,7 @@ impl Node {
             return Ok(());
         }
         self.dirty = false;
-        let outlook = Outlook {
+        let status = NodeStatus {
             leader: self.leader(),
             leader_since_ms: self.leader_since_ms,
             mode: self.mode,
@@ -27,7 +27,7 @@ impl Node {
             history: self.peers.status(),
             unverified: self.health.unverified(),
         };
-        self.published = Arc::new(published_state(&self.config, &self.group, &mut self.state, outlook)?);
+        self.published = Arc::new(published_state(&self.config, &self.group, &mut self.state, status)?);
         effects.publish = Some(self.published.clone());
         // A fenced member's changes must not reach watchers.
         if self.health.is_fenced() {
@@ -44,7 +44,7 @@ impl Node {
 }
 
 /// The published fields that come from neither the group nor the state.
-pub(super) struct Outlook {
+pub(super) struct NodeStatus {
     pub(super) leader: u64,
     pub(super) leader_since_ms: u64,
     pub(super) mode: Mode,
@@ -58,9 +58,9 @@ pub(super) fn published_state(
     config: &NodeConfig,
     group: &Group,
     state: &mut State,
-    outlook: Outlook,
+    status: NodeStatus,
 ) -> Result<Published, Fatal> {
-    let Outlook { leader, leader_since_ms, mode, fenced, progress, history, unverified } = outlook;
+    let NodeStatus { leader, leader_since_ms, mode, fenced, progress, history, unverified } = status;
     let view = state.view().map_err(fatal)?;
     Ok(Published {
         applied_index: state.applied_index(),

@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::event::{Effects, Reply};
-use crate::read::{LeaseWant, Waiting};
+use crate::read::{LeaseRequest, Waiting};
 
 impl Node {
     /// Starts a confirmation round if one is due. Returns whether it did.
@@ -19,17 +19,17 @@ impl Node {
     }
 
     /// Completes the confirmed requests whose read index has been applied.
-    pub(super) fn answer_reads(&mut self, effects: &mut Effects) {
+    pub(super) fn complete_reads(&mut self, effects: &mut Effects) {
         let leads = self.leads();
         for waiting in self.reads.ready(self.state.applied_index()) {
             match waiting {
                 Waiting::Read(ticket) => effects.replies.push((ticket, Reply::Read)),
-                Waiting::Leadership => self.unsure = false,
-                Waiting::Lease(asker, LeaseWant::Renew(lease)) => {
-                    self.leases.renew(asker, lease, leads, self.now_ms, &mut effects.replies);
+                Waiting::Leadership => self.leadership_unconfirmed = false,
+                Waiting::Lease(requester, LeaseRequest::Renew(lease)) => {
+                    self.leases.renew(requester, lease, leads, self.now_ms, &mut effects.replies);
                 }
-                Waiting::Lease(asker, LeaseWant::Ask(question)) => {
-                    self.leases.answer(asker, question, self.state.leases(), self.now_ms, &mut effects.replies);
+                Waiting::Lease(requester, LeaseRequest::Query(query)) => {
+                    self.leases.serve_query(requester, query, self.state.leases(), self.now_ms, &mut effects.replies);
                 }
             }
         }

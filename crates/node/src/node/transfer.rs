@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::{Mode, Node};
-use crate::event::{Effects, Refusal, Ticket};
+use crate::event::{Effects, Rejection, Ticket};
 use crate::published::MemberProgress;
-use crate::replies::refuse_all;
+use crate::replies::reject_all;
 
 impl Node {
     pub(super) fn begin_transfer(&mut self, ticket: Option<Ticket>, to: u64, effects: &mut Effects) {
@@ -14,21 +14,21 @@ impl Node {
                 self.transfers.wait(ticket, to, self.now_ms + self.config.request_timeout_ms());
             }
             (Ok(_), None) => {}
-            (Err(refusal), ticket) => refuse_all(ticket, refusal, &mut effects.replies),
+            (Err(rejection), ticket) => reject_all(ticket, rejection, &mut effects.replies),
         }
     }
 
-    fn try_transfer(&mut self, to: u64) -> Result<u64, Refusal> {
+    fn try_transfer(&mut self, to: u64) -> Result<u64, Rejection> {
         if self.mode == Mode::Stopped {
-            return Err(Refusal::Stopped);
+            return Err(Rejection::Stopped);
         }
         if !self.leads() {
-            return Err(Refusal::NotLeader);
+            return Err(Rejection::NotLeader);
         }
-        let to = if to == 0 { self.successor().ok_or(Refusal::BadLeaderTransferee)? } else { to };
+        let to = if to == 0 { self.successor().ok_or(Rejection::BadLeaderTransferee)? } else { to };
         let is_voter = self.state.membership().get(to).is_some_and(|member| !member.is_learner);
         if !is_voter || self.health.is_known_fenced(to) {
-            return Err(Refusal::BadLeaderTransferee);
+            return Err(Rejection::BadLeaderTransferee);
         }
         if to != self.config.member_id {
             self.group.transfer_leader(to);
@@ -49,8 +49,11 @@ impl Node {
         if !self.leads() {
             return Vec::new();
         }
-        let is_active =
-            |member| self.heard_ms.get(&member).is_some_and(|heard| heard + self.config.election_ms > self.now_ms);
+        let is_active = |member| {
+            self.last_contact_ms
+                .get(&member)
+                .is_some_and(|contact_ms| contact_ms + self.config.election_ms > self.now_ms)
+        };
         let others = self.group.progress().into_iter().filter(|progress| progress.member != self.config.member_id);
         others
             .map(|progress| MemberProgress {
@@ -64,7 +67,7 @@ impl Node {
     }
 
     /// Refreshes the published progress if it changed. Called on every tick.
-    pub(super) fn look_at_progress(&mut self) {
+    pub(super) fn refresh_progress(&mut self) {
         let progress = self.progress();
         if *self.progress != progress {
             self.progress = Arc::new(progress);

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use crate::event::{Refusal, Ticket};
+use crate::event::{Rejection, Ticket};
 
 /// Proposals in flight, by request ID. The caller enforces [`crate::limits::WAITING_BYTES_MAX`].
 #[derive(Debug, Default)]
@@ -26,22 +26,22 @@ struct Deadline {
     /// The term in which it was proposed.
     term: u64,
     /// The error to return at the deadline.
-    refusal: Refusal,
+    rejection: Rejection,
 }
 
 impl Waiters {
     pub(super) fn insert(&mut self, id: u64, ticket: Ticket, bytes: usize, deadline_ms: u64, term: u64) {
         let before = self.waiting.insert(id, Waiter { ticket, bytes });
         assert!(before.is_none(), "request ID {id:x} is already in flight");
-        self.deadlines.push_back(Deadline { at_ms: deadline_ms, id, term, refusal: Refusal::Timeout });
+        self.deadlines.push_back(Deadline { at_ms: deadline_ms, id, term, rejection: Rejection::Timeout });
         self.bytes += bytes;
     }
 
     /// Shortens the deadline of proposals from before `term` to `deadline_ms`, when they fail with `LeaderFailed`.
-    pub(super) fn hurry(&mut self, term: u64, deadline_ms: u64) {
+    pub(super) fn expedite(&mut self, term: u64, deadline_ms: u64) {
         for deadline in self.deadlines.iter_mut().take_while(|deadline| deadline.term < term) {
             if deadline_ms < deadline.at_ms {
-                (deadline.at_ms, deadline.refusal) = (deadline_ms, Refusal::LeaderFailed);
+                (deadline.at_ms, deadline.rejection) = (deadline_ms, Rejection::LeaderFailed);
             }
         }
     }
@@ -57,15 +57,15 @@ impl Waiters {
     }
 
     /// Takes the waiters that have timed out, each with its error.
-    pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Ticket, Refusal)> {
+    pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Ticket, Rejection)> {
         let mut due = Vec::new();
-        while let Some(&Deadline { at_ms, id, refusal, .. }) = self.deadlines.front() {
+        while let Some(&Deadline { at_ms, id, rejection, .. }) = self.deadlines.front() {
             if at_ms > now_ms && self.waiting.contains_key(&id) {
                 break;
             }
             self.deadlines.pop_front();
             if at_ms <= now_ms {
-                due.extend(self.take(id).map(|ticket| (ticket, refusal)));
+                due.extend(self.take(id).map(|ticket| (ticket, rejection)));
             }
         }
         due

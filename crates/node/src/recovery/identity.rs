@@ -10,15 +10,15 @@ use super::{StartError, storage};
 use crate::history::{History, HistoryFile, REPLAYED_ORIGIN};
 
 /// The term of the entries that add the initial members. Elected leaders have higher terms.
-const FOUNDING_TERM: u64 = 1;
+const BOOTSTRAP_TERM: u64 = 1;
 
 /// Returns the index of the last bootstrap entry in the write-ahead log, or 0 if the log has none.
-pub(super) fn founding_end(log: &WalReader) -> u64 {
+pub(super) fn bootstrap_end(log: &WalReader) -> u64 {
     let terms = log.terms();
-    if !terms.iter().any(|(_, term)| *term == FOUNDING_TERM) {
+    if !terms.iter().any(|(_, term)| *term == BOOTSTRAP_TERM) {
         return 0;
     }
-    terms.iter().find(|(_, term)| *term > FOUNDING_TERM).map_or(log.range().1, |(first, _)| first - 1)
+    terms.iter().find(|(_, term)| *term > BOOTSTRAP_TERM).map_or(log.range().1, |(first, _)| first - 1)
 }
 
 /// What recovery found in the data directory.
@@ -39,12 +39,14 @@ impl Found<'_> {
             let is_outdated = history.origin == REPLAYED_ORIGIN && self.has_received_snapshot();
             return Ok(if is_outdated { History { origin: 0, ..history } } else { history });
         }
-        let is_founder = state.applied_term() == FOUNDING_TERM && state.membership().get(self.member_id).is_some();
-        let undecided = History { origin: if is_founder { state.origin() } else { 0 }, ..History::default() };
+        let is_initial_member =
+            state.applied_term() == BOOTSTRAP_TERM && state.membership().get(self.member_id).is_some();
+        let undecided = History { origin: if is_initial_member { state.origin() } else { 0 }, ..History::default() };
         if self.has_taken_part(state) {
             return self.store_legacy(undecided, file);
         }
-        let history = if is_founder && state.members().len() == 1 { undecided.decided(random) } else { undecided };
+        let history =
+            if is_initial_member && state.members().len() == 1 { undecided.decided(random) } else { undecided };
         file.write(history).map(|()| history).map_err(storage)
     }
 
@@ -78,8 +80,8 @@ impl Found<'_> {
     /// Returns whether the member ever led, followed or voted for another member. Without a history file, it did so in
     /// an older release.
     fn has_taken_part(&self, state: &State) -> bool {
-        let has_followed = self.hard_state.term > FOUNDING_TERM && self.hard_state.vote != self.member_id;
-        has_followed || state.applied_term() > FOUNDING_TERM || self.log.range().1 > founding_end(self.log)
+        let has_followed = self.hard_state.term > BOOTSTRAP_TERM && self.hard_state.vote != self.member_id;
+        has_followed || state.applied_term() > BOOTSTRAP_TERM || self.log.range().1 > bootstrap_end(self.log)
     }
 }
 
@@ -89,5 +91,5 @@ impl Found<'_> {
 /// state: it needs a snapshot. In a legacy history of unknown origin, the same applies to an initial member that starts
 /// late.
 pub(super) fn first_offered(history: History, log: &WalReader) -> u64 {
-    founding_end(log) + if history.origin == 0 { 2 } else { 1 }
+    bootstrap_end(log) + if history.origin == 0 { 2 } else { 1 }
 }

@@ -58,7 +58,7 @@ struct Owner {
 /// # Errors
 /// The log is missing, foreign or from another point in time. The message names the paths and the fix.
 pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
-    let refuse = |problem: String, fix: &str| {
+    let reject = |problem: String, fix: &str| {
         Err(format!("data directory {}: {problem}; nothing was changed. {fix}", dir.display()))
     };
     let wal = wal_dir.display();
@@ -67,7 +67,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
         if binding.is_none() && !holds_state(vfs, dir)? {
             return Ok(());
         }
-        return refuse(format!("there is no write-ahead log in {wal}, so the directory is incomplete"), FIND_THE_LOG);
+        return reject(format!("there is no write-ahead log in {wal}, so the directory is incomplete"), FIND_THE_LOG);
     };
     let owner = read_owner(vfs, wal_dir)?;
     let Some(binding) = binding else {
@@ -75,7 +75,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
             let problem = format!(
                 "the write-ahead log in {wal} belongs to another data directory: it lacks writes that are stored here"
             );
-            return refuse(problem, FIND_THE_LOG);
+            return reject(problem, FIND_THE_LOG);
         }
         return owner.map_or(Ok(()), |Owner { data_dir, .. }| {
             let problem = format!(
@@ -83,7 +83,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
                  used with {})",
                 data_dir.display()
             );
-            refuse(problem, "Start with the data directory of that log, or give a new member an empty --wal-dir")
+            reject(problem, "Start with the data directory of that log, or give a new member an empty --wal-dir")
         });
     };
     if log != binding.log {
@@ -92,7 +92,7 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
         let (found, expected) = (describe(log), describe(binding.log));
         let problem =
             format!("the write-ahead log in {wal} belongs to another data directory: it is {found}, not {expected}");
-        return refuse(problem, FIND_THE_LOG);
+        return reject(problem, FIND_THE_LOG);
     }
     let is_stale = match &owner {
         Some(owner) if binding.stamps.contains(&owner.stamp) => return Ok(()),
@@ -107,9 +107,9 @@ pub fn check(vfs: &dyn Vfs, dir: &Path, wal_dir: &Path) -> Result<(), String> {
                 "it is an outdated copy: the write-ahead log in {wal} has since been used with a later state of {}",
                 data_dir.display()
             );
-            refuse(problem, "Start with the current data directory, or restore both directories from the same backup")
+            reject(problem, "Start with the current data directory, or restore both directories from the same backup")
         }
-        None => refuse(format!("the write-ahead log in {wal} is an outdated copy"), FIND_THE_LOG),
+        None => reject(format!("the write-ahead log in {wal} is an outdated copy"), FIND_THE_LOG),
     }
 }
 

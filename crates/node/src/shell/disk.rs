@@ -7,7 +7,7 @@ use cetera_storage::vfs::Vfs;
 
 /// A measurement of disk space.
 #[derive(Copy, Clone, Debug)]
-pub struct DiskLook {
+pub struct DiskSpace {
     /// Free bytes, or `None` if unknown. The disk is then assumed to have space, and a write that does not fit fails
     /// when it is attempted.
     pub free: Option<u64>,
@@ -15,7 +15,7 @@ pub struct DiskLook {
     pub checkpoint: u64,
 }
 
-impl DiskLook {
+impl DiskSpace {
     /// Measures the disk that holds the checkpoint directory `checkpoints`.
     pub fn at(vfs: &dyn Vfs, checkpoints: &Path) -> Self {
         let checkpoint = 2 * checkpoint::newest_bytes(vfs, checkpoints).unwrap_or(0);

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 /// How long a due background slice waits for a gap between batches.
-const SLICE_PATIENCE: Duration = Duration::from_millis(1);
+const SLICE_DELAY_MAX: Duration = Duration::from_millis(1);
 
 /// Interval between checks of free disk space.
-const DISK_LOOK_EVERY: Duration = Duration::from_secs(1);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The node thread's timers.
 pub(super) struct Due {
     tick: Duration,
-    look: Duration,
+    disk_check: Duration,
     /// When the next background slice is due, if any remain.
     slice: Option<Duration>,
     /// The wake-up time that the node requested, if any.
@@ -20,7 +20,7 @@ pub(super) struct Due {
 
 impl Due {
     pub(super) fn at_once(now: Duration) -> Self {
-        Self { tick: now, look: now, slice: None, wake: None }
+        Self { tick: now, disk_check: now, slice: None, wake: None }
     }
 
     /// Returns the earliest time at which a step is due.
@@ -36,7 +36,7 @@ impl Due {
     /// Returns whether to run a slice now. A due slice runs in a gap between batches, or after waiting too long for
     /// one.
     pub(super) fn is_slice(&self, now: Duration, is_gap: bool) -> bool {
-        self.slice.is_some_and(|due| if is_gap { due <= now } else { due + SLICE_PATIENCE <= now })
+        self.slice.is_some_and(|due| if is_gap { due <= now } else { due + SLICE_DELAY_MAX <= now })
     }
 
     /// If a tick is due, schedules the next one after `every` and returns how late this one is.
@@ -47,12 +47,12 @@ impl Due {
     }
 
     /// Returns whether to check free disk space now.
-    pub(super) fn looks(&mut self, now: Duration) -> bool {
-        let looks = now >= self.look;
-        if looks {
-            self.look = now + DISK_LOOK_EVERY;
+    pub(super) fn disk_check_due(&mut self, now: Duration) -> bool {
+        let disk_check_due = now >= self.disk_check;
+        if disk_check_due {
+            self.disk_check = now + DISK_CHECK_INTERVAL;
         }
-        looks
+        disk_check_due
     }
 
     /// Updates the timers after a step that ran from `began` to `ended`. `more` says that slices remain, `slice` that

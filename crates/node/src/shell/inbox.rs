@@ -22,7 +22,7 @@ const STEPPED_REQUESTS_MAX: usize = 4;
 const STEPPED_TURNS_MAX: usize = 4;
 /// The node thread's sleep interval while other threads keep setting alarms this close, as they do for every write on a
 /// leader. Short sleeps cost less than being woken for each alarm.
-const NAP: Duration = Duration::from_millis(limits::COMMIT_RIDES_MS);
+const NAP: Duration = Duration::from_millis(limits::COMMIT_PIGGYBACK_MS);
 
 /// What a thread does after delivering an event.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -30,9 +30,9 @@ pub enum Next {
     /// Do nothing, because the inbox is empty.
     Nothing,
     /// Step the node. If another thread holds the node, do nothing: every thread rechecks the inbox after releasing it.
-    Steps,
+    Step,
     /// Wake the node thread.
-    Wakes,
+    Wake,
 }
 
 /// The queued events and the node thread's wake-up time.
@@ -42,7 +42,7 @@ pub struct Inbox {
     /// Bytes of peer messages in `events`.
     peer_bytes: usize,
     /// Whether some event requires the node thread, because it is large or may wait for the disk.
-    is_its: bool,
+    needs_node_thread: bool,
     /// Whether the node thread is waiting for the node. Other threads yield, or they would always beat a thread that
     /// sleeps on the lock.
     is_next: bool,
@@ -58,11 +58,11 @@ impl Inbox {
     pub fn send(&mut self, event: Event) {
         self.is_stopping |= matches!(event, Event::Stop);
         self.events.push(event);
-        self.is_its = true;
+        self.needs_node_thread = true;
     }
 
     /// Queues an event that the calling thread may step itself if it is small. Returns the caller's turn limit.
-    pub fn bring(&mut self, event: Event) -> usize {
+    pub fn submit(&mut self, event: Event) -> usize {
         let (is_short, turns_max) = match &event {
             Event::Propose(proposals) => (proposals.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
             Event::Read(tickets) => (tickets.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
@@ -71,20 +71,20 @@ impl Inbox {
             _ => (false, STEPPED_TURNS_MAX),
         };
         self.events.push(event);
-        self.is_its |= !is_short;
+        self.needs_node_thread |= !is_short;
         turns_max
     }
 
     /// Queues peer messages with a total size of `bytes`. Returns the caller's turn limit.
-    pub fn hear(&mut self, messages: Vec<PeerMessage>, bytes: usize) -> usize {
+    pub fn push_peer_messages(&mut self, messages: Vec<PeerMessage>, bytes: usize) -> usize {
         self.events.push(Event::Peer(messages));
         self.peer_bytes += bytes;
-        self.is_its |= self.peer_bytes > STEPPED_PEER_BYTES_MAX;
+        self.needs_node_thread |= self.peer_bytes > STEPPED_PEER_BYTES_MAX;
         STEPPED_TURNS_MAX
     }
 
     /// Returns whether more peer messages may be queued before the node drains the inbox.
-    pub fn has_room_for_peers(&self) -> bool {
+    pub fn has_peer_capacity(&self) -> bool {
         self.peer_bytes < PEER_BYTES_MAX
     }
 
@@ -92,17 +92,17 @@ impl Inbox {
     pub fn next(&self, turns: usize, turns_max: usize) -> Next {
         if self.events.is_empty() {
             Next::Nothing
-        } else if self.is_its || self.is_next || turns >= turns_max {
-            Next::Wakes
+        } else if self.needs_node_thread || self.is_next || turns >= turns_max {
+            Next::Wake
         } else {
-            Next::Steps
+            Next::Step
         }
     }
 
     /// Moves all queued events to the end of `events`.
     pub fn take(&mut self, events: &mut Vec<Event>) {
         events.append(&mut self.events);
-        self.is_its = false;
+        self.needs_node_thread = false;
         self.peer_bytes = 0;
     }
 

@@ -13,17 +13,17 @@ use std::time::Duration;
 use cetera_plant::{Bug, is_planted};
 use cetera_storage::wal::{PrepareJob, Prepared, Wal, WalError};
 
-use super::log_room::LogRoom;
+use super::log_space::LogSpace;
 use crate::event::{Event, WalWrite};
 
 /// Interval for polling a full disk. No event signals that space has become free.
-pub const ROOM_RETRY: Duration = Duration::from_millis(250);
+pub const DISK_FULL_RETRY: Duration = Duration::from_millis(250);
 /// Free space in the current segment below which the next segment is preallocated.
 const PREPARE_BELOW_BYTES: u64 = 8 << 20;
 /// Delay before a failed preallocation is retried, in milliseconds.
 const PREPARE_RETRY_MS: u64 = 5_000;
 
-/// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogRoom`].
+/// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogSpace`].
 pub struct LogWriter {
     pub(super) wal: Wal,
     /// Whether fsync is enabled.
@@ -75,15 +75,15 @@ pub struct Written {
 
 impl LogWriter {
     /// Creates a writer and its space tracker. `sync` enables fsync.
-    pub fn new(wal: Wal, sync: bool) -> (Self, LogRoom) {
-        let room = LogRoom::new(&wal);
-        (Self { wal, sync, failed: false, prepare_from_ms: 0 }, room)
+    pub fn new(wal: Wal, sync: bool) -> (Self, LogSpace) {
+        let space = LogSpace::new(&wal);
+        (Self { wal, sync, failed: false, prepare_from_ms: 0 }, space)
     }
 
     /// Appends and syncs the writes. Those that do not fit on the disk stay in `writes`.
-    pub fn write(&mut self, writes: &mut VecDeque<WalWrite>, room: &LogRoom, now_ms: u64) -> Written {
+    pub fn write(&mut self, writes: &mut VecDeque<WalWrite>, space: &LogSpace, now_ms: u64) -> Written {
         let appended = self.append(writes, DiskSteps::One);
-        self.sync(appended, writes, room, now_ms)
+        self.sync(appended, writes, space, now_ms)
     }
 
     /// Runs the first half of [`LogWriter::write`]. Nothing counts as durable until [`LogWriter::sync`], which must
@@ -122,7 +122,7 @@ impl LogWriter {
         &mut self,
         appended: Appended,
         writes: &mut VecDeque<WalWrite>,
-        room: &LogRoom,
+        space: &LogSpace,
         now_ms: u64,
     ) -> Written {
         if self.failed {
@@ -131,8 +131,8 @@ impl LogWriter {
         }
         let Appended { count, must_sync, error } = appended;
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
-        room.note(&self.wal, error.is_some() || count == writes.len());
-        let prepare = if self.wal.room() < PREPARE_BELOW_BYTES && now_ms >= self.prepare_from_ms {
+        space.note(&self.wal, error.is_some() || count == writes.len());
+        let prepare = if self.wal.remaining_bytes() < PREPARE_BELOW_BYTES && now_ms >= self.prepare_from_ms {
             self.wal.prepare_job()
         } else {
             None
@@ -155,9 +155,9 @@ impl LogWriter {
     ///
     /// # Errors
     /// A failure only wastes space, because the next checkpoint releases these entries too.
-    pub fn release(&mut self, index: u64, room: &LogRoom) -> Result<(), WalError> {
+    pub fn release(&mut self, index: u64, space: &LogSpace) -> Result<(), WalError> {
         let released = self.wal.release(index);
-        room.note(&self.wal, true);
+        space.note(&self.wal, true);
         match released {
             // The member keeps serving reads after the log has failed.
             Err(WalError::Failed) => Ok(()),
@@ -169,9 +169,9 @@ impl LogWriter {
     ///
     /// # Errors
     /// Preallocation failed. It is retried after a delay.
-    pub fn install(&mut self, prepared: Prepared, room: &LogRoom, now_ms: u64) -> Result<(), WalError> {
+    pub fn install(&mut self, prepared: Prepared, space: &LogSpace, now_ms: u64) -> Result<(), WalError> {
         let installed = self.wal.install(prepared);
-        room.note(&self.wal, true);
+        space.note(&self.wal, true);
         if installed.is_err() {
             self.prepare_from_ms = now_ms + PREPARE_RETRY_MS;
         }

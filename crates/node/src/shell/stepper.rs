@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::due::Due;
-use super::log_room::proposed_bytes;
-use super::{By, Outside};
-use crate::event::{Effects, Event, Fatal, Refusal, Reply};
+use super::log_space::proposed_bytes;
+use super::{Environment, SteppedBy};
+use crate::event::{Effects, Event, Fatal, Rejection, Reply};
 use crate::node::Node;
 use crate::tally::Tally;
 
@@ -35,7 +35,7 @@ pub struct Stepper {
 }
 
 impl Stepper {
-    /// Creates a stepper whose timers are all due immediately. `now` is [`Outside::now`].
+    /// Creates a stepper whose timers are all due immediately. `now` is [`Environment::now`].
     pub fn new(node: Node, options: Options, now: Duration) -> Self {
         Self { node, options, due: Due::at_once(now), disk_low: false, events: Vec::new(), begun: None }
     }
@@ -57,7 +57,7 @@ impl Stepper {
     }
 
     /// Returns whether no work remains except timers.
-    pub fn is_at_rest(&self) -> bool {
+    pub fn is_quiescent(&self) -> bool {
         self.events.is_empty() && self.begun.is_none() && !self.due.has_slices()
     }
 
@@ -65,12 +65,12 @@ impl Stepper {
     ///
     /// # Errors
     /// The member must stop.
-    pub fn turns(&mut self, outside: &mut impl Outside) -> Result<Duration, Fatal> {
+    pub fn turns(&mut self, env: &mut impl Environment) -> Result<Duration, Fatal> {
         if let Some(effects) = self.begun.take() {
-            self.finish(effects, false, By::Its, outside)?;
+            self.finish(effects, false, SteppedBy::NodeThread, env)?;
         }
         loop {
-            let until = self.turn(By::Its, outside)?;
+            let until = self.turn(SteppedBy::NodeThread, env)?;
             if self.events.is_empty() {
                 return Ok(until);
             }
@@ -81,132 +81,143 @@ impl Stepper {
     ///
     /// # Errors
     /// The member must stop.
-    pub fn turn(&mut self, by: By, outside: &mut impl Outside) -> Result<Duration, Fatal> {
+    pub fn turn(&mut self, by: SteppedBy, env: &mut impl Environment) -> Result<Duration, Fatal> {
         let mut events = std::mem::take(&mut self.events);
-        outside.take(&mut events);
+        env.take(&mut events);
         let bytes = proposed_bytes(&events);
-        if by == By::Another && !outside.has_room_at_hand(bytes) {
+        if by == SteppedBy::OtherThread && !env.has_preallocated_space(bytes) {
             // Allocating log space may block on the disk, so leave the batch to the node thread.
             self.events = events;
             return Ok(self.due());
         }
-        let now = outside.now();
-        let slice = by == By::Its && self.due.is_slice(now, events.is_empty());
-        if by == By::Its {
-            self.keep_time(now, outside);
+        let now = env.now();
+        let slice = by == SteppedBy::NodeThread && self.due.is_slice(now, events.is_empty());
+        if by == SteppedBy::NodeThread {
+            self.run_timers(now, env);
         }
         // Start every batch with a tick, so that no lease is timed from before its grant arrived.
-        events.insert(0, Event::Tick { now_ms: outside.now_ms() });
-        if bytes > 0 && !outside.has_room_at_hand(bytes) && !outside.has_room(bytes) {
-            refuse_proposals(&mut events, outside);
+        events.insert(0, Event::Tick { now_ms: env.now_ms() });
+        if bytes > 0 && !env.has_preallocated_space(bytes) && !env.has_log_space(bytes) {
+            reject_proposals(&mut events, env);
         }
         let mut effects = Effects::default();
         self.node.begin(&mut events, &mut effects)?;
         self.events = events;
-        outside.stepped(&self.node, &effects);
+        env.stepped(&self.node, &effects);
         if !self.syncs_itself(by) {
-            hand_on(&mut effects, outside);
+            send_and_log(&mut effects, env);
         }
-        if by == By::Another && effects.takes_long {
+        if by == SteppedBy::OtherThread && effects.is_slow {
             self.begun = Some(effects);
             return Ok(self.due());
         }
-        self.finish(effects, slice, by, outside)?;
+        self.finish(effects, slice, by, env)?;
         Ok(self.due())
     }
 
-    /// Reports the result of a write that [`Outside::write_inline`] left in flight.
+    /// Reports the result of a write that [`Environment::write_inline`] left in flight.
     pub fn wrote(&mut self, event: Option<Event>) {
         self.events.extend(event);
     }
 
     /// Runs the second half of a turn.
-    fn finish(&mut self, mut effects: Effects, slice: bool, by: By, outside: &mut impl Outside) -> Result<(), Fatal> {
-        let began = outside.now();
+    fn finish(
+        &mut self,
+        mut effects: Effects,
+        slice: bool,
+        by: SteppedBy,
+        env: &mut impl Environment,
+    ) -> Result<(), Fatal> {
+        let began = env.now();
         self.node.advance(&mut effects)?;
-        let applied = if effects.tally.applied.is_empty() { began } else { outside.now() };
+        let applied = if effects.tally.applied.is_empty() { began } else { env.now() };
         self.node.finish(&mut effects, slice)?;
         if effects.tally != Tally::default() {
-            outside.tally(&effects.tally, applied - began);
+            env.tally(&effects.tally, applied - began);
         }
-        let ended = outside.now();
-        let wake = effects.wake_ms.map(|at| ended + Duration::from_millis(at.saturating_sub(outside.now_ms())));
+        let ended = env.now();
+        let wake = effects.wake_ms.map(|at| ended + Duration::from_millis(at.saturating_sub(env.now_ms())));
         self.due.stepped((began, ended), effects.more, slice, wake);
-        outside.stepped(&self.node, &effects);
-        self.carry_out(effects, by, outside)
+        env.stepped(&self.node, &effects);
+        self.perform_effects(effects, by, env)
     }
 
-    fn keep_time(&mut self, now: Duration, outside: &mut impl Outside) {
+    fn run_timers(&mut self, now: Duration, env: &mut impl Environment) {
         let late = self.due.ticks(now, self.options.tick);
         if late.is_some_and(|late| late > self.options.tick) {
             let published = self.node.published();
             if published.leader == published.member_id {
                 // The heartbeat to every other member came after more than twice the usual interval.
-                outside.heartbeats_late(published.members.len().saturating_sub(1) as u64);
+                env.heartbeats_late(published.members.len().saturating_sub(1) as u64);
             }
         }
-        if self.due.looks(now) {
-            let look = outside.look_at_disk();
-            let reserve = look.reserve(self.options.reserve_bytes);
-            let low = look.is_low(reserve);
-            self.node.set_short_of_room(low);
+        if self.due.disk_check_due(now) {
+            let space = env.check_disk_space();
+            let reserve = space.reserve(self.options.reserve_bytes);
+            let low = space.is_low(reserve);
+            self.node.set_low_on_space(low);
             if std::mem::replace(&mut self.disk_low, low) != low {
-                outside.disk_low(low, reserve);
+                env.disk_low(low, reserve);
             }
         }
     }
 
     /// Returns whether this thread may sync the log itself.
-    fn syncs_itself(&self, by: By) -> bool {
-        by == By::Its && self.options.sync_inline && self.node.is_alone()
+    fn syncs_itself(&self, by: SteppedBy) -> bool {
+        by == SteppedBy::NodeThread && self.options.sync_inline && self.node.is_alone()
     }
 
     /// Performs the remaining effects of a step, in the order described in [`crate::shell`].
-    fn carry_out(&mut self, mut effects: Effects, by: By, outside: &mut impl Outside) -> Result<(), Fatal> {
-        let inline = self.syncs_itself(by) && outside.is_idle();
+    fn perform_effects(
+        &mut self,
+        mut effects: Effects,
+        by: SteppedBy,
+        env: &mut impl Environment,
+    ) -> Result<(), Fatal> {
+        let inline = self.syncs_itself(by) && env.is_idle();
         let writes = if inline { std::mem::take(&mut effects.wal) } else { Vec::new() };
-        hand_on(&mut effects, outside);
+        send_and_log(&mut effects, env);
         if !effects.token_effects.is_empty() {
-            outside.tokens(&effects.token_effects);
+            env.tokens(&effects.token_effects);
         }
-        let before = effects.publish.map(|published| outside.publish(published));
+        let before = effects.publish.map(|published| env.publish(published));
         if let Some(batch) = effects.events {
-            outside.changed(batch);
+            env.changed(batch);
         }
         if !effects.replies.is_empty() {
-            outside.answer(effects.replies);
+            env.send_replies(effects.replies);
         }
         // Drop the previous state only now, so that freeing its memory does not delay the replies.
         drop(before);
-        let released = effects.release_wal.is_none_or(|index| outside.release_log(index));
-        if !released || !effects.jobs.into_iter().all(|job| outside.work(job)) {
+        let released = effects.release_wal.is_none_or(|index| env.release_log(index));
+        if !released || !effects.jobs.into_iter().all(|job| env.work(job)) {
             return Err(Fatal("a background worker thread has exited".into()));
         }
         // Do this last, because it blocks until the fsync completes.
         if !writes.is_empty() {
-            self.events.extend(outside.write_inline(writes));
+            self.events.extend(env.write_inline(writes));
         }
         Ok(())
     }
 }
 
 /// Sends messages and then queues log writes, so that replication overlaps with the local fsync.
-fn hand_on(effects: &mut Effects, outside: &mut impl Outside) {
+fn send_and_log(effects: &mut Effects, env: &mut impl Environment) {
     let snapshots = std::mem::take(&mut effects.snapshots);
-    outside.send(&mut effects.messages, snapshots, effects.publish.as_deref());
+    env.send(&mut effects.messages, snapshots, effects.publish.as_deref());
     if !effects.wal.is_empty() {
-        outside.log(std::mem::take(&mut effects.wal));
+        env.log(std::mem::take(&mut effects.wal));
     }
 }
 
 /// Rejects the batch's proposals because the log has no space for them.
-fn refuse_proposals(events: &mut [Event], outside: &mut impl Outside) {
-    let mut refused = Vec::new();
+fn reject_proposals(events: &mut [Event], env: &mut impl Environment) {
+    let mut rejected = Vec::new();
     for event in events {
         if let Event::Propose(proposals) = event {
-            let refuse = |ticket| (ticket, Reply::Refused(Refusal::NoSpace));
-            refused.extend(proposals.drain(..).map(|proposal| refuse(proposal.ticket)));
+            let reject = |ticket| (ticket, Reply::Rejected(Rejection::NoSpace));
+            rejected.extend(proposals.drain(..).map(|proposal| reject(proposal.ticket)));
         }
     }
-    outside.answer(refused);
+    env.send_replies(rejected);
 }

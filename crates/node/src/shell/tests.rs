@@ -1,4 +1,4 @@
-//! Tests the order of a member's effects, using an [`Outside`] that records them.
+//! Tests the order of a member's effects, using an [`Environment`] that records them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -13,7 +13,7 @@ use cetera_storage::wal::{Wal, WalBatch, WalEntry, WalOptions};
 use prost::Message as _;
 
 use super::*;
-use crate::event::{Proposal, Refusal};
+use crate::event::{Proposal, Rejection};
 use crate::recovery::{self, Start};
 
 /// Records effects in the order in which they are performed.
@@ -22,12 +22,12 @@ struct Recorder {
     inbox: Inbox,
     left: Vec<&'static str>,
     log: LogWriter,
-    room: LogRoom,
+    space: LogSpace,
     published: Arc<Published>,
     replies: Vec<Reply>,
     /// Writes that the log thread has not taken yet.
     queue: VecDeque<WalWrite>,
-    has_room: bool,
+    has_log_space: bool,
 }
 
 impl Recorder {
@@ -38,11 +38,11 @@ impl Recorder {
 
     /// Writes the queue as the log thread would, and returns the event for the node.
     fn sync(&mut self) -> Option<Event> {
-        self.log.write(&mut self.queue, &self.room, 0).event
+        self.log.write(&mut self.queue, &self.space, 0).event
     }
 }
 
-impl Outside for Recorder {
+impl Environment for Recorder {
     fn now(&self) -> Duration {
         self.now
     }
@@ -59,16 +59,16 @@ impl Outside for Recorder {
         self.inbox.is_empty()
     }
 
-    fn has_room_at_hand(&self, _: u64) -> bool {
-        self.has_room
+    fn has_preallocated_space(&self, _: u64) -> bool {
+        self.has_log_space
     }
 
-    fn has_room(&mut self, _: u64) -> bool {
-        self.has_room
+    fn has_log_space(&mut self, _: u64) -> bool {
+        self.has_log_space
     }
 
-    fn look_at_disk(&self) -> DiskLook {
-        DiskLook { free: None, checkpoint: 0 }
+    fn check_disk_space(&self) -> DiskSpace {
+        DiskSpace { free: None, checkpoint: 0 }
     }
 
     fn disk_low(&mut self, _: bool, _: u64) {}
@@ -94,7 +94,7 @@ impl Outside for Recorder {
         self.left.push("changes");
     }
 
-    fn answer(&mut self, replies: Vec<(Ticket, Reply)>) {
+    fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {
         self.replies.extend(replies.into_iter().map(|(_, reply)| reply));
         self.left.push("replies");
     }
@@ -120,7 +120,7 @@ const TICK: Duration = Duration::from_millis(10);
 fn member(members: u64) -> (Stepper, Recorder) {
     let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
     let start = Start {
-        founders: (1..=members).map(|id| Member { id, ..Member::default() }).collect(),
+        initial_members: (1..=members).map(|id| Member { id, ..Member::default() }).collect(),
         member_id: 1,
         cluster_id: 9,
         tick_ms: 10,
@@ -132,23 +132,23 @@ fn member(members: u64) -> (Stepper, Recorder) {
     if members == 1 {
         opened.node.campaign();
     }
-    let (log, room) = LogWriter::new(opened.wal, true);
-    let mut outside = Recorder {
+    let (log, space) = LogWriter::new(opened.wal, true);
+    let mut env = Recorder {
         now: Duration::ZERO,
         inbox: Inbox::default(),
         left: Vec::new(),
         log,
-        room,
+        space,
         published: opened.node.published(),
         replies: Vec::new(),
         queue: VecDeque::new(),
-        has_room: true,
+        has_log_space: true,
     };
     let options = Options { tick: TICK, sync_inline: true, reserve_bytes: 0 };
-    let mut stepper = Stepper::new(opened.node, options, outside.now);
-    stepper.turns(&mut outside).expect("a turn");
-    outside.left();
-    (stepper, outside)
+    let mut stepper = Stepper::new(opened.node, options, env.now);
+    stepper.turns(&mut env).expect("a turn");
+    env.left();
+    (stepper, env)
 }
 
 fn put(id: u64) -> pb::InternalRaftRequest {
@@ -162,27 +162,27 @@ fn put(id: u64) -> pb::InternalRaftRequest {
 
 fn propose(id: u64) -> Event {
     let request = put(id).encode_to_vec().into();
-    Event::Propose(vec![Proposal { ticket: Ticket { front: 0, slot: id }, id, request }])
+    Event::Propose(vec![Proposal { ticket: Ticket { frontend: 0, slot: id }, id, request }])
 }
 
 #[test]
 fn a_member_that_is_alone_syncs_last_and_answers_after_that() {
-    let (mut stepper, mut outside) = member(1);
+    let (mut stepper, mut env) = member(1);
     assert!(!stepper.may_be_stepped_by_others());
-    outside.inbox.send(propose(1));
-    stepper.turns(&mut outside).expect("turns");
-    assert_eq!(outside.left(), ["inline write", "published", "changes", "replies"]);
-    assert!(matches!(outside.replies[..], [Reply::Applied(Ok(_))]));
+    env.inbox.send(propose(1));
+    stepper.turns(&mut env).expect("turns");
+    assert_eq!(env.left(), ["inline write", "published", "changes", "replies"]);
+    assert!(matches!(env.replies[..], [Reply::Applied(Ok(_))]));
 }
 
 #[test]
 fn what_the_log_has_no_room_for_is_refused_and_goes_nowhere() {
-    let (mut stepper, mut outside) = member(1);
-    outside.has_room = false;
-    outside.inbox.send(propose(1));
-    stepper.turns(&mut outside).expect("turns");
-    assert_eq!(outside.left(), ["replies"]);
-    assert!(matches!(outside.replies[..], [Reply::Refused(Refusal::NoSpace)]));
+    let (mut stepper, mut env) = member(1);
+    env.has_log_space = false;
+    env.inbox.send(propose(1));
+    stepper.turns(&mut env).expect("turns");
+    assert_eq!(env.left(), ["replies"]);
+    assert!(matches!(env.replies[..], [Reply::Rejected(Rejection::NoSpace)]));
 }
 
 /// Builds an append from the leader. The first index is 4, after the three bootstrap entries.
@@ -209,32 +209,32 @@ fn appended(entries: &[pb::InternalRaftRequest], from: u64, commit: u64) -> Peer
 
 #[test]
 fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_half_to_the_node_thread() {
-    let (mut stepper, mut outside) = member(3);
-    let hear = |message: PeerMessage, stepper: &mut Stepper, outside: &mut Recorder| {
-        assert_eq!(outside.inbox.hear(vec![message], 100), 4);
-        stepper.turn(By::Another, outside).expect("a turn");
-        outside.left()
+    let (mut stepper, mut env) = member(3);
+    let push_peer_messages = |message: PeerMessage, stepper: &mut Stepper, env: &mut Recorder| {
+        assert_eq!(env.inbox.push_peer_messages(vec![message], 100), 4);
+        stepper.turn(SteppedBy::OtherThread, env).expect("a turn");
+        env.left()
     };
-    assert_eq!(hear(appended(&[put(1)], 4, 3), &mut stepper, &mut outside)[..1], ["log"]);
-    let persisted = outside.sync().expect("it was written");
-    outside.inbox.bring(persisted);
-    stepper.turn(By::Another, &mut outside).expect("a turn");
-    assert_eq!(outside.left(), ["messages"]);
+    assert_eq!(push_peer_messages(appended(&[put(1)], 4, 3), &mut stepper, &mut env)[..1], ["log"]);
+    let persisted = env.sync().expect("it was written");
+    env.inbox.submit(persisted);
+    stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");
+    assert_eq!(env.left(), ["messages"]);
 
     let range = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
     let delete = pb::InternalRaftRequest { put: None, delete_range: Some(range.into()), ..put(2) };
-    assert!(hear(appended(&[delete], 5, 4), &mut stepper, &mut outside).contains(&"published"));
-    let persisted = outside.sync().expect("it was written");
-    outside.inbox.bring(persisted);
-    stepper.turn(By::Another, &mut outside).expect("a turn");
-    outside.left();
+    assert!(push_peer_messages(appended(&[delete], 5, 4), &mut stepper, &mut env).contains(&"published"));
+    let persisted = env.sync().expect("it was written");
+    env.inbox.submit(persisted);
+    stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");
+    env.left();
     // The deletion is committed. The next entry is queued for the log before the deletion is applied.
-    assert_eq!(hear(appended(&[put(3)], 6, 5), &mut stepper, &mut outside), ["log"]);
+    assert_eq!(push_peer_messages(appended(&[put(3)], 6, 5), &mut stepper, &mut env), ["log"]);
     assert!(!stepper.may_be_stepped_by_others());
     assert_eq!(stepper.due(), Duration::ZERO, "the node thread is to end it at once");
-    let applied = outside.published.applied_index;
-    stepper.turns(&mut outside).expect("turns");
-    assert_eq!((applied, outside.published.applied_index), (4, 5));
+    let applied = env.published.applied_index;
+    stepper.turns(&mut env).expect("turns");
+    assert_eq!((applied, env.published.applied_index), (4, 5));
     assert!(stepper.may_be_stepped_by_others());
 }
 
@@ -242,22 +242,22 @@ fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_half_to_the_node_thr
 fn who_brings_a_short_event_steps_the_node_unless_the_node_thread_is_next() {
     let mut inbox = Inbox::default();
     assert_eq!(inbox.next(0, 4), Next::Nothing);
-    let turns_max = inbox.bring(propose(1));
-    assert_eq!([0, 3, 4].map(|turns| inbox.next(turns, turns_max)), [Next::Steps, Next::Steps, Next::Wakes]);
+    let turns_max = inbox.submit(propose(1));
+    assert_eq!([0, 3, 4].map(|turns| inbox.next(turns, turns_max)), [Next::Step, Next::Step, Next::Wake]);
     inbox.set_next(true);
-    assert_eq!(inbox.next(0, turns_max), Next::Wakes);
+    assert_eq!(inbox.next(0, turns_max), Next::Wake);
     inbox.set_next(false);
     inbox.send(Event::LogFailed);
-    assert_eq!(inbox.next(0, turns_max), Next::Wakes);
+    assert_eq!(inbox.next(0, turns_max), Next::Wake);
     let mut events = Vec::new();
     inbox.take(&mut events);
     assert_eq!((events.len(), inbox.next(0, turns_max)), (2, Next::Nothing));
-    assert_eq!(inbox.bring(Event::Persisted(1)), 1);
-    assert_eq!(inbox.next(0, 1), Next::Steps);
+    assert_eq!(inbox.submit(Event::Persisted(1)), 1);
+    assert_eq!(inbox.next(0, 1), Next::Step);
     inbox.take(&mut events);
-    assert!(inbox.has_room_for_peers());
-    inbox.hear(Vec::new(), 16 << 20);
-    assert!(!inbox.has_room_for_peers() && inbox.next(0, 4) == Next::Wakes);
+    assert!(inbox.has_peer_capacity());
+    inbox.push_peer_messages(Vec::new(), 16 << 20);
+    assert!(!inbox.has_peer_capacity() && inbox.next(0, 4) == Next::Wake);
 }
 
 #[test]
@@ -278,10 +278,10 @@ fn the_node_thread_sleeps_until_the_first_alarm_and_naps_while_near_ones_are_set
 }
 
 /// Returns a log with small segments, and a generator of 1 KiB writes.
-fn small_log(disk: &MemoryVfs) -> (LogWriter, LogRoom, impl FnMut(u64) -> VecDeque<WalWrite>) {
+fn small_log(disk: &MemoryVfs) -> (LogWriter, LogSpace, impl FnMut(u64) -> VecDeque<WalWrite>) {
     let options = WalOptions { segment_bytes: 16 << 10, ..WalOptions::default() };
     let wal = Wal::create(Arc::new(disk.clone()), Path::new("/wal"), options, Bytes::new()).expect("an empty disk");
-    let (log, room) = LogWriter::new(wal, true);
+    let (log, space) = LogWriter::new(wal, true);
     let mut number = 0;
     let writes = move |count: u64| {
         let write = |_| {
@@ -292,35 +292,35 @@ fn small_log(disk: &MemoryVfs) -> (LogWriter, LogRoom, impl FnMut(u64) -> VecDeq
         };
         (0..count).map(write).collect()
     };
-    (log, room, writes)
+    (log, space, writes)
 }
 
 #[test]
 fn writes_wait_for_room_and_nothing_follows_one_that_failed() {
     let disk = MemoryVfs::new();
-    let (mut log, room, mut writes) = small_log(&disk);
+    let (mut log, space, mut writes) = small_log(&disk);
     let mut all = writes(3);
-    let written = log.write(&mut all, &room, 0);
+    let written = log.write(&mut all, &space, 0);
     assert!(all.is_empty() && written.synced && matches!(written.event, Some(Event::Persisted(3))));
-    assert!(room.is_at_hand(4 << 10) && !room.is_at_hand(1 << 20));
+    assert!(space.is_preallocated(4 << 10) && !space.is_preallocated(1 << 20));
 
     disk.fail(Fault::always(Op::Allocate, FaultError::Enospc).path("/wal"));
     let mut all = writes(30);
-    let written = log.write(&mut all, &room, 0);
+    let written = log.write(&mut all, &space, 0);
     let Some(Event::Persisted(last)) = written.event else { panic!("some had room: {:?}", written.event) };
     assert_eq!(all.front().map(|write| write.number), Some(last + 1));
-    assert!(!room.has(1 << 10, None), "nobody else is promised room");
+    assert!(!space.has(1 << 10, None), "nobody else is promised room");
     let mut queue = writes(1);
     put_back(all, &mut queue);
     assert!(queue.iter().map(|write| write.number).eq(last + 1..=34));
     disk.clear_faults();
-    assert!(matches!(log.write(&mut queue, &room, 0).event, Some(Event::Persisted(34))));
+    assert!(matches!(log.write(&mut queue, &space, 0).event, Some(Event::Persisted(34))));
 
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path("/wal"));
     let mut all = writes(2);
-    let written = log.write(&mut all, &room, 0);
+    let written = log.write(&mut all, &space, 0);
     assert!(all.is_empty() && written.error.is_some() && matches!(written.event, Some(Event::LogFailed)));
     let mut all = writes(1);
-    let written = log.write(&mut all, &room, 0);
+    let written = log.write(&mut all, &space, 0);
     assert!(all.is_empty() && written.event.is_none() && log.has_failed());
 }

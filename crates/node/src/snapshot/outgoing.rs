@@ -28,16 +28,16 @@ pub(crate) struct OutgoingSnapshots {
     /// Fenced members.
     replacing: BTreeMap<u64, Replacing>,
     /// The current snapshot, and when it was last needed.
-    made: Option<(Arc<SnapshotFiles>, u64)>,
+    current: Option<(Arc<SnapshotFiles>, u64)>,
     /// Whether a snapshot is being created.
-    making: bool,
+    is_creating: bool,
     sending: BTreeMap<u64, Sending>,
     /// The earliest retry time for each member whose last transfer failed.
     pause_until_ms: BTreeMap<u64, u64>,
     /// Consecutive failed transfers, by member.
     failed: BTreeMap<u64, u32>,
     /// The earliest time for the next scrub of the revision log, however many transfers fail.
-    look_from_ms: u64,
+    next_scrub_ms: u64,
     /// Snapshot IDs are derived from this seed and the counter.
     seed: u64,
     count: u64,
@@ -48,7 +48,7 @@ struct Replacing {
     /// The lowest acceptable snapshot index.
     floor: u64,
     /// Whether the member has reported being fenced since its last transfer started.
-    asks: bool,
+    wants_repair: bool,
 }
 
 /// A transfer in progress. Dropping it cancels the transfer in the shell.
@@ -78,12 +78,12 @@ impl OutgoingSnapshots {
         Self {
             wanted: BTreeSet::new(),
             replacing: BTreeMap::new(),
-            made: None,
-            making: false,
+            current: None,
+            is_creating: false,
             sending: BTreeMap::new(),
             pause_until_ms: BTreeMap::new(),
             failed: BTreeMap::new(),
-            look_from_ms: 0,
+            next_scrub_ms: 0,
             seed,
             count: 0,
         }
@@ -94,12 +94,12 @@ impl OutgoingSnapshots {
         self.wanted.extend(members);
     }
 
-    /// Updates the set of fenced members, of which `asking` have just reported. Newly fenced members need a snapshot at
-    /// `floor` or later. Cancels the transfers to members that are no longer fenced.
-    pub(crate) fn replace(&mut self, fenced: &BTreeSet<u64>, asking: &[u64], floor: u64) {
+    /// Updates the set of fenced members, of which `needs_repair` have just reported. Newly fenced members need a
+    /// snapshot at `floor` or later. Cancels the transfers to members that are no longer fenced.
+    pub(crate) fn replace(&mut self, fenced: &BTreeSet<u64>, needs_repair: &[u64], floor: u64) {
         self.replacing.retain(|member, _| fenced.contains(member));
-        for member in asking {
-            self.replacing.entry(*member).or_insert(Replacing { floor, asks: true }).asks = true;
+        for member in needs_repair {
+            self.replacing.entry(*member).or_insert(Replacing { floor, wants_repair: true }).wants_repair = true;
         }
         for (to, _) in self.sending.extract_if(.., |to, it| it.replaces && !fenced.contains(to)) {
             self.failed.remove(&to);
@@ -130,7 +130,7 @@ impl OutgoingSnapshots {
         self.pause_until_ms.retain(|_, until_ms| *until_ms > now_ms);
         // The group repeats a dropped request when the member next responds.
         self.wanted.retain(|member| !self.pause_until_ms.contains_key(member) && has(members, *member));
-        let (files, used_ms) = self.made.as_mut()?;
+        let (files, used_ms) = self.current.as_mut()?;
         *used_ms = now_ms;
         let metadata = files.metadata.clone();
         let knows = metadata.conf_state.clone().unwrap_or_default();
@@ -147,12 +147,12 @@ impl OutgoingSnapshots {
         now_ms: u64,
     ) -> Vec<(u64, Arc<SnapshotFiles>)> {
         let mut served = Vec::new();
-        let Some((files, used_ms)) = &mut self.made else { return served };
+        let Some((files, used_ms)) = &mut self.current else { return served };
         for (&to, it) in &mut self.replacing {
             let may_be_sent = !self.sending.contains_key(&to) && !self.pause_until_ms.contains_key(&to);
-            if it.asks && has(members, to) && may_be_sent && files.metadata.index >= it.floor {
+            if it.wants_repair && has(members, to) && may_be_sent && files.metadata.index >= it.floor {
                 *used_ms = now_ms;
-                it.asks = false;
+                it.wants_repair = false;
                 served.push((to, files.clone()));
             }
         }
@@ -163,19 +163,19 @@ impl OutgoingSnapshots {
     pub(crate) fn wants_another(&self, members: &raftpb::ConfState, applied: u64) -> bool {
         let waits = |(to, it): (&u64, &Replacing)| {
             let may_be_sent = !self.sending.contains_key(to) && !self.pause_until_ms.contains_key(to);
-            it.asks && has(members, *to) && may_be_sent && it.floor <= applied
+            it.wants_repair && has(members, *to) && may_be_sent && it.floor <= applied
         };
         !self.wanted.is_empty() || self.replacing.iter().any(waits)
     }
 
     /// Requests that the next checkpoint become a snapshot.
     pub(crate) fn make(&mut self) {
-        self.making = true;
+        self.is_creating = true;
     }
 
     /// Returns the ID for the snapshot of the next checkpoint, if one was requested.
     pub(crate) fn next_id(&mut self) -> Option<u64> {
-        if !self.making {
+        if !self.is_creating {
             return None;
         }
         self.count += 1;
@@ -183,10 +183,10 @@ impl OutgoingSnapshots {
     }
 
     /// Records that a checkpoint finished or failed.
-    pub(crate) fn made(&mut self, files: Option<Arc<SnapshotFiles>>, now_ms: u64) {
-        let wanted = std::mem::take(&mut self.making);
+    pub(crate) fn on_created(&mut self, files: Option<Arc<SnapshotFiles>>, now_ms: u64) {
+        let wanted = std::mem::take(&mut self.is_creating);
         if let Some(files) = files {
-            self.made = Some((files, now_ms));
+            self.current = Some((files, now_ms));
         } else if wanted {
             let until_ms = now_ms + limits::SNAPSHOT_RETRY_MS;
             let members = std::mem::take(&mut self.wanted);
@@ -197,31 +197,31 @@ impl OutgoingSnapshots {
 
     /// Returns the current snapshot if it is at `index`.
     pub(crate) fn at(&self, index: u64) -> Option<Arc<SnapshotFiles>> {
-        self.made.as_ref().filter(|(files, _)| files.metadata.index == index).map(|(files, _)| files.clone())
+        self.current.as_ref().filter(|(files, _)| files.metadata.index == index).map(|(files, _)| files.clone())
     }
 
     /// Drops the current snapshot, because this member's state was replaced.
-    pub(crate) fn drop_made(&mut self) {
-        self.made = None;
+    pub(crate) fn drop_current(&mut self) {
+        self.current = None;
     }
 
     /// Drops the current snapshot if it has been unused for a while, or if the log, which starts at `first_index`, no
     /// longer continues from it.
-    pub(crate) fn forget_made(&mut self, first_index: u64, now_ms: u64) {
-        let Some((files, used_ms)) = &mut self.made else { return };
+    pub(crate) fn expire_current(&mut self, first_index: u64, now_ms: u64) {
+        let Some((files, used_ms)) = &mut self.current else { return };
         if !self.sending.is_empty() {
             *used_ms = now_ms;
         }
-        let goes_on = files.metadata.index + 1 >= first_index;
-        if !goes_on || now_ms >= *used_ms + limits::SNAPSHOT_REUSE_MS {
-            self.made = None;
+        let is_continuous = files.metadata.index + 1 >= first_index;
+        if !is_continuous || now_ms >= *used_ms + limits::SNAPSHOT_REUSE_MS {
+            self.current = None;
         }
     }
 
     /// Returns the snapshot indexes from which receivers will resume.
     pub(crate) fn indexes(&self) -> impl Iterator<Item = u64> {
         let sent = self.sending.values().map(|sending| sending.index);
-        sent.chain(self.made.iter().map(|(files, _)| files.metadata.index))
+        sent.chain(self.current.iter().map(|(files, _)| files.metadata.index))
     }
 }
 
@@ -315,14 +315,14 @@ impl OutgoingSnapshots {
 
     /// Returns whether to scrub the revision log now. The sender does not verify its files but receivers do, so
     /// repeated failures may indicate local corruption.
-    pub(crate) fn suspects_files(&mut self, now_ms: u64) -> bool {
+    pub(crate) fn should_scrub(&mut self, now_ms: u64) -> bool {
         let fails = self.failed.values().any(|times| *times >= limits::SNAPSHOT_FAILURES);
-        let looks = now_ms >= self.look_from_ms && fails;
-        if looks {
+        let is_due = now_ms >= self.next_scrub_ms && fails;
+        if is_due {
             self.failed.clear();
-            self.look_from_ms = now_ms + limits::LOOK_AGAIN_MS;
+            self.next_scrub_ms = now_ms + limits::SCRUB_INTERVAL_MS;
         }
-        looks
+        is_due
     }
 
     fn fail(&mut self, to: u64, now_ms: u64) {

@@ -11,7 +11,7 @@ use cetera_storage::revlog::{LogManifest, RevLog};
 
 use super::SnapshotError;
 use super::receive::{Leftovers, Place};
-use crate::replay::apply_again;
+use crate::replay::replay_entry;
 
 /// A snapshot that is completely on disk. Dropping it removes its files.
 pub struct ReceivedSnapshot {
@@ -45,8 +45,8 @@ impl fmt::Debug for PreparedSnapshot {
     }
 }
 
-fn damaged(error: impl fmt::Display) -> SnapshotError {
-    SnapshotError::Damaged(error.to_string())
+fn corrupt(error: impl fmt::Display) -> SnapshotError {
+    SnapshotError::Corrupt(error.to_string())
 }
 
 impl ReceivedSnapshot {
@@ -58,11 +58,11 @@ impl ReceivedSnapshot {
         let Self { place, message, header, leftovers } = self;
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.clone()).unwrap_or_default();
         let mut reader = CheckpointReader::open(&place.vfs, &leftovers.checkpoint, metadata.index, leftovers.log)
-            .map_err(damaged)?;
+            .map_err(corrupt)?;
         let mut parts = StateRestore::new();
-        while let Some((kind, data)) = reader.next_chunk().map_err(damaged)? {
-            if !parts.chunk(kind, data).map_err(damaged)? {
-                return Err(SnapshotError::Damaged(format!("unknown checkpoint chunk kind {kind}")));
+        while let Some((kind, data)) = reader.next_chunk().map_err(corrupt)? {
+            if !parts.chunk(kind, data).map_err(corrupt)? {
+                return Err(SnapshotError::Corrupt(format!("unknown checkpoint chunk kind {kind}")));
             }
         }
         let mut whole = false;
@@ -71,12 +71,12 @@ impl ReceivedSnapshot {
                 whole = names(manifest, &header.files[1..]);
                 RevLog::open(place.vfs.clone(), &leftovers.log_dir, place.options, manifest)
             })
-            .map_err(damaged)?;
+            .map_err(corrupt)?;
         let reader = state.store().log().reader();
-        reader.verify(u64::MAX).map_err(damaged)?;
+        reader.verify(u64::MAX).map_err(corrupt)?;
         let here = (state.applied_index(), state.applied_term(), Some(state.conf_state()));
         if !whole || here != (metadata.index, metadata.term, metadata.conf_state) {
-            return Err(SnapshotError::Nonsense("the files do not match the snapshot metadata"));
+            return Err(SnapshotError::Invalid("the files do not match the snapshot metadata"));
         }
         let SnapshotHeader { resync, history, .. } = header;
         Ok(PreparedSnapshot { place, message, resync, history, index: metadata.index, state, leftovers })
@@ -101,7 +101,7 @@ impl PreparedSnapshot {
 
     /// Applies a later entry from this member's log.
     pub(crate) fn apply(&mut self, entry: &Entry) -> Result<(), Fatal> {
-        apply_again(&mut self.state, entry)
+        replay_entry(&mut self.state, entry)
     }
 
     /// Returns the directory number of the snapshot's revision log.
@@ -132,7 +132,7 @@ impl PreparedSnapshot {
         let Self { place, index, state, mut leftovers, .. } = self;
         leftovers.kept = true;
         let (from, log) = (&leftovers.checkpoint, leftovers.log);
-        checkpoint::publish(place.vfs.as_ref(), &place.checkpoints, from, index, log).map_err(damaged)?;
+        checkpoint::publish(place.vfs.as_ref(), &place.checkpoints, from, index, log).map_err(corrupt)?;
         Ok((state, log))
     }
 }

@@ -18,7 +18,7 @@ use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, io_error};
 pub struct SnapshotReceiver {
     place: Place,
     next_log: u32,
-    under_way: Option<Sink>,
+    in_progress: Option<Sink>,
     /// The last completed snapshot, until it is dropped or installed.
     done: Option<(u64, Weak<()>)>,
 }
@@ -64,7 +64,7 @@ impl SnapshotReceiver {
         next_log: u32,
     ) -> Self {
         let (member, checkpoints) = (dir.member_dir().to_owned(), dir.checkpoint_dir());
-        Self { place: Place { vfs, member, checkpoints, options, limits }, next_log, under_way: None, done: None }
+        Self { place: Place { vfs, member, checkpoints, options, limits }, next_log, in_progress: None, done: None }
     }
 
     /// Starts or resumes a snapshot, and returns the position of the first chunk needed. Returns the end position if
@@ -76,17 +76,17 @@ impl SnapshotReceiver {
         if self.has(header.id) {
             return Ok(SnapshotPosition { file: header.files.len() as u32, offset: 0 });
         }
-        if let Some(sink) = &self.under_way
+        if let Some(sink) = &self.in_progress
             && sink.header.id == header.id
             && sink.header.files == header.files
         {
             return Ok(sink.at);
         }
-        self.under_way = None;
+        self.in_progress = None;
         let message = check(header)?;
         let log = self.next_log;
         self.next_log += 1;
-        let sink = self.under_way.insert(Sink::begin(&self.place, header.clone(), message, log)?);
+        let sink = self.in_progress.insert(Sink::begin(&self.place, header.clone(), message, log)?);
         Ok(sink.at)
     }
 
@@ -96,13 +96,13 @@ impl SnapshotReceiver {
     /// # Errors
     /// After [`SnapshotError::OutOfOrder`], nothing has changed. Any other error abandons the snapshot.
     pub fn chunk(&mut self, id: u64, chunk: &SnapshotChunk) -> Result<SnapshotPosition, SnapshotError> {
-        let sink = self.under_way.as_mut().filter(|sink| sink.header.id == id).ok_or(SnapshotError::OutOfOrder)?;
+        let sink = self.in_progress.as_mut().filter(|sink| sink.header.id == id).ok_or(SnapshotError::OutOfOrder)?;
         if chunk.at != Some(sink.at) {
             return Err(SnapshotError::OutOfOrder);
         }
         let written = sink.write(&self.place, &chunk.data);
         if written.is_err() {
-            self.under_way = None;
+            self.in_progress = None;
         }
         written
     }
@@ -116,9 +116,9 @@ impl SnapshotReceiver {
         if self.has(id) {
             return Ok(None);
         }
-        let sink = self.under_way.take_if(|sink| sink.header.id == id).ok_or(SnapshotError::OutOfOrder)?;
+        let sink = self.in_progress.take_if(|sink| sink.header.id == id).ok_or(SnapshotError::OutOfOrder)?;
         if (sink.at.file as usize) < sink.header.files.len() {
-            self.under_way = Some(sink);
+            self.in_progress = Some(sink);
             return Err(SnapshotError::OutOfOrder);
         }
         let Sink { header, message, leftovers, .. } = sink;
@@ -134,34 +134,34 @@ impl SnapshotReceiver {
     }
 
     /// Returns the ID and position of the snapshot in progress.
-    pub fn stands(&self) -> Option<(u64, SnapshotPosition)> {
-        self.under_way.as_ref().map(|sink| (sink.header.id, sink.at))
+    pub fn position(&self) -> Option<(u64, SnapshotPosition)> {
+        self.in_progress.as_ref().map(|sink| (sink.header.id, sink.at))
     }
 
     /// Abandons the snapshot in progress and removes its files, if it is still at position `at`.
     pub fn abandon(&mut self, at: (u64, SnapshotPosition)) {
-        if self.stands() == Some(at) {
-            self.under_way = None;
+        if self.position() == Some(at) {
+            self.in_progress = None;
         }
     }
 }
 
 /// Validates a header and returns its message.
 fn check(header: &SnapshotHeader) -> Result<raftpb::Message, SnapshotError> {
-    let nonsense = SnapshotError::Nonsense;
-    let message = header.message.clone().ok_or(nonsense("header has no Raft message"))?;
+    let invalid = SnapshotError::Invalid;
+    let message = header.message.clone().ok_or(invalid("header has no Raft message"))?;
     let index = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()).map_or(0, |meta| meta.index);
     if message.r#type() != MessageType::MsgSnap || index == 0 {
-        return Err(nonsense("header does not describe a snapshot"));
+        return Err(invalid("header does not describe a snapshot"));
     }
-    let (first, segments) = header.files.split_first().ok_or(nonsense("header lists no files"))?;
+    let (first, segments) = header.files.split_first().ok_or(invalid("header lists no files"))?;
     if first.segment.is_some() || segments.iter().any(|file| file.segment.is_none()) || segments.len() >= FILES_MAX {
-        return Err(nonsense("header has an invalid file list"));
+        return Err(invalid("header has an invalid file list"));
     }
     let mut ids: Vec<u32> = segments.iter().filter_map(|file| file.segment).collect();
     ids.sort_unstable();
     if ids.windows(2).any(|pair| pair[0] == pair[1]) || header.files.iter().any(|file| file.bytes == 0) {
-        return Err(nonsense("header lists a duplicate or empty file"));
+        return Err(invalid("header lists a duplicate or empty file"));
     }
     Ok(message)
 }
@@ -189,10 +189,10 @@ impl Sink {
     }
 
     fn write(&mut self, place: &Place, data: &[u8]) -> Result<SnapshotPosition, SnapshotError> {
-        let nonsense = SnapshotError::Nonsense;
-        let of = *self.header.files.get(self.at.file as usize).ok_or(nonsense("chunk is past the last file"))?;
+        let invalid = SnapshotError::Invalid;
+        let of = *self.header.files.get(self.at.file as usize).ok_or(invalid("chunk is past the last file"))?;
         if data.is_empty() || data.len() > CHUNK_BYTES_MAX || self.at.offset + data.len() as u64 > of.bytes {
-            return Err(nonsense("chunk has an invalid length"));
+            return Err(invalid("chunk has an invalid length"));
         }
         let path = self.path(&of);
         let file = match self.file.take() {

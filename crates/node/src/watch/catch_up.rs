@@ -39,7 +39,7 @@ impl Hub {
             self.last_past = group;
             self.slice(group, sink);
         }
-        self.answer_progress(sink);
+        self.serve_progress_requests(sink);
     }
 
     /// Reads the next slice for a group, and makes its watchers live if they reach the head.
@@ -47,7 +47,7 @@ impl Hub {
         let at = self.groups[usize::from(group)].next;
         if group == RECENT && at < self.head && !self.ring.reaches(at) {
             // The ring has evicted the changes that this group needs next.
-            return self.place_anew(group, at);
+            return self.reassign(group, at);
         }
         let next = if at >= self.head {
             at
@@ -123,13 +123,13 @@ impl Hub {
         let at = self.groups[usize::from(group)].next;
         for watcher in self.groups[usize::from(group)].targets.all() {
             if self.watchers.at(watcher).from.max(at) < self.view.compacted() {
-                self.tell_compacted(watcher, sink);
+                self.send_compacted(watcher, sink);
             }
         }
     }
 
     /// Reassigns all watchers of a group, each at `revision` or at its own cursor if that is later.
-    pub(super) fn place_anew(&mut self, group: u8, revision: i64) {
+    pub(super) fn reassign(&mut self, group: u8, revision: i64) {
         // Remove all watchers before placing any, because only an empty group can be given a new cursor.
         let mut all = self.groups[usize::from(group)].targets.all();
         for watcher in &all {
@@ -145,7 +145,7 @@ impl Hub {
     }
 
     /// Rewinds a group's cursor to `revision`. Its watchers keep their own positions, so they receive no duplicates.
-    fn go_back(&mut self, group: u8, revision: i64) {
+    fn rewind(&mut self, group: u8, revision: i64) {
         let at = std::mem::replace(&mut self.groups[usize::from(group)].next, revision);
         for watcher in self.groups[usize::from(group)].targets.all() {
             let member = self.watchers.at_mut(watcher);
@@ -191,7 +191,7 @@ impl Hub {
         // All groups are past `from`, so rewind the nearest one.
         let (nearest, _) =
             used().min_by_key(|(_, group)| group.next).expect("no group is free, so at least one is in use");
-        self.go_back(nearest, from);
+        self.rewind(nearest, from);
         nearest
     }
 

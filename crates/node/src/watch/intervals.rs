@@ -90,7 +90,7 @@ impl Intervals {
     }
 
     /// Calls `found` with the value of each range that contains `key`.
-    pub(super) fn around(&self, key: &[u8], found: &mut impl FnMut(u32)) {
+    pub(super) fn for_each_containing(&self, key: &[u8], found: &mut impl FnMut(u32)) {
         self.visit(self.root, key, found);
     }
 
@@ -270,7 +270,7 @@ mod tests {
             }
             let key = [draw(90) as u8];
             let mut found = Vec::new();
-            tree.around(&key, &mut |value| found.push(value));
+            tree.for_each_containing(&key, &mut |value| found.push(value));
             found.sort_unstable();
             let mut expected: Vec<u32> = list
                 .iter()
@@ -299,7 +299,7 @@ mod tests {
         }
         assert!(depth(&tree, tree.root) < 60);
         let mut found = Vec::new();
-        tree.around(&777u32.to_be_bytes(), &mut |value| found.push(value));
+        tree.for_each_containing(&777u32.to_be_bytes(), &mut |value| found.push(value));
         assert_eq!(found, [777]);
     }
 }

@@ -99,7 +99,7 @@ impl Encoder<'_> {
 
 /// Work deferred until a group's targets are back in place.
 #[derive(Default)]
-struct Left {
+struct Deferred {
     /// Watchers to park, each with the revision at which it resumes.
     parked: Vec<(u32, i64)>,
     broken: Vec<u32>,
@@ -145,14 +145,14 @@ impl Hub {
         if gap {
             self.ring.clear();
             if !is_planted(Bug::WatchGapAfterSnapshot) {
-                self.place_anew(LIVE, resume_at);
+                self.reassign(LIVE, resume_at);
             }
         }
         if !events.is_empty() {
             self.ring.push(Arc::clone(batch));
         }
         self.serve(Pass { group: LIVE, events: &events, revision: HeaderRevision::LastEvent }, sink);
-        self.answer_progress(sink);
+        self.serve_progress_requests(sink);
     }
 
     /// Sends each watcher in a group the matching changes that it has not seen.
@@ -162,24 +162,24 @@ impl Hub {
         for (position, event) in pass.events.iter().enumerate() {
             targets.hit(&event.key, position as u32);
         }
-        let mut left = Left::default();
+        let mut deferred = Deferred::default();
         let touched = targets.take_touched();
         for target in &touched {
-            self.serve_target(pass, targets.target(*target), &mut left, sink);
+            self.serve_target(pass, targets.target(*target), &mut deferred, sink);
         }
         targets.recycle(touched);
         self.groups[group].targets = targets;
-        for (watcher, from) in left.parked {
+        for (watcher, from) in deferred.parked {
             self.park(watcher, from);
         }
-        if let Some(error) = left.error {
-            left.broken.sort_unstable();
-            left.broken.dedup();
-            self.break_streams(left.broken, &error, sink);
+        if let Some(error) = deferred.error {
+            deferred.broken.sort_unstable();
+            deferred.broken.dedup();
+            self.break_streams(deferred.broken, &error, sink);
         }
     }
 
-    fn serve_target(&mut self, pass: Pass<'_>, target: &mut Target, left: &mut Left, sink: &mut impl Sink) {
+    fn serve_target(&mut self, pass: Pass<'_>, target: &mut Target, deferred: &mut Deferred, sink: &mut impl Sink) {
         let hits = &target.hits;
         let main = |hit: u32| pass.events[hit as usize].revision.main;
         let encoder =
@@ -196,8 +196,8 @@ impl Hub {
             let stream = self.streams.at_mut(watcher.stream);
             // While any watcher of a stream is behind, park its live watchers too, so that all catch up in turn.
             // Otherwise the live ones could use the stream's whole budget and starve the others.
-            if !stream.takes(turn, turn_bytes) || (pass.group == LIVE && stream.behind > 0) {
-                left.parked.push((*slot, main(*first)));
+            if !stream.has_capacity(turn, turn_bytes) || (pass.group == LIVE && stream.behind > 0) {
+                deferred.parked.push((*slot, main(*first)));
                 continue;
             }
             let variant = watcher.flags & VARIANT;
@@ -210,15 +210,15 @@ impl Hub {
                         &bodies[bodies.len() - 1]
                     }
                     Err(error) => {
-                        left.broken.push(watcher.stream);
-                        left.error = Some(error);
+                        deferred.broken.push(watcher.stream);
+                        deferred.error = Some(error);
                         continue;
                     }
                 },
             };
             for chunk in &body.chunks {
-                if !stream.takes(turn, turn_bytes) {
-                    left.parked.push((*slot, chunk.first));
+                if !stream.has_capacity(turn, turn_bytes) {
+                    deferred.parked.push((*slot, chunk.first));
                     break;
                 }
                 watcher.flags &= !QUIET;
@@ -240,21 +240,21 @@ impl Hub {
     }
 
     /// Responds to the progress requests of streams that now have every change (W-15).
-    pub(super) fn answer_progress(&mut self, sink: &mut impl Sink) {
-        if self.asking.is_empty() {
+    pub(super) fn serve_progress_requests(&mut self, sink: &mut impl Sink) {
+        if self.progress_requests.is_empty() {
             return;
         }
-        for stream in std::mem::take(&mut self.asking) {
+        for stream in std::mem::take(&mut self.progress_requests) {
             let owner = self.streams.at_mut(stream);
-            let asked = owner.asked.expect("a listed stream has a pending progress request");
+            let progress_revision = owner.progress_revision.expect("a listed stream has a pending progress request");
             // If the state was replaced after the request, the view's revision may be lower than the requested one.
-            if owner.slow > 0 || asked.min(self.view.revision()) >= self.head {
-                self.asking.push(stream);
+            if owner.slow > 0 || progress_revision.min(self.view.revision()) >= self.head {
+                self.progress_requests.push(stream);
                 continue;
             }
-            owner.asked = None;
+            owner.progress_revision = None;
             if self.has_begun(stream, self.head - 1) {
-                self.tell_progress(stream, sink);
+                self.send_progress(stream, sink);
             }
         }
     }

@@ -71,7 +71,7 @@ pub(super) struct Stream {
     pub(super) turn: u64,
     pub(super) sent_bytes: usize,
     /// The revision that a pending progress request waits for.
-    pub(super) asked: Option<i64>,
+    pub(super) progress_revision: Option<i64>,
     /// Number of watchers with progress notifications.
     pub(super) notified: u32,
     /// Interval between notifications, in milliseconds.
@@ -82,7 +82,7 @@ pub(super) struct Stream {
 
 impl Stream {
     /// Returns whether the stream can accept more output in this turn.
-    pub(super) fn takes(&self, turn: u64, bytes_max: usize) -> bool {
+    pub(super) fn has_capacity(&self, turn: u64, bytes_max: usize) -> bool {
         !self.full && (self.turn != turn || self.sent_bytes < bytes_max)
     }
 

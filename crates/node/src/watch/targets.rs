@@ -116,7 +116,7 @@ impl Targets {
         if let Some(slot) = exact.get(key) {
             note(*slot);
         }
-        ranges.around(key, &mut note);
+        ranges.for_each_containing(key, &mut note);
     }
 
     /// Takes the targets that were hit.

@@ -82,7 +82,7 @@ impl World {
     }
 
     /// Publishes the view and delivers the pending changes.
-    fn tell(&mut self) {
+    fn notify(&mut self) {
         self.publish();
         let batch = self.batch();
         self.deliver(&batch);
@@ -90,12 +90,12 @@ impl World {
 
     fn put(&mut self, key: &str, value: &str) {
         self.write(|txn| _ = txn.put(key.as_bytes(), value.as_bytes(), 0));
-        self.tell();
+        self.notify();
     }
 
     fn delete(&mut self, key: &str, end: &str) {
         self.write(|txn| _ = txn.delete_range(key.as_bytes(), end.as_bytes(), &mut |_, _| {}));
-        self.tell();
+        self.notify();
     }
 
     fn compact(&mut self, revision: i64) {

@@ -1,6 +1,6 @@
 //! Members that come, go and become voters.
 
-use cetera_node::event::{Refusal, Reply};
+use cetera_node::event::{Rejection, Reply};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode};
 use cetera_state::ApplyError;
 use cetera_state::member::MemberChange;
@@ -8,7 +8,7 @@ use cetera_state::member::MemberChange;
 use crate::harness::Cluster;
 
 fn done(cluster: &mut Cluster, at: usize, slot: u64) -> Result<MemberChange, ApplyError> {
-    match cluster.answer(at, slot) {
+    match cluster.reply(at, slot) {
         Some(Reply::Changed { result, .. }) => result,
         other => panic!("not answered with a change but {other:?}"),
     }
@@ -26,13 +26,13 @@ fn a_learner_joins_through_a_follower_catches_up_and_is_promoted() {
     let added = cluster.change(follower, ConfChangeAddLearnerNode, 3, false);
     cluster.settle();
     cluster.tick(2);
-    let Some(Reply::Changed { result, members }) = cluster.answer(follower, added) else { panic!("not answered") };
+    let Some(Reply::Changed { result, members }) = cluster.reply(follower, added) else { panic!("not answered") };
     assert!(matches!(result, Ok(MemberChange::Added(member)) if member.id == 4 && member.is_learner));
     assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [1, 2, 3, 4]);
     let early = cluster.change(leader, ConfChangeAddNode, 3, true);
-    assert!(matches!(cluster.answer(leader, early), Some(Reply::Refused(Refusal::LearnerNotReady))));
+    assert!(matches!(cluster.reply(leader, early), Some(Reply::Rejected(Rejection::LearnerNotReady))));
     let elsewhere = cluster.change(follower, ConfChangeAddNode, 3, true);
-    assert!(matches!(cluster.answer(follower, elsewhere), Some(Reply::Refused(Refusal::NotLeader))));
+    assert!(matches!(cluster.reply(follower, elsewhere), Some(Reply::Rejected(Rejection::NotLeader))));
     assert_eq!(cluster.join(), 3);
     cluster.tick(10);
     cluster.assert_equal();
@@ -50,11 +50,11 @@ fn a_learner_joins_through_a_follower_catches_up_and_is_promoted() {
     cluster.isolate(follower, true);
     let with_three = cluster.put(leader, "k", "four");
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, with_three), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, with_three), Some(Reply::Applied(Ok(_)))));
     cluster.isolate(3, true);
     let with_two = cluster.put(leader, "k", "five");
     cluster.tick(2);
-    assert!(cluster.answer(leader, with_two).is_none(), "two of four decided");
+    assert!(cluster.reply(leader, with_two).is_none(), "two of four decided");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn of_two_changes_at_once_one_is_refused_at_once_and_never_done() {
     cluster.tick(2);
     let first = cluster.change(leader, ConfChangeAddLearnerNode, 3, false);
     let second = cluster.change(leader, ConfChangeAddNode, 4, false);
-    assert!(matches!(cluster.answer(leader, second), Some(Reply::Refused(Refusal::ChangeUnderWay))));
+    assert!(matches!(cluster.reply(leader, second), Some(Reply::Rejected(Rejection::ChangeInProgress))));
     cluster.settle();
     assert!(matches!(done(&mut cluster, leader, first), Ok(MemberChange::Added(_))));
     cluster.tick(3);
@@ -96,7 +96,7 @@ fn of_two_changes_at_once_one_asked_of_a_follower_is_refused_there() {
     let first = cluster.change(leader, ConfChangeAddLearnerNode, 3, false);
     let second = cluster.change(follower, ConfChangeAddNode, 4, false);
     cluster.settle();
-    assert!(matches!(cluster.answer(follower, second), Some(Reply::Refused(Refusal::ChangeUnderWay))));
+    assert!(matches!(cluster.reply(follower, second), Some(Reply::Rejected(Rejection::ChangeInProgress))));
     cluster.hosts[leader].stalled = false;
     cluster.tick(2);
     assert!(matches!(done(&mut cluster, leader, first), Ok(MemberChange::Added(_))));
@@ -132,7 +132,7 @@ fn a_removed_member_knows_it_and_the_others_go_on() {
     cluster.isolate(gone, true);
     let write = cluster.put(leader, "a", "2");
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
     let back = cluster.change(leader, ConfChangeAddNode, gone, false);
     cluster.settle();
     assert_eq!(done(&mut cluster, leader, back), Err(ApplyError::MemberNotFound), "a removed id never returns");
@@ -155,7 +155,7 @@ fn a_leader_that_is_removed_leaves_the_rest_able_to_elect() {
     cluster.tick(1);
     let write = cluster.put(next, "a", "1");
     cluster.tick(2);
-    assert!(matches!(cluster.answer(next, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(next, write), Some(Reply::Applied(Ok(_)))));
 }
 
 #[test]
@@ -170,17 +170,17 @@ fn one_member_becomes_two_and_then_one_again() {
     assert!(!cluster.published(leader).is_alone);
     let alone = cluster.put(leader, "a", "2");
     cluster.tick(1);
-    assert!(cluster.answer(leader, alone).is_none(), "one of two decided");
+    assert!(cluster.reply(leader, alone).is_none(), "one of two decided");
     cluster.join();
     cluster.tick(30);
-    assert!(matches!(cluster.answer(leader, alone), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, alone), Some(Reply::Applied(Ok(_)))));
     cluster.assert_equal();
     let removed = cluster.change(leader, ConfChangeRemoveNode, 1, false);
     cluster.tick(3);
     assert!(matches!(done(&mut cluster, leader, removed), Ok(MemberChange::Removed(2))));
     assert!(cluster.published(leader).is_alone && cluster.published(1).removed);
     let write = cluster.put(leader, "a", "3");
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
 }
 
 #[test]
@@ -195,5 +195,5 @@ fn of_two_members_the_one_that_stays_leads_at_once_when_the_leader_is_removed() 
     assert_eq!(cluster.published(other).leader, other as u64 + 1);
     let write = cluster.put(other, "a", "1");
     cluster.settle();
-    assert!(matches!(cluster.answer(other, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(other, write), Some(Reply::Applied(Ok(_)))));
 }

@@ -1,6 +1,6 @@
 //! What a member stored is damaged: it finds out when it reads it, serves nobody, and is given what the others have.
 
-use cetera_node::event::{Refusal, Reply};
+use cetera_node::event::{Rejection, Reply};
 use cetera_proto::etcdserverpb::{self as pb, compare};
 use cetera_proto::raftpb::ConfChangeType::ConfChangeRemoveNode;
 
@@ -10,29 +10,29 @@ use crate::harness::Cluster;
 const REPORTS: usize = 45;
 
 /// A group in which one member's disk has lost a value.
-fn damaged() -> (Cluster, usize, usize) {
+fn corrupt() -> (Cluster, usize, usize) {
     let mut cluster = Cluster::with_checkpoints(3, 12 << 10);
     let leader = cluster.elect(None);
     cluster.put(leader, "victim", "a value of its own");
     cluster.put(leader, "other", "1");
     cluster.tick(2);
-    let wrong = (leader + 1) % 3;
-    cluster.rot(wrong, "a value of its own");
-    (cluster, leader, wrong)
+    let faulty = (leader + 1) % 3;
+    cluster.rot(faulty, "a value of its own");
+    (cluster, leader, faulty)
 }
 
 fn is_fenced(cluster: &Cluster, at: usize) -> bool {
     cluster.published(at).fenced
 }
 
-fn assert_mended(cluster: &mut Cluster, at: usize) {
+fn assert_repaired(cluster: &mut Cluster, at: usize) {
     cluster.tick(4 * REPORTS);
     assert!(!is_fenced(cluster, at));
     assert_eq!(cluster.value(at, "victim").as_deref(), Some(&b"a value of its own"[..]));
     cluster.assert_equal();
     let read = cluster.read(at);
     cluster.tick(2);
-    assert!(matches!(cluster.answer(at, read), Some(Reply::Read)));
+    assert!(matches!(cluster.reply(at, read), Some(Reply::Read)));
 }
 
 /// Needs the value to be applied.
@@ -51,68 +51,68 @@ fn compare(cluster: &mut Cluster, at: usize) -> u64 {
 
 #[test]
 fn a_read_that_finds_damage_has_it_mended() {
-    let (mut cluster, _, wrong) = damaged();
+    let (mut cluster, _, faulty) = corrupt();
     cluster.tick(2 * REPORTS);
-    assert!(!is_fenced(&cluster, wrong), "nobody looked");
-    assert!(cluster.published(wrong).view.kv(b"victim", 0).is_err());
+    assert!(!is_fenced(&cluster, faulty), "nobody looked");
+    assert!(cluster.published(faulty).view.kv(b"victim", 0).is_err());
     cluster.lose_snapshots = true;
     cluster.tick(REPORTS);
-    assert!(is_fenced(&cluster, wrong));
-    let read = cluster.read(wrong);
-    assert!(matches!(cluster.answer(wrong, read), Some(Reply::Refused(Refusal::Corrupt))));
+    assert!(is_fenced(&cluster, faulty));
+    let read = cluster.read(faulty);
+    assert!(matches!(cluster.reply(faulty, read), Some(Reply::Rejected(Rejection::Corrupt))));
     cluster.lose_snapshots = false;
-    assert_mended(&mut cluster, wrong);
+    assert_repaired(&mut cluster, faulty);
 }
 
 #[test]
 fn a_write_that_needs_what_is_damaged_ends_nobody() {
-    let (mut cluster, leader, wrong) = damaged();
+    let (mut cluster, leader, faulty) = corrupt();
     cluster.lose_snapshots = true;
     let write = compare(&mut cluster, leader);
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
-    assert!(is_fenced(&cluster, wrong));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(is_fenced(&cluster, faulty));
     // Its log goes on: with it alone the leader still has a majority.
     cluster.isolate((leader + 2) % 3, true);
     let write = cluster.put(leader, "more", "1");
     cluster.tick(3);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
     cluster.isolate((leader + 2) % 3, false);
     // Nor does a restart, which meets the same entries.
-    cluster.crash(wrong);
-    cluster.start(wrong);
-    assert!(is_fenced(&cluster, wrong));
+    cluster.crash(faulty);
+    cluster.start(faulty);
+    assert!(is_fenced(&cluster, faulty));
     cluster.lose_snapshots = false;
-    assert_mended(&mut cluster, wrong);
+    assert_repaired(&mut cluster, faulty);
 }
 
 #[test]
 fn of_two_that_meet_damage_the_leader_hands_on_and_both_are_mended() {
     for lead in 0..3 {
-        let (mut cluster, leader, wrong) = damaged();
+        let (mut cluster, leader, faulty) = corrupt();
         if leader != lead {
             cluster.transfer(leader, Some(lead));
             cluster.settle();
         }
-        let other = (0..3).find(|at| ![lead, wrong].contains(at)).expect("three members");
-        let sound = if lead == wrong { other } else { lead };
-        cluster.rot(sound, "a value of its own");
+        let other = (0..3).find(|at| ![lead, faulty].contains(at)).expect("three members");
+        let healthy = if lead == faulty { other } else { lead };
+        cluster.rot(healthy, "a value of its own");
         compare(&mut cluster, lead);
         cluster.tick(REPORTS);
         let next = cluster.leader().expect("somebody leads");
         assert!(!is_fenced(&cluster, next), "{next} leads, {lead} did");
-        assert_mended(&mut cluster, sound);
-        assert_mended(&mut cluster, wrong);
+        assert_repaired(&mut cluster, healthy);
+        assert_repaired(&mut cluster, faulty);
     }
 }
 
 #[test]
 fn the_last_that_serves_goes_on_with_its_damage() {
-    let (mut cluster, leader, wrong) = damaged();
+    let (mut cluster, leader, faulty) = corrupt();
     cluster.lose_snapshots = true;
-    assert!(cluster.published(wrong).view.kv(b"victim", 0).is_err());
+    assert!(cluster.published(faulty).view.kv(b"victim", 0).is_err());
     cluster.tick(REPORTS);
-    assert!(is_fenced(&cluster, wrong));
+    assert!(is_fenced(&cluster, faulty));
     // The third served when it was last heard of.
     cluster.crash((leader + 2) % 3);
     cluster.tick(2 * REPORTS);
@@ -121,7 +121,7 @@ fn the_last_that_serves_goes_on_with_its_damage() {
     cluster.tick(2 * REPORTS);
     let write = cluster.put(leader, "more", "1");
     cluster.tick(3);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
 }
 
 /// Stops a member, and spoils on its disk what its last checkpoint covers.
@@ -145,51 +145,51 @@ fn settled() -> (Cluster, usize) {
 #[test]
 fn a_damaged_member_that_the_others_need_holds_up_no_write() {
     let (mut cluster, leader) = settled();
-    let (wrong, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    stop_and_rot(&mut cluster, wrong);
+    let (faulty, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    stop_and_rot(&mut cluster, faulty);
     for n in 0..100 {
         cluster.put(leader, "k", &n.to_string());
     }
     cluster.settle();
     cluster.crash(other);
-    cluster.start(wrong);
-    assert!(is_fenced(&cluster, wrong));
+    cluster.start(faulty);
+    assert!(is_fenced(&cluster, faulty));
     // It catches up with what it missed.
     cluster.tick(20);
     for n in 0..4 * REPORTS {
         let write = cluster.put(leader, "k", &n.to_string());
         cluster.tick(5);
-        let answer = cluster.answer(leader, write);
-        assert!(matches!(answer, Some(Reply::Applied(Ok(_)))), "write {n}: {answer:?}");
+        let reply = cluster.reply(leader, write);
+        assert!(matches!(reply, Some(Reply::Applied(Ok(_)))), "write {n}: {reply:?}");
     }
-    assert_mended(&mut cluster, wrong);
+    assert_repaired(&mut cluster, faulty);
 }
 
 /// What it acknowledges meanwhile is applied to the state once that is there, from the disk where memory has let go of it.
 #[test]
 fn a_damaged_member_that_the_others_need_is_mended_while_they_write() {
     let (mut cluster, leader) = settled();
-    let (wrong, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    stop_and_rot(&mut cluster, wrong);
+    let (faulty, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    stop_and_rot(&mut cluster, faulty);
     cluster.crash(other);
-    cluster.start(wrong);
+    cluster.start(faulty);
     cluster.hold_snapshots = true;
     for n in 0..8 * REPORTS {
         let write = cluster.put(leader, &format!("meanwhile{n}"), &"x".repeat(1 << 10));
         cluster.tick(1);
         // Its log may lag at first.
         if n > REPORTS {
-            assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))), "write {n}");
+            assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))), "write {n}");
         }
     }
-    assert!(is_fenced(&cluster, wrong));
+    assert!(is_fenced(&cluster, faulty));
     cluster.hold_snapshots = false;
     cluster.settle();
-    assert!(!is_fenced(&cluster, wrong));
+    assert!(!is_fenced(&cluster, faulty));
     cluster.assert_equal();
-    cluster.crash(wrong);
-    cluster.start(wrong);
-    assert_mended(&mut cluster, wrong);
+    cluster.crash(faulty);
+    cluster.start(faulty);
+    assert_repaired(&mut cluster, faulty);
 }
 
 #[test]
@@ -208,47 +208,47 @@ fn a_damaged_member_whose_log_alone_can_win_leads_until_another_can() {
     assert_eq!(cluster.leader(), Some(behind));
     let write = cluster.put(behind, "b", "1");
     cluster.tick(3);
-    assert!(matches!(cluster.answer(behind, write), Some(Reply::Applied(Ok(_)))));
-    assert_mended(&mut cluster, leader);
+    assert!(matches!(cluster.reply(behind, write), Some(Reply::Applied(Ok(_)))));
+    assert_repaired(&mut cluster, leader);
 }
 
 #[test]
 fn who_alone_can_give_a_damaged_member_its_state_is_not_removed_before() {
     let mut cluster = Cluster::with_checkpoints(2, 12 << 10);
     let leader = cluster.elect(None);
-    let wrong = 1 - leader;
+    let faulty = 1 - leader;
     cluster.put(leader, "victim", "a value of its own");
     cluster.tick(2);
-    cluster.rot(wrong, "a value of its own");
+    cluster.rot(faulty, "a value of its own");
     cluster.lose_snapshots = true;
-    assert!(cluster.published(wrong).view.kv(b"victim", 0).is_err());
+    assert!(cluster.published(faulty).view.kv(b"victim", 0).is_err());
     cluster.tick(REPORTS);
-    assert!(is_fenced(&cluster, wrong));
-    for asked in [leader, wrong] {
-        let removed = cluster.change(asked, ConfChangeRemoveNode, leader, false);
+    assert!(is_fenced(&cluster, faulty));
+    for pending in [leader, faulty] {
+        let removed = cluster.change(pending, ConfChangeRemoveNode, leader, false);
         cluster.settle();
-        let answer = cluster.answer(asked, removed);
-        assert!(matches!(answer, Some(Reply::Refused(Refusal::ChangeUnderWay | Refusal::Corrupt))), "{answer:?}");
+        let reply = cluster.reply(pending, removed);
+        assert!(matches!(reply, Some(Reply::Rejected(Rejection::ChangeInProgress | Rejection::Corrupt))), "{reply:?}");
     }
     cluster.lose_snapshots = false;
-    assert_mended(&mut cluster, wrong);
+    assert_repaired(&mut cluster, faulty);
     let removed = cluster.change(leader, ConfChangeRemoveNode, leader, false);
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, removed), Some(Reply::Changed { result: Ok(_), .. })));
+    assert!(matches!(cluster.reply(leader, removed), Some(Reply::Changed { result: Ok(_), .. })));
     cluster.pass_ms(20);
-    assert_eq!(cluster.published(wrong).leader, wrong as u64 + 1);
+    assert_eq!(cluster.published(faulty).leader, faulty as u64 + 1);
 }
 
 /// The pass behind a compaction reads what nobody else would read any more.
 #[test]
 fn a_compaction_that_meets_damage_ends_nobody() {
-    let (mut cluster, leader, wrong) = damaged();
+    let (mut cluster, leader, faulty) = corrupt();
     cluster.put(leader, "victim", "2");
     cluster.settle();
     cluster.compact(leader);
     cluster.tick(5 * REPORTS);
-    assert!(cluster.is_up(wrong) && !is_fenced(&cluster, wrong));
-    assert_eq!(cluster.value(wrong, "victim").as_deref(), Some(&b"2"[..]));
+    assert!(cluster.is_up(faulty) && !is_fenced(&cluster, faulty));
+    assert_eq!(cluster.value(faulty, "victim").as_deref(), Some(&b"2"[..]));
     cluster.assert_equal();
 }
 
@@ -264,6 +264,6 @@ fn a_single_member_serves_on_when_a_compaction_meets_damage() {
     cluster.tick(REPORTS);
     let write = cluster.put(only, "victim", "3");
     cluster.settle();
-    assert!(matches!(cluster.answer(only, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(only, write), Some(Reply::Applied(Ok(_)))));
     assert_eq!(cluster.value(only, "victim").as_deref(), Some(&b"3"[..]));
 }

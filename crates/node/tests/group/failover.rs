@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use cetera_node::event::{Event, Refusal, Reply};
+use cetera_node::event::{Event, Rejection, Reply};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType::MsgVote;
 
@@ -21,7 +21,7 @@ fn a_killed_leader_is_replaced_long_before_the_election_timeout() {
             cluster.tick((round % 7) as usize);
             let write = cluster.put(leader, "a", "1");
             cluster.settle();
-            assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+            assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
             cluster.kill(leader);
             let killed_ms = cluster.now_ms;
             let follower = (leader + 1) % members;
@@ -32,7 +32,7 @@ fn a_killed_leader_is_replaced_long_before_the_election_timeout() {
             }
             within.push(cluster.now_ms - killed_ms);
             cluster.tick(2);
-            assert!(matches!(cluster.answer(follower, meanwhile), Some(Reply::Applied(Ok(_)))), "lost in between");
+            assert!(matches!(cluster.reply(follower, meanwhile), Some(Reply::Applied(Ok(_)))), "lost in between");
             cluster.start(leader);
             cluster.tick(20);
             cluster.assert_equal();
@@ -51,7 +51,7 @@ fn a_read_at_a_survivor_waits_for_no_retry() {
         (0..3).filter(|at| *at != leader).map(|at| (at, cluster.read(at))).collect::<Vec<_>>();
     cluster.pass_ms(TICK_MS - 1);
     for (at, read) in reads {
-        assert!(matches!(cluster.answer(at, read), Some(Reply::Read)), "member {at}");
+        assert!(matches!(cluster.reply(at, read), Some(Reply::Read)), "member {at}");
     }
 }
 
@@ -135,7 +135,7 @@ fn members_that_are_far_apart_take_turns_too() {
             let leader = cluster.elect(None);
             cluster.kill(leader);
             let killed_ms = cluster.now_ms;
-            let mut under_way = VecDeque::<(u64, PeerMessage)>::new();
+            let mut in_flight = VecDeque::<(u64, PeerMessage)>::new();
             while cluster.leader().is_none() {
                 cluster.now_ms += 1;
                 let is_tick = (cluster.now_ms - killed_ms).is_multiple_of(TICK_MS);
@@ -144,11 +144,11 @@ fn members_that_are_far_apart_take_turns_too() {
                         cluster.tick_one(at);
                     }
                 }
-                while let Some((_, message)) = under_way.pop_front_if(|(due_ms, _)| *due_ms <= cluster.now_ms) {
+                while let Some((_, message)) = in_flight.pop_front_if(|(due_ms, _)| *due_ms <= cluster.now_ms) {
                     cluster.step(message.to as usize - 1, vec![Event::Peer(vec![message])]);
                 }
                 let due_ms = cluster.now_ms + delay_ms;
-                under_way.extend(cluster.queue.drain(..).map(|message| (due_ms, message)));
+                in_flight.extend(cluster.queue.drain(..).map(|message| (due_ms, message)));
             }
             within.push(cluster.now_ms - killed_ms);
         }
@@ -238,5 +238,5 @@ fn without_a_majority_it_comes_to_rest() {
     assert_eq!((cluster.leader(), cluster.published(left).term), (None, term), "a pre-vote costs no term");
     assert!(cluster.published(left).no_leader_since_ms.is_some());
     cluster.tick(80);
-    assert!(matches!(cluster.answer(left, write), Some(Reply::Refused(Refusal::DeadlineExceeded))));
+    assert!(matches!(cluster.reply(left, write), Some(Reply::Rejected(Rejection::DeadlineExceeded))));
 }

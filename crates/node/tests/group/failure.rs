@@ -1,6 +1,6 @@
 //! Slow disks, failed logs, lost leaders: who goes on and what is still acknowledged.
 
-use cetera_node::event::{Event, Refusal, Reply};
+use cetera_node::event::{Event, Rejection, Reply};
 
 use crate::harness::Cluster;
 
@@ -14,8 +14,11 @@ fn a_leader_whose_log_failed_leads_nobody() {
     let (write, read) = (cluster.put(leader, "a", "1"), cluster.read(leader));
     cluster.queue.clear();
     cluster.step(leader, vec![Event::LogFailed]);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Refused(Refusal::Timeout))), "its outcome is unknown");
-    assert!(matches!(cluster.answer(leader, read), Some(Reply::Refused(Refusal::NoLeader))));
+    assert!(
+        matches!(cluster.reply(leader, write), Some(Reply::Rejected(Rejection::Timeout))),
+        "its outcome is unknown"
+    );
+    assert!(matches!(cluster.reply(leader, read), Some(Reply::Rejected(Rejection::NoLeader))));
     assert!(cluster.queue.is_empty());
     assert_eq!(cluster.published(leader).leader, 0);
     cluster.tick_one(leader);
@@ -23,11 +26,11 @@ fn a_leader_whose_log_failed_leads_nobody() {
     let next = cluster.elect(Some(leader));
     let acknowledged = cluster.put(next, "b", "2");
     cluster.settle();
-    assert!(matches!(cluster.answer(next, acknowledged), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(next, acknowledged), Some(Reply::Applied(Ok(_)))));
     let (write, read, renewal) = (cluster.put(leader, "c", "3"), cluster.read(leader), cluster.renew(leader, 9));
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Refused(Refusal::Stopped))));
-    assert!(matches!(cluster.answer(leader, read), Some(Reply::Refused(Refusal::NoLeader))));
-    assert!(matches!(cluster.answer(leader, renewal), Some(Reply::Refused(Refusal::NoLeader))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Rejected(Rejection::Stopped))));
+    assert!(matches!(cluster.reply(leader, read), Some(Reply::Rejected(Rejection::NoLeader))));
+    assert!(matches!(cluster.reply(leader, renewal), Some(Reply::Rejected(Rejection::NoLeader))));
     // Started anew it is a member like any other.
     cluster.crash(leader);
     cluster.start(leader);
@@ -45,12 +48,12 @@ fn a_follower_whose_log_failed_neither_acknowledges_nor_votes() {
     cluster.step(failed, vec![Event::LogFailed]);
     let with_two = cluster.put(leader, "a", "1");
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, with_two), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, with_two), Some(Reply::Applied(Ok(_)))));
     cluster.isolate(other, true);
     let with_one = cluster.put(leader, "b", "2");
     cluster.settle();
     cluster.tick(3);
-    assert!(cluster.answer(leader, with_one).is_none(), "acknowledged by a member that cannot remember it");
+    assert!(cluster.reply(leader, with_one).is_none(), "acknowledged by a member that cannot remember it");
     // The leader goes, the other one is back: alone with the failed member it must not win.
     cluster.isolate(leader, true);
     cluster.isolate(other, false);
@@ -76,15 +79,15 @@ fn slow_disks_delay_writes_and_neither_reads_nor_heartbeats() {
     let reads: Vec<(usize, u64)> = (0..3).map(|at| (at, cluster.read(at))).collect();
     cluster.tick(40);
     assert_eq!((cluster.leader(), cluster.published(leader).term), (Some(leader), term), "the leader was deposed");
-    assert!(cluster.answer(leader, write).is_none());
+    assert!(cluster.reply(leader, write).is_none());
     for (at, read) in reads {
-        assert!(matches!(cluster.answer(at, read), Some(Reply::Read)), "member {at} serves no read");
+        assert!(matches!(cluster.reply(at, read), Some(Reply::Read)), "member {at} serves no read");
     }
     for at in 0..3 {
         cluster.resume_disk(at);
     }
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
 }
 
 #[test]
@@ -98,13 +101,13 @@ fn a_leader_whose_disk_stands_still_lets_another_lead() {
     let next = cluster.elect(Some(leader));
     let (write, read) = (cluster.put(next, "b", "2"), cluster.read(next));
     cluster.tick(2);
-    assert!(matches!(cluster.answer(next, write), Some(Reply::Applied(Ok(_)))));
-    assert!(matches!(cluster.answer(next, read), Some(Reply::Read)));
+    assert!(matches!(cluster.reply(next, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(next, read), Some(Reply::Read)));
     cluster.tick(20);
     assert_eq!(cluster.leader(), Some(next));
     cluster.resume_disk(leader);
     cluster.tick(5);
-    assert!(matches!(cluster.answer(leader, at_leader), Some(Reply::Applied(Ok(_)))), "the others had it");
+    assert!(matches!(cluster.reply(leader, at_leader), Some(Reply::Applied(Ok(_)))), "the others had it");
     cluster.assert_equal();
 }
 
@@ -148,7 +151,7 @@ fn five_members_go_on_without_two() {
     cluster.isolate(gone, true);
     let write = cluster.put(next, "a", "1");
     cluster.settle();
-    assert!(matches!(cluster.answer(next, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(next, write), Some(Reply::Applied(Ok(_)))));
     cluster.start(leader);
     cluster.isolate(gone, false);
     cluster.tick(40);
@@ -168,10 +171,10 @@ fn a_leader_that_slept_reads_nothing_old() {
     cluster.hosts[leader].paused = false;
     let read = cluster.read(leader);
     cluster.tick_one(leader);
-    assert!(cluster.answer(leader, read).is_none(), "nobody has confirmed that it still leads");
+    assert!(cluster.reply(leader, read).is_none(), "nobody has confirmed that it still leads");
     cluster.settle();
     cluster.tick(10);
-    assert!(matches!(cluster.answer(leader, read), Some(Reply::Read)));
+    assert!(matches!(cluster.reply(leader, read), Some(Reply::Read)));
     assert_eq!(cluster.value(leader, "a").as_deref(), Some(&b"2"[..]));
 }
 
@@ -187,6 +190,6 @@ fn a_leader_that_is_told_to_stay_does() {
     assert_eq!(cluster.leader(), Some(leader));
     cluster.resume_disk(leader);
     cluster.tick(2);
-    let answer = cluster.answer(leader, write);
-    assert!(matches!(answer, Some(Reply::Applied(Ok(_)) | Reply::Refused(Refusal::Timeout))), "{answer:?}");
+    let reply = cluster.reply(leader, write);
+    assert!(matches!(reply, Some(Reply::Applied(Ok(_)) | Reply::Rejected(Rejection::Timeout))), "{reply:?}");
 }

@@ -1,6 +1,6 @@
 //! What passes through a follower: proposals, reads; and what their callers are told.
 
-use cetera_node::event::{Event, Refusal, Reply};
+use cetera_node::event::{Event, Rejection, Reply};
 use cetera_proto::etcdserverpb::InternalRaftRequest;
 
 use crate::harness::{Cluster, ELECTION_MS, REQUEST_TICKS, TICK_MS, put};
@@ -11,12 +11,12 @@ fn a_proposal_forwarded_by_a_follower_is_answered_there() {
     let leader = cluster.elect(None);
     let follower = (leader + 1) % 3;
     let slot = cluster.put(follower, "a", "1");
-    assert!(cluster.answer(follower, slot).is_none(), "answered before it was committed");
+    assert!(cluster.reply(follower, slot).is_none(), "answered before it was committed");
     cluster.settle();
     cluster.tick(2);
-    let Some(Reply::Applied(Ok(applied))) = cluster.answer(follower, slot) else { panic!("not answered") };
+    let Some(Reply::Applied(Ok(applied))) = cluster.reply(follower, slot) else { panic!("not answered") };
     assert_eq!(applied.revision, 2);
-    assert!(cluster.answer(leader, slot).is_none(), "answered elsewhere");
+    assert!(cluster.reply(leader, slot).is_none(), "answered elsewhere");
     cluster.assert_equal();
 }
 
@@ -30,9 +30,9 @@ fn what_nobody_could_apply_stays_out_of_the_log() {
     let write = cluster.put(follower, "a", "1");
     cluster.settle();
     cluster.tick(2);
-    assert!(matches!(cluster.answer(follower, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(follower, write), Some(Reply::Applied(Ok(_)))));
     cluster.tick(REQUEST_TICKS);
-    assert!(matches!(cluster.answer(follower, nothing), Some(Reply::Refused(Refusal::Timeout))));
+    assert!(matches!(cluster.reply(follower, nothing), Some(Reply::Rejected(Rejection::Timeout))));
     cluster.assert_equal();
 }
 
@@ -40,12 +40,12 @@ fn what_nobody_could_apply_stays_out_of_the_log() {
 fn a_proposal_waits_for_a_leader_and_then_goes_its_way() {
     let mut cluster = Cluster::new(3);
     let early: Vec<u64> = (0..3).map(|n| cluster.put(1, "a", &format!("{n}"))).collect();
-    assert!(early.iter().all(|slot| cluster.answer(1, *slot).is_none()), "nobody leads yet");
+    assert!(early.iter().all(|slot| cluster.reply(1, *slot).is_none()), "nobody leads yet");
     let leader = cluster.elect(None);
     cluster.tick(2);
     let revisions: Vec<i64> = early
         .iter()
-        .map(|slot| match cluster.answer(1, *slot) {
+        .map(|slot| match cluster.reply(1, *slot) {
             Some(Reply::Applied(Ok(applied))) => applied.revision,
             other => panic!("{other:?}"),
         })
@@ -64,9 +64,9 @@ fn without_a_leader_a_proposal_is_refused_in_the_end_and_never_done() {
     cluster.tick(30);
     let slot = cluster.put(follower, "a", "never");
     cluster.tick(REQUEST_TICKS - 2);
-    assert!(cluster.answer(follower, slot).is_none(), "refused before its time was up");
+    assert!(cluster.reply(follower, slot).is_none(), "refused before its time was up");
     cluster.tick(3);
-    assert!(matches!(cluster.answer(follower, slot), Some(Reply::Refused(Refusal::DeadlineExceeded))));
+    assert!(matches!(cluster.reply(follower, slot), Some(Reply::Rejected(Rejection::DeadlineExceeded))));
     cluster.isolate(follower, false);
     cluster.tick(30);
     assert_eq!(cluster.value(follower, "a"), None);
@@ -84,11 +84,11 @@ fn a_proposal_on_its_way_to_a_leader_that_is_gone_is_unknown_and_not_sent_again(
     cluster.settle();
     let next = cluster.elect(Some(leader));
     assert_ne!(next, leader);
-    assert!(cluster.answer(follower, forwarded).is_none(), "the earlier leader may still send it on");
+    assert!(cluster.reply(follower, forwarded).is_none(), "the earlier leader may still send it on");
     cluster.tick((ELECTION_MS / 2 / TICK_MS) as usize + 1);
-    assert!(matches!(cluster.answer(follower, forwarded), Some(Reply::Refused(Refusal::LeaderFailed))));
+    assert!(matches!(cluster.reply(follower, forwarded), Some(Reply::Rejected(Rejection::LeaderFailed))));
     cluster.tick(REQUEST_TICKS);
-    assert!(matches!(cluster.answer(leader, kept), Some(Reply::Refused(Refusal::Timeout))));
+    assert!(matches!(cluster.reply(leader, kept), Some(Reply::Rejected(Rejection::Timeout))));
     cluster.isolate(leader, false);
     cluster.tick(30);
     assert_eq!((cluster.value(next, "a"), cluster.value(next, "b")), (None, None));
@@ -113,10 +113,10 @@ fn writes_that_reach_a_leader_that_stood_still_are_for_whoever_leads() {
         let (own, forwarded) = (cluster.proposal(put("a", "1", 0)), cluster.put(other, "b", "1"));
         let (slot, now_ms) = (own.id, cluster.now_ms);
         cluster.step(leader, vec![Event::Tick { now_ms }, Event::Propose(vec![own])]);
-        assert!(cluster.answer(leader, slot).is_none());
+        assert!(cluster.reply(leader, slot).is_none());
         cluster.tick(5);
-        assert!(matches!(cluster.answer(leader, slot), Some(Reply::Applied(Ok(_)))), "a successor: {is_followed}");
-        assert!(matches!(cluster.answer(other, forwarded), Some(Reply::Applied(Ok(_)))), "a successor: {is_followed}");
+        assert!(matches!(cluster.reply(leader, slot), Some(Reply::Applied(Ok(_)))), "a successor: {is_followed}");
+        assert!(matches!(cluster.reply(other, forwarded), Some(Reply::Applied(Ok(_)))), "a successor: {is_followed}");
         cluster.assert_equal();
     }
 }
@@ -130,15 +130,15 @@ fn a_read_at_a_follower_sees_what_was_acknowledged_before_it() {
     cluster.hosts[follower].stalled = true;
     let write = cluster.put(leader, "a", "1");
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
     let read = cluster.read(follower);
     cluster.settle();
     cluster.tick(3);
-    assert!(cluster.answer(follower, read).is_none(), "served before the write was applied here");
+    assert!(cluster.reply(follower, read).is_none(), "served before the write was applied here");
     cluster.resume_disk(follower);
     cluster.settle();
     cluster.tick(2);
-    assert!(matches!(cluster.answer(follower, read), Some(Reply::Read)));
+    assert!(matches!(cluster.reply(follower, read), Some(Reply::Read)));
     assert_eq!(cluster.value(follower, "a").as_deref(), Some(&b"1"[..]));
 }
 
@@ -150,20 +150,20 @@ fn a_deposed_leader_serves_no_read_and_no_renewal() {
     cluster.settle();
     let renewed = cluster.renew(leader, 9);
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, renewed), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(leader, renewed), Some(Reply::Renewed { ttl: 60 })));
     cluster.isolate(leader, true);
     let (read, renewal) = (cluster.read(leader), cluster.renew(leader, 9));
     let next = cluster.elect(Some(leader));
     cluster.put(next, "a", "1");
     cluster.settle();
     cluster.tick(30);
-    assert!(cluster.answer(leader, read).is_none());
-    assert!(matches!(cluster.answer(leader, renewal), Some(Reply::Refused(Refusal::NotPrimaryLessor))), "L-8");
+    assert!(cluster.reply(leader, read).is_none());
+    assert!(matches!(cluster.reply(leader, renewal), Some(Reply::Rejected(Rejection::NotPrimaryLessor))), "L-8");
     cluster.isolate(leader, false);
     cluster.tick(30);
-    assert!(matches!(cluster.answer(leader, read), Some(Reply::Read)), "asked again once there is a leader");
+    assert!(matches!(cluster.reply(leader, read), Some(Reply::Read)), "asked again once there is a leader");
     assert_eq!(cluster.value(leader, "a").as_deref(), Some(&b"1"[..]));
     let renewal = cluster.renew(leader, 9);
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, renewal), Some(Reply::Renewed { ttl: 60 })), "by the one that leads now");
+    assert!(matches!(cluster.reply(leader, renewal), Some(Reply::Renewed { ttl: 60 })), "by the one that leads now");
 }

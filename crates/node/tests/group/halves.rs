@@ -55,9 +55,10 @@ fn a_long_entry_is_begun_by_all_at_the_same_time() {
         node.begin(&mut vec![Event::Peer(acknowledged)], &mut effects).expect("a good disk");
         let committed = node.hard_state().commit;
         assert_eq!(node.state().applied_index(), committed - 1);
-        let tells = |body: &Option<Body>| matches!(body, Some(Body::Raft(message)) if message.commit == committed);
-        let told = effects.messages.iter().filter(|message| tells(&message.body)).count();
-        assert_eq!((effects.takes_long, told), (is_long, if is_long { 2 } else { 0 }), "up to {end}");
+        let carries_commit =
+            |body: &Option<Body>| matches!(body, Some(Body::Raft(message)) if message.commit == committed);
+        let received = effects.messages.iter().filter(|message| carries_commit(&message.body)).count();
+        assert_eq!((effects.is_slow, received), (is_long, if is_long { 2 } else { 0 }), "up to {end}");
         node.finish(&mut effects, true).expect("a good disk");
         assert_eq!(node.state().applied_index(), committed);
         assert!(matches!(&effects.replies[..], [(ticket, Reply::Applied(Ok(_)))] if ticket.slot == slot));

@@ -95,14 +95,14 @@ pub(crate) struct Cluster {
     /// As the flags say, for members that start from now on.
     pub(crate) pre_vote: bool,
     pub(crate) yields_on_stall: bool,
-    pub(crate) room_below: Option<u64>,
+    pub(crate) nospace_clear_below: Option<u64>,
     pub(crate) force_new_cluster: bool,
     nonce: u64,
     next_id: u64,
     checkpoint_log_bytes: u64,
     keep: Keep,
     laggard_log_bytes: Option<u64>,
-    founders: usize,
+    initial_members: usize,
 }
 
 fn member(at: usize) -> Member {
@@ -110,7 +110,7 @@ fn member(at: usize) -> Member {
     Member { id: at as u64 + 1, peer_urls, ..Default::default() }
 }
 
-fn founders(count: usize) -> Vec<Member> {
+fn initial_members(count: usize) -> Vec<Member> {
     (0..count).map(member).collect()
 }
 
@@ -161,14 +161,14 @@ impl Cluster {
             chunks: 0,
             pre_vote: true,
             yields_on_stall: true,
-            room_below: None,
+            nospace_clear_below: None,
             force_new_cluster: false,
             nonce: 0,
             next_id: 0,
             checkpoint_log_bytes,
             keep,
             laggard_log_bytes,
-            founders: count,
+            initial_members: count,
         };
         for at in 0..count {
             cluster.start(at);
@@ -196,14 +196,14 @@ impl Cluster {
         self.nonce += 1;
         Start {
             // One that joins founds nothing: it is told who belongs to the group.
-            founders: if at < self.founders { founders(self.founders) } else { Vec::new() },
+            initial_members: if at < self.initial_members { initial_members(self.initial_members) } else { Vec::new() },
             member_id: at as u64 + 1,
             cluster_id: 77,
             tick_ms: TICK_MS,
             election_ms: ELECTION_MS,
             pre_vote: self.pre_vote,
             yields_on_stall: self.yields_on_stall,
-            room_below: self.room_below,
+            nospace_clear_below: self.nospace_clear_below,
             nonce: self.nonce,
             now_ms: self.now_ms,
             checkpoint_log_bytes: Some(self.checkpoint_log_bytes),
@@ -230,7 +230,7 @@ impl Cluster {
         let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from_static(b"restored"));
         let pair = KeyValue { key, value, create_revision: 5, mod_revision: 5, version: 1, lease: 0 }.encode_to_vec();
         let compacted = Some(5);
-        let members = start.founders.clone();
+        let members = start.initial_members.clone();
         let facts = Facts { members, finished_compact: compacted, scheduled_compact: compacted, ..Facts::default() };
         let fill = |log| {
             let mut import = StateImport::new(log, []).expect("no leases");
@@ -239,7 +239,7 @@ impl Cluster {
                 .expect("a record");
             Ok::<_, StartError>(import.finish(facts, start.limits).expect("a state"))
         };
-        recovery::make(&vfs, Path::new(DIR), &start, fill).expect("the snapshot is restored");
+        recovery::create_restored(&vfs, Path::new(DIR), &start, fill).expect("the snapshot is restored");
     }
 
     /// Stops a member and removes what an older release does not write.
@@ -395,7 +395,7 @@ impl Cluster {
             let received = names.iter().find(|name| name.starts_with("snapshot-")).expect("a checkpoint was received");
             vfs.flip(&checkpoints.join(received), 100, 1);
             let prepared = sent.map(|received| received.expect("just looked").prepare());
-            assert!(matches!(prepared, Ok(Err(SnapshotError::Damaged(_)))), "the damage was not seen");
+            assert!(matches!(prepared, Ok(Err(SnapshotError::Corrupt(_)))), "the damage was not seen");
             self.spoiled += 1;
             return None;
         }
@@ -472,15 +472,15 @@ impl Cluster {
     /// what is committed.
     pub(crate) fn settle(&mut self) {
         for _ in 0..100_000 {
-            if !self.deliver() && !self.run_jobs() && !self.carry_next() && !self.let_commit_be_told() {
+            if !self.deliver() && !self.run_jobs() && !self.carry_next() && !self.await_commit_broadcast() {
                 return;
             }
         }
         panic!("the group does not come to rest");
     }
 
-    fn let_commit_be_told(&mut self) -> bool {
-        let soon = self.now_ms + limits::COMMIT_RIDES_MS;
+    fn await_commit_broadcast(&mut self) -> bool {
+        let soon = self.now_ms + limits::COMMIT_PIGGYBACK_MS;
         let Some(leader) = self.leader().filter(|at| self.hosts[*at].wake_ms.is_some_and(|wake| wake <= soon)) else {
             return false;
         };
@@ -569,7 +569,7 @@ impl Cluster {
         let id = self.id();
         let header = Some(pb::RequestHeader { id, ..Default::default() });
         let request = pb::InternalRaftRequest { header, ..request }.encode_to_vec().into();
-        Proposal { ticket: Ticket { front: 0, slot: id }, id, request }
+        Proposal { ticket: Ticket { frontend: 0, slot: id }, id, request }
     }
 
     /// Proposes at a member; returns the slot that will be answered.
@@ -602,7 +602,7 @@ impl Cluster {
             _ => write_member(&Member { is_learner: learner, ..member(whom) }),
         };
         let change = ConfChange { id, r#type: kind as i32, node_id: whom as u64 + 1, context: context.into() };
-        let ticket = Ticket { front: 0, slot: id };
+        let ticket = Ticket { frontend: 0, slot: id };
         self.step(at, vec![Event::Change(Change { ticket, change, promotes })]);
         id
     }
@@ -610,19 +610,19 @@ impl Cluster {
     pub(crate) fn transfer(&mut self, at: usize, to: Option<usize>) -> u64 {
         let slot = self.id();
         let to = to.map_or(0, |to| to as u64 + 1);
-        self.step(at, vec![Event::Transfer { ticket: Some(Ticket { front: 0, slot }), to }]);
+        self.step(at, vec![Event::Transfer { ticket: Some(Ticket { frontend: 0, slot }), to }]);
         slot
     }
 
     pub(crate) fn read(&mut self, at: usize) -> u64 {
         let slot = self.id();
-        self.step(at, vec![Event::Read(vec![Ticket { front: 0, slot }])]);
+        self.step(at, vec![Event::Read(vec![Ticket { frontend: 0, slot }])]);
         slot
     }
 
     pub(crate) fn renew(&mut self, at: usize, lease: i64) -> u64 {
         let slot = self.id();
-        self.step(at, vec![Event::Renew(vec![Renewal { ticket: Ticket { front: 0, slot }, lease }])]);
+        self.step(at, vec![Event::Renew(vec![Renewal { ticket: Ticket { frontend: 0, slot }, lease }])]);
         slot
     }
 
@@ -632,7 +632,7 @@ impl Cluster {
     }
 
     /// The answer to a slot, if it came; taken out.
-    pub(crate) fn answer(&mut self, at: usize, slot: u64) -> Option<Reply> {
+    pub(crate) fn reply(&mut self, at: usize, slot: u64) -> Option<Reply> {
         let replies = &mut self.hosts[at].replies;
         let found = replies.iter().position(|(of, _)| *of == slot)?;
         let (_, reply) = replies.remove(found);
@@ -680,8 +680,8 @@ impl Cluster {
     }
 
     /// The disk of a member is nearly full.
-    pub(crate) fn set_short_of_room(&mut self, at: usize) {
-        self.hosts[at].life.as_mut().expect("the member runs").node.set_short_of_room(true);
+    pub(crate) fn set_low_on_space(&mut self, at: usize) {
+        self.hosts[at].life.as_mut().expect("the member runs").node.set_low_on_space(true);
     }
 
     /// Bytes of a member's revision log on its disk, and of those the ones that wait for a checkpoint.

@@ -253,19 +253,19 @@ fn a_damaged_member_with_unapplied_entries_is_not_taken_for_a_fork() {
     let leader = cluster.elect(None);
     cluster.put(leader, "filler", &format!("precious{:02000}", 0));
     cluster.tick(3);
-    let (next, damaged) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (next, corrupt) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.transfer(leader, Some(next));
     cluster.tick(3);
     for value in ["first", "second", "third"] {
         cluster.put(next, "b", value);
         cluster.settle();
     }
-    cluster.crash(damaged);
-    cluster.rot(damaged, "precious");
-    cluster.start(damaged);
-    assert!(cluster.published(damaged).fenced);
+    cluster.crash(corrupt);
+    cluster.rot(corrupt, "precious");
+    cluster.start(corrupt);
+    assert!(cluster.published(corrupt).fenced);
     cluster.tick(seconds(20));
-    assert!(!cluster.published(damaged).fenced && conflicts(&cluster, damaged).is_empty());
+    assert!(!cluster.published(corrupt).fenced && conflicts(&cluster, corrupt).is_empty());
     cluster.assert_equal();
 }
 

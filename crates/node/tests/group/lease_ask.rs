@@ -1,12 +1,12 @@
 //! Leases asked about on followers.
 
-use cetera_node::event::{Event, LeaseQuestion, Refusal, Reply, Ticket};
+use cetera_node::event::{Event, LeaseQuery, Rejection, Reply, Ticket};
 
 use crate::harness::{Cluster, REQUEST_TICKS, put, seconds};
 
-fn ask(cluster: &mut Cluster, at: usize, question: LeaseQuestion) -> u64 {
+fn query(cluster: &mut Cluster, at: usize, question: LeaseQuery) -> u64 {
     let slot = cluster.id();
-    cluster.step(at, vec![Event::Lease(Ticket { front: 0, slot }, question)]);
+    cluster.step(at, vec![Event::Lease(Ticket { frontend: 0, slot }, question)]);
     slot
 }
 
@@ -23,27 +23,27 @@ fn a_follower_renews_and_answers_through_the_leader() {
     let renewal = cluster.renew(follower, 9);
     let unknown = cluster.renew(follower, 8);
     cluster.settle();
-    assert!(matches!(cluster.answer(follower, renewal), Some(Reply::Renewed { ttl: 60 })));
-    assert!(matches!(cluster.answer(follower, unknown), Some(Reply::Renewed { ttl: 0 })));
-    let with_keys = ask(&mut cluster, follower, LeaseQuestion::TimeToLive { lease: 9, keys: true });
-    let without = ask(&mut cluster, follower, LeaseQuestion::TimeToLive { lease: 7, keys: false });
-    let nothing = ask(&mut cluster, follower, LeaseQuestion::TimeToLive { lease: 8, keys: true });
-    let all = ask(&mut cluster, follower, LeaseQuestion::Leases);
+    assert!(matches!(cluster.reply(follower, renewal), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(follower, unknown), Some(Reply::Renewed { ttl: 0 })));
+    let with_keys = query(&mut cluster, follower, LeaseQuery::TimeToLive { lease: 9, keys: true });
+    let without = query(&mut cluster, follower, LeaseQuery::TimeToLive { lease: 7, keys: false });
+    let nothing = query(&mut cluster, follower, LeaseQuery::TimeToLive { lease: 8, keys: true });
+    let all = query(&mut cluster, follower, LeaseQuery::Leases);
     cluster.settle();
     assert!(matches!(
-        cluster.answer(follower, with_keys),
+        cluster.reply(follower, with_keys),
         Some(Reply::TimeToLive { ttl: 59, granted: 60, keys }) if keys == ["k"]
     ));
     assert!(matches!(
-        cluster.answer(follower, without),
+        cluster.reply(follower, without),
         Some(Reply::TimeToLive { ttl: 9, granted: 20, keys }) if keys.is_empty()
     ));
-    assert!(matches!(cluster.answer(follower, nothing), Some(Reply::TimeToLive { ttl: -1, granted: 0, .. })));
-    assert!(matches!(cluster.answer(follower, all), Some(Reply::Leases(ids)) if ids == [7, 9]));
+    assert!(matches!(cluster.reply(follower, nothing), Some(Reply::TimeToLive { ttl: -1, granted: 0, .. })));
+    assert!(matches!(cluster.reply(follower, all), Some(Reply::Leases(ids)) if ids == [7, 9]));
     cluster.tick(seconds(12));
     let gone = cluster.renew(follower, 7);
     cluster.settle();
-    assert!(matches!(cluster.answer(follower, gone), Some(Reply::Renewed { ttl: 0 })));
+    assert!(matches!(cluster.reply(follower, gone), Some(Reply::Renewed { ttl: 0 })));
 }
 
 #[test]
@@ -57,12 +57,12 @@ fn the_questions_of_a_step_travel_together() {
     cluster.settle();
     let renewals: Vec<(u64, i64)> = (1..=100).map(|lease| (cluster.id(), lease)).collect();
     let renewal =
-        |&(slot, lease): &(u64, i64)| cetera_node::event::Renewal { ticket: Ticket { front: 0, slot }, lease };
+        |&(slot, lease): &(u64, i64)| cetera_node::event::Renewal { ticket: Ticket { frontend: 0, slot }, lease };
     cluster.step(follower, vec![Event::Renew(renewals.iter().map(renewal).collect())]);
     assert_eq!(cluster.queue.len(), 1, "one message");
     cluster.settle();
     for (slot, _) in renewals {
-        assert!(matches!(cluster.answer(follower, slot), Some(Reply::Renewed { ttl: 60 })));
+        assert!(matches!(cluster.reply(follower, slot), Some(Reply::Renewed { ttl: 60 })));
     }
 }
 
@@ -73,17 +73,17 @@ fn a_question_lost_on_its_way_is_asked_again_and_answered_once() {
     let follower = (leader + 1) % 3;
     cluster.grant(leader, 9, 60);
     cluster.settle();
-    let asked = cluster.renew(follower, 9);
+    let pending = cluster.renew(follower, 9);
     cluster.queue.clear();
     cluster.link(leader, follower, false);
     cluster.tick(6);
-    assert!(cluster.answer(follower, asked).is_none());
+    assert!(cluster.reply(follower, pending).is_none());
     cluster.link(leader, follower, true);
     cluster.tick(7);
-    // `answer` sees to it that nothing is answered twice.
-    assert!(matches!(cluster.answer(follower, asked), Some(Reply::Renewed { ttl: 60 })));
+    // `reply` sees to it that nothing is answered twice.
+    assert!(matches!(cluster.reply(follower, pending), Some(Reply::Renewed { ttl: 60 })));
     cluster.tick(10);
-    assert!(cluster.answer(follower, asked).is_none());
+    assert!(cluster.reply(follower, pending).is_none());
 }
 
 #[test]
@@ -95,13 +95,13 @@ fn a_question_finds_the_next_leader() {
     cluster.tick(2);
     cluster.isolate(leader, true);
     let renewal = cluster.renew(follower, 9);
-    let question = ask(&mut cluster, follower, LeaseQuestion::Leases);
+    let question = query(&mut cluster, follower, LeaseQuery::Leases);
     cluster.settle();
-    assert!(cluster.answer(follower, renewal).is_none());
+    assert!(cluster.reply(follower, renewal).is_none());
     cluster.elect(Some(leader));
     cluster.tick(8);
-    assert!(matches!(cluster.answer(follower, renewal), Some(Reply::Renewed { ttl: 60 })));
-    assert!(matches!(cluster.answer(follower, question), Some(Reply::Leases(ids)) if ids == [9]));
+    assert!(matches!(cluster.reply(follower, renewal), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(follower, question), Some(Reply::Leases(ids)) if ids == [9]));
 }
 
 #[test]
@@ -115,9 +115,9 @@ fn without_a_leader_a_question_is_refused_in_the_end() {
     cluster.tick(30);
     let renewal = cluster.renew(follower, 9);
     cluster.tick(REQUEST_TICKS - 1);
-    assert!(cluster.answer(follower, renewal).is_none());
+    assert!(cluster.reply(follower, renewal).is_none());
     cluster.tick(2);
-    assert!(matches!(cluster.answer(follower, renewal), Some(Reply::Refused(Refusal::NoLeader))));
+    assert!(matches!(cluster.reply(follower, renewal), Some(Reply::Rejected(Rejection::NoLeader))));
 }
 
 #[test]
@@ -130,17 +130,17 @@ fn a_leader_that_nobody_confirms_renews_for_nobody() {
     // The follower's word reaches the leader, and nothing else does: it cannot know whether it still leads.
     let own = cluster.renew(leader, 9);
     cluster.queue.clear();
-    let asked = cluster.renew(follower, 9);
+    let pending = cluster.renew(follower, 9);
     let message = cluster.queue.pop_back().expect("the question");
     cluster.queue.clear();
     cluster.isolate(leader, true);
     cluster.step(leader, vec![Event::Peer(vec![message])]);
     cluster.tick(8);
-    assert!(cluster.answer(leader, own).is_none() && cluster.answer(follower, asked).is_none());
+    assert!(cluster.reply(leader, own).is_none() && cluster.reply(follower, pending).is_none());
     cluster.elect(Some(leader));
     cluster.tick(25);
-    assert!(matches!(cluster.answer(leader, own), Some(Reply::Refused(Refusal::NotPrimaryLessor))), "L-8");
-    assert!(matches!(cluster.answer(follower, asked), Some(Reply::Renewed { ttl: 60 })), "by the next leader");
+    assert!(matches!(cluster.reply(leader, own), Some(Reply::Rejected(Rejection::NotPrimaryLessor))), "L-8");
+    assert!(matches!(cluster.reply(follower, pending), Some(Reply::Renewed { ttl: 60 })), "by the next leader");
 }
 
 /// Another member leads at once, and whoever waits is sent there.
@@ -154,8 +154,8 @@ fn a_renewal_outlives_a_transfer() {
     let renewal = cluster.renew(leader, 9);
     cluster.elect(Some(leader));
     cluster.tick(8);
-    let answer = cluster.answer(leader, renewal);
-    assert!(matches!(answer, Some(Reply::Renewed { ttl: 60 })), "{answer:?}");
+    let reply = cluster.reply(leader, renewal);
+    assert!(matches!(reply, Some(Reply::Renewed { ttl: 60 })), "{reply:?}");
 }
 
 #[test]
@@ -171,10 +171,10 @@ fn a_lease_whose_end_is_proposed_is_not_renewed_for_a_follower_either() {
     cluster.tick(seconds(6));
     let late = cluster.renew(follower, 9);
     cluster.tick(3);
-    assert!(cluster.answer(follower, late).is_none(), "nobody knows yet what becomes of it");
+    assert!(cluster.reply(follower, late).is_none(), "nobody knows yet what becomes of it");
     for at in [follower, other] {
         cluster.resume_disk(at);
     }
     cluster.tick(2);
-    assert!(matches!(cluster.answer(follower, late), Some(Reply::Renewed { ttl: 0 })));
+    assert!(matches!(cluster.reply(follower, late), Some(Reply::Renewed { ttl: 0 })));
 }

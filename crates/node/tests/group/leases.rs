@@ -1,6 +1,6 @@
 //! Time over leases in a group: who holds it, and what a successor gives.
 
-use cetera_node::event::{Event, LeaseQuestion, Reply, Ticket};
+use cetera_node::event::{Event, LeaseQuery, Reply, Ticket};
 use cetera_node::limits;
 use cetera_proto::etcdserverpb as pb;
 
@@ -8,10 +8,10 @@ use crate::harness::{Cluster, ELECTION_MS, TICK_MS, put, seconds};
 
 fn time_to_live(cluster: &mut Cluster, at: usize, lease: i64) -> Option<Reply> {
     let slot = cluster.id();
-    let question = LeaseQuestion::TimeToLive { lease, keys: true };
-    cluster.step(at, vec![Event::Lease(Ticket { front: 0, slot }, question)]);
+    let question = LeaseQuery::TimeToLive { lease, keys: true };
+    cluster.step(at, vec![Event::Lease(Ticket { frontend: 0, slot }, question)]);
     cluster.settle();
-    cluster.answer(at, slot)
+    cluster.reply(at, slot)
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn leases_with_many_keys_that_end_together_end_in_turn() {
     cluster.tick(seconds(13));
     let ended: Vec<usize> = cluster.hosts[other].batches.iter().map(|batch| batch.events.len()).collect();
     assert_eq!(ended.iter().sum::<usize>(), LEASES * KEYS);
-    assert!(ended.iter().all(|count| *count <= limits::EXPIRIES_UNDER_WAY_MAX + KEYS), "{ended:?}");
+    assert!(ended.iter().all(|count| *count <= limits::EXPIRIES_IN_FLIGHT_MAX + KEYS), "{ended:?}");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn a_leader_whose_disk_is_behind_ends_no_lease_that_was_granted_anew() {
     cluster.grant(leader, 9, 5);
     cluster.tick(seconds(5) - 2);
     cluster.hosts[leader].stalled = true;
-    grant_anew(&mut cluster, other, 5);
+    grant_again(&mut cluster, other, 5);
     assert!(cluster.value(other, "k").is_some(), "the others are enough to commit it");
     assert!(cluster.value(leader, "k").is_none(), "the leader does not know yet");
     cluster.tick(5);
@@ -80,7 +80,7 @@ fn a_leader_whose_disk_is_behind_ends_no_lease_that_was_granted_anew() {
 }
 
 /// Revokes lease 9, grants it anew and hangs a key on it.
-fn grant_anew(cluster: &mut Cluster, at: usize, ttl: i64) {
+fn grant_again(cluster: &mut Cluster, at: usize, ttl: i64) {
     let lease_revoke = Some(Box::new(pb::LeaseRevokeRequest { id: 9 }));
     cluster.propose(at, pb::InternalRaftRequest { lease_revoke, ..Default::default() });
     cluster.grant(at, 9, ttl);
@@ -98,7 +98,7 @@ fn a_leader_ends_no_lease_that_is_granted_anew_by_what_is_not_committed_yet() {
     for at in others {
         cluster.hosts[at].stalled = true;
     }
-    grant_anew(&mut cluster, leader, 5);
+    grant_again(&mut cluster, leader, 5);
     cluster.tick(5);
     assert!(cluster.value(leader, "k").is_none(), "nobody has it on disk but the leader");
     for at in others {
@@ -141,7 +141,7 @@ fn what_is_left_of_a_lease_is_not_recorded_of_the_one_that_is_granted_after_it()
     for at in others {
         cluster.hosts[at].stalled = true;
     }
-    grant_anew(&mut cluster, leader, 80);
+    grant_again(&mut cluster, leader, 80);
     cluster.tick(12);
     for at in others {
         cluster.resume_disk(at);
@@ -164,7 +164,7 @@ fn a_leader_that_was_left_behind_ends_no_lease() {
     let next = cluster.elect(Some(leader));
     let renewed = cluster.renew(next, 9);
     cluster.tick(3);
-    assert!(matches!(cluster.answer(next, renewed), Some(Reply::Renewed { ttl: 5 })));
+    assert!(matches!(cluster.reply(next, renewed), Some(Reply::Renewed { ttl: 5 })));
     cluster.tick(seconds(2));
     cluster.isolate(leader, false);
     cluster.tick(seconds(2));
@@ -185,7 +185,7 @@ fn a_successor_gives_the_whole_time_and_what_it_took_to_elect_it() {
     cluster.tick(seconds(3));
     let renewed = cluster.renew(leader, 9);
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, renewed), Some(Reply::Renewed { ttl: 5 })));
+    assert!(matches!(cluster.reply(leader, renewed), Some(Reply::Renewed { ttl: 5 })));
     cluster.crash(leader);
     let next = cluster.elect(Some(leader));
     cluster.tick(seconds(5) - 1);
@@ -207,12 +207,12 @@ fn a_lease_whose_end_is_proposed_is_not_renewed() {
     cluster.tick(seconds(6));
     let late = cluster.renew(leader, 9);
     cluster.tick(3);
-    assert!(cluster.answer(leader, late).is_none(), "nobody knows yet what becomes of it");
+    assert!(cluster.reply(leader, late).is_none(), "nobody knows yet what becomes of it");
     for at in 0..3 {
         cluster.resume_disk(at);
     }
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, late), Some(Reply::Renewed { ttl: 0 })));
+    assert!(matches!(cluster.reply(leader, late), Some(Reply::Renewed { ttl: 0 })));
     assert_eq!(cluster.value(leader, "k"), None);
 }
 
@@ -225,12 +225,12 @@ fn a_grant_acknowledged_elsewhere_is_known_to_the_lessor() {
     cluster.hosts[leader].stalled = true;
     let grant = cluster.grant(follower, 9, 60);
     cluster.tick(2);
-    assert!(matches!(cluster.answer(follower, grant), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(follower, grant), Some(Reply::Applied(Ok(_)))));
     let renewal = cluster.renew(leader, 9);
     assert!(time_to_live(&mut cluster, leader, 9).is_none(), "answered before the grant is applied here");
     cluster.resume_disk(leader);
     cluster.tick(1);
-    assert!(matches!(cluster.answer(leader, renewal), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(leader, renewal), Some(Reply::Renewed { ttl: 60 })));
 }
 
 /// What the log says is left of a lease.
@@ -298,16 +298,16 @@ fn a_renewal_of_a_recorded_lease_is_acknowledged_once_the_record_is_gone() {
     for at in [follower, other] {
         cluster.hosts[at].stalled = true;
     }
-    let (own, asked) = (cluster.renew(leader, 9), cluster.renew(follower, 9));
+    let (own, pending) = (cluster.renew(leader, 9), cluster.renew(follower, 9));
     cluster.tick(2);
-    assert!(cluster.answer(leader, own).is_none(), "a successor would count from the record");
-    assert!(cluster.answer(follower, asked).is_none());
+    assert!(cluster.reply(leader, own).is_none(), "a successor would count from the record");
+    assert!(cluster.reply(follower, pending).is_none());
     for at in [follower, other] {
         cluster.resume_disk(at);
     }
     cluster.tick(1);
-    assert!(matches!(cluster.answer(leader, own), Some(Reply::Renewed { ttl: 60 })));
-    assert!(matches!(cluster.answer(follower, asked), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(leader, own), Some(Reply::Renewed { ttl: 60 })));
+    assert!(matches!(cluster.reply(follower, pending), Some(Reply::Renewed { ttl: 60 })));
     assert_eq!(recorded(&cluster, leader, 9), 0);
     let renewed_ms = cluster.now_ms;
     cluster.crash(leader);
@@ -328,11 +328,11 @@ fn a_record_that_is_being_cleared_when_the_leader_goes_is_cleared_by_the_next() 
     let renewal = cluster.renew(leader, 9);
     let next = cluster.elect(Some(leader));
     cluster.tick(3);
-    assert!(cluster.answer(leader, renewal).is_none() && recorded(&cluster, next, 9) > 0);
+    assert!(cluster.reply(leader, renewal).is_none() && recorded(&cluster, next, 9) > 0);
     cluster.isolate(leader, false);
     cluster.tick(20);
-    let answer = cluster.answer(leader, renewal);
-    assert!(matches!(answer, Some(Reply::Renewed { ttl: 60 })), "{answer:?}");
+    let reply = cluster.reply(leader, renewal);
+    assert!(matches!(reply, Some(Reply::Renewed { ttl: 60 })), "{reply:?}");
     assert_eq!(recorded(&cluster, next, 9), 0);
     cluster.assert_equal();
 }

@@ -52,9 +52,9 @@ fn legacy(disk: &MemoryVfs) -> MemoryVfs {
 
 fn open(disk: &MemoryVfs, member_id: u64, nonce: u64) -> Result<recovery::Opened, String> {
     let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
-    let founders = vec![Member { id: member_id, ..Default::default() }];
+    let initial_members = vec![Member { id: member_id, ..Default::default() }];
     let wal = WalOptions { segment_bytes: 8 << 10, salt: nonce, ..WalOptions::default() };
-    let start = Start { founders, member_id, cluster_id: 77, nonce, wal, ..Start::default() };
+    let start = Start { initial_members, member_id, cluster_id: 77, nonce, wal, ..Start::default() };
     recovery::open(&vfs, Path::new("/data"), start).map_err(|error| error.to_string())
 }
 
@@ -65,7 +65,7 @@ fn started(disk: &MemoryVfs, member_id: u64, nonce: u64) -> MemoryVfs {
     disk
 }
 
-fn assert_refused(disk: &MemoryVfs, reason: &str) {
+fn assert_rejected(disk: &MemoryVfs, reason: &str) {
     let error = open(disk, 1, 99).err().expect("the start is refused");
     let ops = disk.ops();
     assert!(error.contains(reason) && error.contains(WAL), "{error}");
@@ -76,7 +76,7 @@ fn assert_refused(disk: &MemoryVfs, reason: &str) {
 #[test]
 fn a_missing_log_stops_the_start_with_or_without_a_checkpoint() {
     let empty = MemoryVfs::new();
-    assert_refused(&combine(&started(&empty, 1, 1), &empty, &[]), "there is no write-ahead log");
+    assert_rejected(&combine(&started(&empty, 1, 1), &empty, &[]), "there is no write-ahead log");
     for puts in [1, 300] {
         let mut cluster = Cluster::with_checkpoints(1, 4 << 10);
         cluster.elect(None);
@@ -88,7 +88,7 @@ fn a_missing_log_stops_the_start_with_or_without_a_checkpoint() {
         for data in [cluster.hosts[0].vfs.clone(), legacy(&cluster.hosts[0].vfs)] {
             let disk = combine(&data, &empty, &[]);
             let before = files(&disk, "/");
-            assert_refused(&disk, "there is no write-ahead log");
+            assert_rejected(&disk, "there is no write-ahead log");
             assert!(files(&disk, "/") == before && disk.list(Path::new(WAL)).is_err());
         }
     }
@@ -100,10 +100,10 @@ fn a_foreign_log_stops_the_start() {
     let own = started(&empty, 1, 1);
     let (other_member, earlier_life) = (started(&empty, 2, 1), started(&empty, 1, 2));
     for wal in [&other_member, &earlier_life, &legacy(&other_member), &legacy(&earlier_life)] {
-        assert_refused(&combine(&own, wal, &[]), "belongs to another data directory");
+        assert_rejected(&combine(&own, wal, &[]), "belongs to another data directory");
     }
     for data in [&empty, &legacy(&other_member)] {
-        assert_refused(&combine(data, &own, &[]), "belongs to another data directory");
+        assert_rejected(&combine(data, &own, &[]), "belongs to another data directory");
     }
 }
 
@@ -111,10 +111,10 @@ fn a_foreign_log_stops_the_start() {
 fn both_directories_must_come_from_the_same_start() {
     let old = started(&MemoryVfs::new(), 1, 1);
     let (new, fork) = (started(&old, 1, 2), started(&old, 1, 3));
-    assert_refused(&combine(&old, &new, &[]), "it is an outdated copy");
-    assert_refused(&combine(&fork, &new, &[]), "it is an outdated copy");
-    assert_refused(&combine(&new, &old, &[]), "wal is an outdated copy");
-    assert_refused(&combine(&new, &old, &["owner"]), "wal is an outdated copy");
+    assert_rejected(&combine(&old, &new, &[]), "it is an outdated copy");
+    assert_rejected(&combine(&fork, &new, &[]), "it is an outdated copy");
+    assert_rejected(&combine(&new, &old, &[]), "wal is an outdated copy");
+    assert_rejected(&combine(&new, &old, &["owner"]), "wal is an outdated copy");
     // The segments alone are enough.
     started(&combine(&new, &new, &["owner"]), 1, 4);
 }
@@ -123,8 +123,8 @@ fn both_directories_must_come_from_the_same_start() {
 fn a_legacy_directory_is_protected_after_its_first_start() {
     let before = legacy(&started(&MemoryVfs::new(), 1, 1));
     let after = started(&before, 1, 2);
-    assert_refused(&combine(&before, &after, &[]), "belongs to another data directory");
-    assert_refused(&combine(&after, &before, &[]), "outdated copy");
+    assert_rejected(&combine(&before, &after, &[]), "belongs to another data directory");
+    assert_rejected(&combine(&after, &before, &[]), "outdated copy");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_legacy_directory_keeps_a_revision_log_that_the_wal_cannot_rebuild() {
         cluster.settle();
         legacy(&cluster.hosts[0].vfs)
     });
-    assert_refused(&combine(&own, &other, &[]), "it lacks writes");
+    assert_rejected(&combine(&own, &other, &[]), "it lacks writes");
     started(&own, 1, 2);
 }
 

@@ -83,39 +83,39 @@ fn assert_whole(cluster: &Cluster, at: usize, dir: &Path, keys: usize, only_here
 #[test]
 fn the_state_at_the_fence_survives_checkpoints_restarts_and_raft_snapshots() {
     for (keys, lags) in [(3, false), (300, false), (3, true), (300, true)] {
-        let (mut cluster, leader, wrong) = cluster_with(keys);
-        assert_eq!(cluster.files(wrong, "checkpoint").is_empty(), keys == 3);
-        fence(&mut cluster, leader, wrong, "a");
-        cluster.isolate(wrong, lags);
+        let (mut cluster, leader, faulty) = cluster_with(keys);
+        assert_eq!(cluster.files(faulty, "checkpoint").is_empty(), keys == 3);
+        fence(&mut cluster, leader, faulty, "a");
+        cluster.isolate(faulty, lags);
         cluster.put(leader, "a", "overwritten");
         write(&mut cluster, leader, 600, "new");
         cluster.compact(leader);
         write(&mut cluster, leader, 300, "newer");
-        cluster.crash(wrong);
-        cluster.start(wrong);
-        cluster.isolate(wrong, false);
-        repair(&mut cluster, wrong);
-        cluster.crash(wrong);
-        cluster.start(wrong);
-        let [dir] = &quarantines(&cluster, wrong)[..] else { panic!("{:?}", quarantines(&cluster, wrong)) };
-        assert_whole(&cluster, wrong, dir, keys, "a");
+        cluster.crash(faulty);
+        cluster.start(faulty);
+        cluster.isolate(faulty, false);
+        repair(&mut cluster, faulty);
+        cluster.crash(faulty);
+        cluster.start(faulty);
+        let [dir] = &quarantines(&cluster, faulty)[..] else { panic!("{:?}", quarantines(&cluster, faulty)) };
+        assert_whole(&cluster, faulty, dir, keys, "a");
     }
 }
 
 #[test]
 fn a_later_repair_keeps_every_earlier_quarantine() {
-    let (mut cluster, leader, wrong) = cluster_with(3);
-    let vfs = cluster.hosts[wrong].vfs.clone();
+    let (mut cluster, leader, faulty) = cluster_with(3);
+    let vfs = cluster.hosts[faulty].vfs.clone();
     // Earlier versions kept the files directly in the directory.
     vfs.create_dir_all(Path::new(ROOT)).expect("room");
     vfs.create(&Path::new(ROOT).join("log-segment-00000000")).expect("room").write_at(&[b"kept"], 0).expect("room");
     let mut before = files(&vfs, ROOT);
     for (round, key) in ["a", "b", "c"].into_iter().enumerate() {
-        fence(&mut cluster, leader, wrong, key);
-        repair(&mut cluster, wrong);
+        fence(&mut cluster, leader, faulty, key);
+        repair(&mut cluster, faulty);
         let now = files(&vfs, ROOT);
         assert!(before.iter().all(|(path, bytes)| now.get(path) == Some(bytes)));
-        assert_whole(&cluster, wrong, &quarantines(&cluster, wrong)[round], 3, key);
+        assert_whole(&cluster, faulty, &quarantines(&cluster, faulty)[round], 3, key);
         before = now;
     }
 }
@@ -123,20 +123,20 @@ fn a_later_repair_keeps_every_earlier_quarantine() {
 #[test]
 fn nothing_replaces_a_state_that_could_not_be_saved() {
     for lags in [false, true] {
-        let (mut cluster, leader, wrong) = cluster_with(300);
+        let (mut cluster, leader, faulty) = cluster_with(300);
         let path_contains = Some("wrong-state/".to_owned());
         let fault = Fault { on: Op::Write, path_contains, after: 0, error: FaultError::Enospc, sticky: true };
-        cluster.hosts[wrong].vfs.fail(fault);
-        fence(&mut cluster, leader, wrong, "a");
-        cluster.isolate(wrong, lags);
+        cluster.hosts[faulty].vfs.fail(fault);
+        fence(&mut cluster, leader, faulty, "a");
+        cluster.isolate(faulty, lags);
         write(&mut cluster, leader, 600, "new");
-        cluster.isolate(wrong, false);
+        cluster.isolate(faulty, false);
         cluster.lose_snapshots = false;
         cluster.tick(4 * REPORTS);
-        assert!(cluster.published(wrong).fenced);
-        cluster.hosts[wrong].vfs.clear_faults();
-        repair(&mut cluster, wrong);
-        assert_whole(&cluster, wrong, &quarantines(&cluster, wrong)[0], 300, "a");
+        assert!(cluster.published(faulty).fenced);
+        cluster.hosts[faulty].vfs.clear_faults();
+        repair(&mut cluster, faulty);
+        assert_whole(&cluster, faulty, &quarantines(&cluster, faulty)[0], 300, "a");
     }
 }
 
@@ -144,20 +144,20 @@ fn nothing_replaces_a_state_that_could_not_be_saved() {
 fn a_power_loss_at_any_point_of_the_quarantine_loses_nothing() {
     let mut ops = 0;
     loop {
-        let (mut cluster, leader, wrong) = cluster_with(3);
+        let (mut cluster, leader, faulty) = cluster_with(3);
         cluster.lose_snapshots = true;
-        cluster.tamper = Some((wrong, b"right", b"wrong"));
+        cluster.tamper = Some((faulty, b"right", b"wrong"));
         cluster.put(leader, "a", "right");
         cluster.tick(2);
         cluster.tamper = None;
-        let vfs = cluster.hosts[wrong].vfs.clone();
+        let vfs = cluster.hosts[faulty].vfs.clone();
         vfs.crash_after(vfs.ops() + ops);
         cluster.tick(2 * REPORTS);
         let was_interrupted = vfs.has_stopped();
-        cluster.crash(wrong);
-        cluster.start(wrong);
-        repair(&mut cluster, wrong);
-        assert_whole(&cluster, wrong, quarantines(&cluster, wrong).last().expect("saved"), 3, "a");
+        cluster.crash(faulty);
+        cluster.start(faulty);
+        repair(&mut cluster, faulty);
+        assert_whole(&cluster, faulty, quarantines(&cluster, faulty).last().expect("saved"), 3, "a");
         if !was_interrupted {
             return assert!(ops > 10);
         }
@@ -168,11 +168,11 @@ fn a_power_loss_at_any_point_of_the_quarantine_loses_nothing() {
 #[test]
 fn a_quarantine_without_a_log_yields_the_keys_of_its_revision_log() {
     for keys in [3, 300] {
-        let (mut cluster, leader, wrong) = cluster_with(keys);
-        fence(&mut cluster, leader, wrong, "a");
-        repair(&mut cluster, wrong);
+        let (mut cluster, leader, faulty) = cluster_with(keys);
+        fence(&mut cluster, leader, faulty, "a");
+        repair(&mut cluster, faulty);
         // The layout of earlier versions.
-        let (vfs, dir) = (&cluster.hosts[wrong].vfs, &quarantines(&cluster, wrong)[0]);
+        let (vfs, dir) = (&cluster.hosts[faulty].vfs, &quarantines(&cluster, faulty)[0]);
         for name in vfs.list(dir).expect("saved").iter().filter(|it| !it.ends_with(".wal") && *it != "applied-index") {
             vfs.rename(&dir.join(name), &Path::new(ROOT).join(name)).expect("moved");
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cetera_node::event::{Refusal, Reply};
+use cetera_node::event::{Rejection, Reply};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType};
 use cetera_state::{ApplyError, StateHash};
 
@@ -32,18 +32,18 @@ fn fenced(cluster: &Cluster) -> Vec<usize> {
 fn a_member_that_differs_from_a_majority_serves_nobody_and_the_others_go_on() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let (wrong, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (faulty, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.lose_snapshots = true;
-    spoil(&mut cluster, leader, wrong);
+    spoil(&mut cluster, leader, faulty);
     cluster.tick(REPORTS);
-    assert_eq!(fenced(&cluster), [wrong]);
-    let (read, write) = (cluster.read(wrong), cluster.put(wrong, "b", "1"));
-    assert!(matches!(cluster.answer(wrong, read), Some(Reply::Refused(Refusal::Corrupt))));
-    assert!(matches!(cluster.answer(wrong, write), Some(Reply::Refused(Refusal::Corrupt))));
+    assert_eq!(fenced(&cluster), [faulty]);
+    let (read, write) = (cluster.read(faulty), cluster.put(faulty, "b", "1"));
+    assert!(matches!(cluster.reply(faulty, read), Some(Reply::Rejected(Rejection::Corrupt))));
+    assert!(matches!(cluster.reply(faulty, write), Some(Reply::Rejected(Rejection::Corrupt))));
     let (read, write) = (cluster.read(other), cluster.put(other, "b", "1"));
     cluster.tick(2);
-    assert!(matches!(cluster.answer(other, read), Some(Reply::Read)));
-    assert!(matches!(cluster.answer(other, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(other, read), Some(Reply::Read)));
+    assert!(matches!(cluster.reply(other, write), Some(Reply::Applied(Ok(_)))));
     assert!(cluster.published(leader).alarms.is_empty(), "one is wrong and known: no reason to stop them all");
 }
 
@@ -52,14 +52,14 @@ fn a_fenced_member_votes_and_does_not_lead() {
     let mut cluster = Cluster::new(3);
     cluster.lose_snapshots = true;
     let leader = cluster.elect(None);
-    let (wrong, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    spoil(&mut cluster, leader, wrong);
+    let (faulty, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    spoil(&mut cluster, leader, faulty);
     cluster.tick(REPORTS);
-    assert_eq!(fenced(&cluster), [wrong]);
+    assert_eq!(fenced(&cluster), [faulty]);
     cluster.crash(leader);
     for _ in 0..60 {
         cluster.tick(1);
-        assert_ne!(cluster.leader(), Some(wrong));
+        assert_ne!(cluster.leader(), Some(faulty));
     }
     assert_eq!(cluster.leader(), Some(other));
 }
@@ -68,23 +68,23 @@ fn a_fenced_member_votes_and_does_not_lead() {
 fn a_member_that_went_wrong_is_not_trusted_after_a_restart() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let wrong = (leader + 1) % 3;
+    let faulty = (leader + 1) % 3;
     cluster.lose_snapshots = true;
-    spoil(&mut cluster, leader, wrong);
+    spoil(&mut cluster, leader, faulty);
     cluster.tick(REPORTS);
-    assert_eq!(fenced(&cluster), [wrong]);
-    cluster.crash(wrong);
-    cluster.start(wrong);
-    let read = cluster.read(wrong);
-    assert!(matches!(cluster.answer(wrong, read), Some(Reply::Refused(Refusal::Corrupt))));
+    assert_eq!(fenced(&cluster), [faulty]);
+    cluster.crash(faulty);
+    cluster.start(faulty);
+    let read = cluster.read(faulty);
+    assert!(matches!(cluster.reply(faulty, read), Some(Reply::Rejected(Rejection::Corrupt))));
     cluster.lose_snapshots = false;
     cluster.tick(4 * REPORTS);
     assert!(fenced(&cluster).is_empty());
     cluster.assert_equal();
-    let evidence = cluster.files(wrong, cetera_node::evidence::DIRECTORY);
+    let evidence = cluster.files(faulty, cetera_node::evidence::DIRECTORY);
     assert!(evidence.iter().any(|name| name.contains("log")), "{evidence:?}");
-    cluster.crash(wrong);
-    cluster.start(wrong);
+    cluster.crash(faulty);
+    cluster.start(faulty);
     assert!(fenced(&cluster).is_empty());
 }
 
@@ -92,19 +92,19 @@ fn a_member_that_went_wrong_is_not_trusted_after_a_restart() {
 fn a_leader_that_differs_hands_leadership_on() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let wrong = (leader + 1) % 3;
-    spoil(&mut cluster, leader, wrong);
-    cluster.transfer(leader, Some(wrong));
+    let faulty = (leader + 1) % 3;
+    spoil(&mut cluster, leader, faulty);
+    cluster.transfer(leader, Some(faulty));
     cluster.settle();
-    assert_eq!(cluster.leader(), Some(wrong));
+    assert_eq!(cluster.leader(), Some(faulty));
     cluster.lose_snapshots = true;
     cluster.tick(REPORTS);
-    assert_eq!(fenced(&cluster), [wrong]);
+    assert_eq!(fenced(&cluster), [faulty]);
     let next = cluster.leader().expect("someone leads");
-    assert_ne!(next, wrong);
+    assert_ne!(next, faulty);
     let write = cluster.put(next, "b", "1");
     cluster.tick(2);
-    assert!(matches!(cluster.answer(next, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(next, write), Some(Reply::Applied(Ok(_)))));
 }
 
 #[test]
@@ -112,12 +112,12 @@ fn a_member_that_went_wrong_is_given_the_state_of_the_leader() {
     for busy in [false, true] {
         let mut cluster = Cluster::with_checkpoints(3, 12 << 10);
         let leader = cluster.elect(None);
-        let wrong = (leader + 1) % 3;
+        let faulty = (leader + 1) % 3;
         for n in 0..50 {
             cluster.put(leader, &format!("k{n}"), "v");
         }
         cluster.tick(2);
-        spoil(&mut cluster, leader, wrong);
+        spoil(&mut cluster, leader, faulty);
         for n in 0..4 * REPORTS {
             if busy {
                 cluster.put((leader + 2) % 3, "k", &n.to_string());
@@ -128,21 +128,21 @@ fn a_member_that_went_wrong_is_given_the_state_of_the_leader() {
         assert!(fenced(&cluster).is_empty(), "busy: {busy}");
         cluster.tick(10);
         cluster.assert_equal();
-        assert_eq!(cluster.value(wrong, "a").as_deref(), Some(&b"right"[..]));
-        let (read, write) = (cluster.read(wrong), cluster.put(wrong, "b", "1"));
+        assert_eq!(cluster.value(faulty, "a").as_deref(), Some(&b"right"[..]));
+        let (read, write) = (cluster.read(faulty), cluster.put(faulty, "b", "1"));
         cluster.tick(2);
-        assert!(matches!(cluster.answer(wrong, read), Some(Reply::Read)));
-        assert!(matches!(cluster.answer(wrong, write), Some(Reply::Applied(Ok(_)))));
-        let evidence = cluster.files(wrong, cetera_node::evidence::DIRECTORY);
+        assert!(matches!(cluster.reply(faulty, read), Some(Reply::Read)));
+        assert!(matches!(cluster.reply(faulty, write), Some(Reply::Applied(Ok(_)))));
+        let evidence = cluster.files(faulty, cetera_node::evidence::DIRECTORY);
         assert!(evidence.iter().any(|name| name.contains("log")), "{evidence:?}");
         // It counts again: with it, and without another one.
         cluster.isolate((leader + 2) % 3, true);
         let write = cluster.put(leader, "b", "2");
         cluster.tick(3);
-        assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Ok(_)))));
+        assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));
         cluster.isolate((leader + 2) % 3, false);
-        cluster.crash(wrong);
-        cluster.start(wrong);
+        cluster.crash(faulty);
+        cluster.start(faulty);
         cluster.tick(3 * REPORTS);
         cluster.assert_equal();
         assert!(fenced(&cluster).is_empty());
@@ -154,15 +154,15 @@ fn a_difference_under_steady_writes_is_found_too() {
     let mut cluster = Cluster::new(3);
     cluster.lose_snapshots = true;
     let leader = cluster.elect(None);
-    let wrong = (leader + 1) % 3;
-    spoil(&mut cluster, leader, wrong);
+    let faulty = (leader + 1) % 3;
+    spoil(&mut cluster, leader, faulty);
     for n in 0..REPORTS {
         for m in 0..7 {
             cluster.put(leader, "k", &format!("{n}-{m}"));
         }
         cluster.tick(1);
     }
-    assert_eq!(fenced(&cluster), [wrong]);
+    assert_eq!(fenced(&cluster), [faulty]);
 }
 
 /// The leader compacts at revision 2. For the `lacking` members the request names a future revision, so they refuse it.
@@ -213,13 +213,13 @@ fn after_an_upgrade_a_member_with_a_later_compaction_stops_serving_and_is_not_ov
 fn a_member_that_cannot_be_confirmed_equal_is_reported() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let wrong = (leader + 1) % 3;
-    cluster.misses_reports = Some(wrong);
-    compact_without(&mut cluster, leader, &[wrong]);
+    let faulty = (leader + 1) % 3;
+    cluster.misses_reports = Some(faulty);
+    compact_without(&mut cluster, leader, &[faulty]);
     cluster.tick(seconds(50));
     assert!(cluster.published(leader).unverified.is_empty());
     cluster.tick(seconds(20));
-    assert_eq!(*cluster.published(leader).unverified, [wrong as u64 + 1]);
+    assert_eq!(*cluster.published(leader).unverified, [faulty as u64 + 1]);
     cluster.misses_reports = None;
     cluster.tick(4 * REPORTS);
     assert!(cluster.published(leader).unverified.is_empty() && fenced(&cluster).is_empty());
@@ -241,22 +241,22 @@ fn of_two_that_differ_nobody_is_right_and_writes_stop() {
     }
     let write = cluster.put(leader, "b", "1");
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, write), Some(Reply::Applied(Err(ApplyError::Corrupt)))));
+    assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Err(ApplyError::Corrupt)))));
 }
 
 #[test]
 fn with_one_silent_two_that_differ_wait_for_it_for_a_while() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let (wrong, silent) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (faulty, silent) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.lose_snapshots = true;
     cluster.isolate(silent, true);
-    spoil(&mut cluster, leader, wrong);
+    spoil(&mut cluster, leader, faulty);
     cluster.tick(200);
     assert!(fenced(&cluster).is_empty() && cluster.published(leader).alarms.is_empty(), "the third may know");
     cluster.isolate(silent, false);
     cluster.tick(REPORTS);
-    assert_eq!(fenced(&cluster), [wrong]);
+    assert_eq!(fenced(&cluster), [faulty]);
     // And for not longer than that.
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
@@ -272,14 +272,14 @@ fn one_that_went_wrong_and_is_gone_stops_nobody() {
     for ticks in 0..25 {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect(None);
-        let (wrong, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let (faulty, other) = ((leader + 1) % 3, (leader + 2) % 3);
         cluster.lose_snapshots = true;
-        spoil(&mut cluster, leader, wrong);
+        spoil(&mut cluster, leader, faulty);
         for _ in 0..70 {
             cluster.put(leader, "k", "v");
         }
         cluster.tick(ticks);
-        cluster.crash(wrong);
+        cluster.crash(faulty);
         // More than the others remember in common with it, and longer than a difference may last.
         for n in 0..1000 {
             cluster.put(leader, "k", &n.to_string());
@@ -341,7 +341,7 @@ fn a_member_that_passed_over_an_entry_is_found() {
 fn every_published_state_has_the_hash_of_its_own_state() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
-    let told = |cluster: &Cluster| -> Vec<(u64, StateHash)> {
+    let received = |cluster: &Cluster| -> Vec<(u64, StateHash)> {
         let states = (0..3).map(|at| cluster.published(at));
         states.map(|state| (state.applied_index, state.state_hash)).collect()
     };
@@ -353,16 +353,16 @@ fn every_published_state_has_the_hash_of_its_own_state() {
         }
         cluster.tick(1);
         cluster.settle();
-        for (at, hash) in told(&cluster).into_iter().enumerate() {
+        for (at, hash) in received(&cluster).into_iter().enumerate() {
             let state = cluster.node(at).state();
             assert_eq!(hash, (state.applied_index(), state.hash()), "put {n}, member {at}");
         }
-        assert!(seen.insert(told(&cluster)[leader].1.sum), "put {n} leaves the hash as it was");
+        assert!(seen.insert(received(&cluster)[leader].1.sum), "put {n} leaves the hash as it was");
     }
     cluster.tick(5);
     assert!(
-        told(&cluster).iter().all(|(_, hash)| hash.finished == 5),
+        received(&cluster).iter().all(|(_, hash)| hash.finished == 5),
         "the pass is over, and the published states say so"
     );
-    assert!(told(&cluster).windows(2).all(|pair| pair[0] == pair[1]), "{:?}", told(&cluster));
+    assert!(received(&cluster).windows(2).all(|pair| pair[0] == pair[1]), "{:?}", received(&cluster));
 }

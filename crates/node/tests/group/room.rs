@@ -1,25 +1,25 @@
 //! Alarms NOSPACE that end by themselves, once there is room.
 
-use cetera_node::limits::{DB_EMPTY_BYTES, ROOM_LASTS_MS};
+use cetera_node::limits::{DB_EMPTY_BYTES, NOSPACE_CLEAR_DELAY_MS};
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
 use crate::harness::{Cluster, TICK_MS};
 
 /// Long enough for an alarm to end, and for its end to be told.
-const SETTLES: usize = (ROOM_LASTS_MS / TICK_MS) as usize + 20;
-const ROOM_BELOW: u64 = DB_EMPTY_BYTES + (64 << 10);
+const SETTLES: usize = (NOSPACE_CLEAR_DELAY_MS / TICK_MS) as usize + 20;
+const CLEAR_BELOW: u64 = DB_EMPTY_BYTES + (64 << 10);
 
 /// Members that end their alarms while they hold less than 64 KiB, and hold twice as much, which nobody needs.
 fn full(members: usize) -> (Cluster, usize) {
     let mut cluster = Cluster::new(members);
-    cluster.room_below = Some(ROOM_BELOW);
+    cluster.nospace_clear_below = Some(CLEAR_BELOW);
     cluster.restart();
     let leader = cluster.elect(None);
     for n in 0..64 {
         cluster.put(leader, "key", &format!("{n:02000}"));
     }
     cluster.settle();
-    assert!(cluster.published(leader).db_bytes > ROOM_BELOW);
+    assert!(cluster.published(leader).db_bytes > CLEAR_BELOW);
     (cluster, leader)
 }
 
@@ -45,7 +45,7 @@ fn every_member_ends_its_own_alarm_when_there_is_room() {
     assert_eq!(alarmed(&cluster, leader), [1, 2, 3], "nothing was compacted");
     cluster.compact(leader);
     // Who disarms by hand finds something to disarm.
-    cluster.tick((ROOM_LASTS_MS / TICK_MS) as usize / 2);
+    cluster.tick((NOSPACE_CLEAR_DELAY_MS / TICK_MS) as usize / 2);
     assert_eq!(alarmed(&cluster, leader), [1, 2, 3]);
     cluster.tick(SETTLES);
     for at in 0..3 {
@@ -72,7 +72,7 @@ fn the_leader_ends_the_alarm_of_a_member_that_is_gone() {
 fn an_alarm_waits_for_a_command_if_its_member_is_told_so() {
     let (mut cluster, leader) = full(3);
     let waits = (leader + 1) % 3;
-    cluster.room_below = None;
+    cluster.nospace_clear_below = None;
     cluster.crash(waits);
     cluster.start(waits);
     cluster.tick(20);
@@ -90,7 +90,7 @@ fn an_alarm_that_a_start_finds_ends_too() {
     raise(&mut cluster, only, only);
     cluster.tick(SETTLES);
     assert_eq!(alarmed(&cluster, only), [1]);
-    cluster.room_below = Some(u64::MAX);
+    cluster.nospace_clear_below = Some(u64::MAX);
     cluster.restart();
     let only = cluster.elect(None);
     assert_eq!(alarmed(&cluster, only), [1]);

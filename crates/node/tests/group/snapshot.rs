@@ -153,9 +153,9 @@ fn a_snapshot_that_broke_off_can_be_forgotten() {
         cluster.tick(1);
     }
     let receiver = cluster.receiver(laggard);
-    let (id, at) = receiver.stands().expect("a part of it is here");
+    let (id, at) = receiver.position().expect("a part of it is here");
     receiver.abandon((id, SnapshotPosition { offset: at.offset + 1, ..at }));
-    assert!(receiver.stands().is_some(), "it went on since");
+    assert!(receiver.position().is_some(), "it went on since");
     assert_ne!(names(&cluster, laggard, ""), before);
     cluster.receiver(laggard).abandon((id, at));
     assert_eq!(names(&cluster, laggard, ""), before);
@@ -297,12 +297,12 @@ fn a_crash_at_any_operation_leaves_the_old_state_or_the_new() {
 
 /// What one watcher was told.
 #[derive(Default)]
-struct Told {
+struct Received {
     revisions: Vec<i64>,
     compacted: i64,
 }
 
-impl Sink for Told {
+impl Sink for Received {
     fn response(&mut self, _: StreamKey, head: &[u8], events: &bytes::Bytes) {
         let response: WatchResponse = prost::Message::decode(&[head, events].concat()[..]).expect("responses decode");
         self.compacted = self.compacted.max(response.compact_revision);
@@ -315,15 +315,15 @@ impl Sink for Told {
 }
 
 /// A watcher of everything on the laggard, over the snapshot. `compact`: the history it needs is compacted meanwhile.
-fn watched(compact: bool) -> (Told, i64) {
+fn watched(compact: bool) -> (Received, i64) {
     let mut cluster = Cluster::forgetful(3, 20, 0);
     let leader = cluster.elect(None);
     let laggard = (leader + 1) % 3;
-    let mut told = Told::default();
+    let mut received = Received::default();
     let mut hub = Hub::new(HubOptions::default(), cluster.published(laggard).view.clone(), ORIGIN);
     let stream = hub.open();
     let all = Create { key: b"\0"[..].into(), range_end: b"\0"[..].into(), prev_kv: true, ..Create::default() };
-    hub.create(stream, all, &mut told);
+    hub.create(stream, all, &mut received);
     cluster.hosts[laggard].batches.clear();
     cluster.put(leader, "before", "1");
     cluster.settle();
@@ -342,24 +342,24 @@ fn watched(compact: bool) -> (Told, i64) {
     let published = cluster.published(laggard);
     for batch in std::mem::take(&mut cluster.hosts[laggard].batches) {
         hub.begin_turn(&published.view, published.applied_index, ORIGIN);
-        hub.deliver(&batch, &mut told);
+        hub.deliver(&batch, &mut received);
     }
     while hub.pending() {
         hub.begin_turn(&published.view, published.applied_index, ORIGIN);
-        hub.turn(&mut told);
+        hub.turn(&mut received);
     }
-    (told, published.view.revision())
+    (received, published.view.revision())
 }
 
 #[test]
 fn a_watcher_misses_nothing_over_a_snapshot() {
-    let (told, revision) = watched(false);
-    assert_eq!(told.revisions, (2..=revision).collect::<Vec<_>>());
+    let (received, revision) = watched(false);
+    assert_eq!(received.revisions, (2..=revision).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_watcher_whose_history_is_compacted_is_told_so() {
-    let (told, revision) = watched(true);
-    assert_eq!(told.revisions, [2]);
-    assert!(told.compacted > 500 && told.compacted < revision);
+    let (received, revision) = watched(true);
+    assert_eq!(received.revisions, [2]);
+    assert!(received.compacted > 500 && received.compacted < revision);
 }

@@ -38,7 +38,7 @@ fn a_disk_that_is_nearly_full_gets_all_garbage_back() {
     cluster.tick(200);
     let (before, retired) = cluster.revision_log_bytes(only);
     assert_eq!((before > 1 << 20, retired), (true, 0), "{before} bytes for 800,000 that live");
-    cluster.set_short_of_room(only);
+    cluster.set_low_on_space(only);
     cluster.tick(200);
     let (after, retired) = cluster.revision_log_bytes(only);
     assert!(after < 950 << 10 && retired == 0, "{after} bytes for 800,000 that live");

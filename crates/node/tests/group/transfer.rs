@@ -1,6 +1,6 @@
 //! Leadership handed on.
 
-use cetera_node::event::{Refusal, Reply};
+use cetera_node::event::{Rejection, Reply};
 use cetera_proto::raftpb::ConfChangeType::ConfChangeAddLearnerNode;
 
 use crate::harness::{Cluster, ELECTION_MS, TICK_MS};
@@ -13,13 +13,13 @@ fn leadership_goes_where_it_is_sent_without_an_election_timeout() {
     let term = cluster.published(leader).term;
     let slot = cluster.transfer(leader, Some(to));
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Transferred(id)) if id == to as u64 + 1));
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Transferred(id)) if id == to as u64 + 1));
     assert_eq!((cluster.leader(), cluster.published(to).term), (Some(to), term + 1));
     assert!(cluster.published(to).no_leader_since_ms.is_none());
     cluster.tick(1);
     let write = cluster.put(to, "a", "1");
     cluster.settle();
-    assert!(matches!(cluster.answer(to, write), Some(Reply::Applied(Ok(_)))));
+    assert!(matches!(cluster.reply(to, write), Some(Reply::Applied(Ok(_)))));
 }
 
 #[test]
@@ -30,13 +30,13 @@ fn writes_and_reads_that_arrive_during_a_hand_over_are_done_by_the_successor() {
     cluster.transfer(leader, Some(to));
     let meanwhile: Vec<(usize, u64, u64)> =
         (0..3).map(|at| (at, cluster.put(at, "a", "1"), cluster.read(at))).collect();
-    assert!(cluster.answer(leader, meanwhile[leader].1).is_none(), "refused for a hand-over");
+    assert!(cluster.reply(leader, meanwhile[leader].1).is_none(), "refused for a hand-over");
     cluster.settle();
     cluster.tick(2);
     assert_eq!(cluster.leader(), Some(to));
     for (at, write, read) in meanwhile {
-        assert!(matches!(cluster.answer(at, write), Some(Reply::Applied(Ok(_)))), "a write at member {at}");
-        assert!(matches!(cluster.answer(at, read), Some(Reply::Read)), "a read at member {at}");
+        assert!(matches!(cluster.reply(at, write), Some(Reply::Applied(Ok(_)))), "a write at member {at}");
+        assert!(matches!(cluster.reply(at, read), Some(Reply::Read)), "a read at member {at}");
     }
     cluster.assert_equal();
 }
@@ -56,7 +56,7 @@ fn of_its_own_choice_a_leader_takes_the_one_furthest_ahead_that_is_there() {
     cluster.resume_disk(others[1]);
     cluster.resume_disk(others[2]);
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Transferred(id)) if id == others[3] as u64 + 1));
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Transferred(id)) if id == others[3] as u64 + 1));
 }
 
 #[test]
@@ -68,9 +68,9 @@ fn a_hand_over_that_comes_to_nothing_is_given_up_and_said() {
     let slot = cluster.transfer(leader, Some(to));
     let meanwhile = cluster.put(leader, "a", "1");
     cluster.tick((ELECTION_MS / TICK_MS) as usize + 1);
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Refused(Refusal::Timeout))));
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Rejected(Rejection::Timeout))));
     cluster.tick(1);
-    assert!(matches!(cluster.answer(leader, meanwhile), Some(Reply::Applied(Ok(_)))), "held for good");
+    assert!(matches!(cluster.reply(leader, meanwhile), Some(Reply::Applied(Ok(_)))), "held for good");
     assert_eq!(cluster.leader(), Some(leader));
 }
 
@@ -80,21 +80,21 @@ fn who_cannot_lead_is_not_sent_there() {
     let leader = cluster.elect(None);
     let follower = (leader + 1) % 3;
     let slot = cluster.transfer(follower, Some(leader));
-    assert!(matches!(cluster.answer(follower, slot), Some(Reply::Refused(Refusal::NotLeader))));
+    assert!(matches!(cluster.reply(follower, slot), Some(Reply::Rejected(Rejection::NotLeader))));
     let slot = cluster.transfer(leader, Some(8));
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Refused(Refusal::BadLeaderTransferee))));
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Rejected(Rejection::BadLeaderTransferee))));
     cluster.tick(2);
     cluster.change(leader, ConfChangeAddLearnerNode, 3, false);
     cluster.settle();
     let slot = cluster.transfer(leader, Some(3));
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Refused(Refusal::BadLeaderTransferee))));
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Rejected(Rejection::BadLeaderTransferee))));
     let slot = cluster.transfer(leader, Some(leader));
     cluster.settle();
-    assert!(matches!(cluster.answer(leader, slot), Some(Reply::Transferred(_))), "it leads already");
+    assert!(matches!(cluster.reply(leader, slot), Some(Reply::Transferred(_))), "it leads already");
     let mut alone = Cluster::new(1);
     let only = alone.elect(None);
     let slot = alone.transfer(only, None);
-    assert!(matches!(alone.answer(only, slot), Some(Reply::Refused(Refusal::BadLeaderTransferee))));
+    assert!(matches!(alone.reply(only, slot), Some(Reply::Rejected(Rejection::BadLeaderTransferee))));
 }
 
 /// a proposal that reaches the old leader in the midst of it goes on to the new one.
@@ -107,8 +107,8 @@ fn a_forwarded_proposal_is_not_lost_while_leadership_moves() {
     let slot = cluster.put(other, "a", "1");
     cluster.settle();
     cluster.tick(2);
-    assert!(matches!(cluster.answer(leader, transfer), Some(Reply::Transferred(id)) if id == to as u64 + 1));
-    let Some(Reply::Applied(Ok(applied))) = cluster.answer(other, slot) else { panic!("not answered") };
+    assert!(matches!(cluster.reply(leader, transfer), Some(Reply::Transferred(id)) if id == to as u64 + 1));
+    let Some(Reply::Applied(Ok(applied))) = cluster.reply(other, slot) else { panic!("not answered") };
     assert_eq!(applied.revision, 2);
     cluster.assert_equal();
 }

@@ -10,7 +10,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cetera_etcd::Code;
 use cetera_etcd::raw::Status;
 use cetera_net::grpc::Assembler;
-use cetera_services::seam::{self, PREFIX_BYTES};
+use cetera_services::transport::{self, PREFIX_BYTES};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Empty, Full};
@@ -86,8 +86,9 @@ impl Requests {
                 Some(Err(_gone)) => return Err(Status::new(Code::Canceled, "context canceled")),
                 Some(Ok(frame)) => {
                     let data = frame.into_data().unwrap_or_default();
-                    let refused =
-                        |seam::Status { code, message }: seam::Status| Status::new(Code::from_number(code), message);
+                    let refused = |transport::Status { code, message }: transport::Status| {
+                        Status::new(Code::from_number(code), message)
+                    };
                     self.assembler.push(data, |message| self.waiting.push_back(message)).map_err(refused)?;
                 }
             }
@@ -104,7 +105,7 @@ fn framed(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + len);
     // The length fits the prefix, because members never send an oversized response.
-    bytes.put_slice(&seam::prefix(len));
+    bytes.put_slice(&transport::prefix(len));
     message.encode_raw(&mut bytes);
     bytes.freeze()
 }

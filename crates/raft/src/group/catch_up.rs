@@ -11,13 +11,13 @@ use crate::log::FETCH_BYTES_MAX;
 
 /// Election timeouts without an acknowledgement after which replication to a lagging member restarts at its matched
 /// index.
-const ANSWER_TIMEOUTS_MAX: usize = 2;
+const ACK_TIMEOUTS_MAX: usize = 2;
 
 /// Members that have not acknowledged entries sent from disk, with their matched index and the ticks waited.
-pub(super) type Unanswered = BTreeMap<u64, (u64, usize)>;
+pub(super) type Unacknowledged = BTreeMap<u64, (u64, usize)>;
 
 /// A member whose replication is briefly suspended, and the progress state to restore.
-pub(super) type HeldBack = Option<(u64, ProgressState, bool)>;
+pub(super) type Suspended = Option<(u64, ProgressState, bool)>;
 
 /// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -79,8 +79,8 @@ impl Group {
         };
         let next: Vec<(u64, u64)> =
             self.raw.raft.prs().iter().map(|(_, progress)| (progress.next_idx, known(progress))).collect();
-        self.raw.mut_store().let_go_of_sent(next.iter().map(|(next, _)| *next));
-        self.raw.mut_store().take_wants(|log, low| {
+        self.raw.mut_store().free_sent_entries(next.iter().map(|(next, _)| *next));
+        self.raw.mut_store().take_fetch_requests(|log, low| {
             let Some(first) = log.read_before(low) else { return true };
             next.iter().any(|(next, matched)| *next == low && matched + 1 >= first)
         })
@@ -90,8 +90,8 @@ impl Group {
     ///
     /// Nothing more is read or sent for such a member until it acknowledges, so a lost append or response would
     /// otherwise stall it forever.
-    pub(super) fn begin_anew_for_lagging(&mut self) {
-        let before = std::mem::take(&mut self.unanswered);
+    pub(super) fn restart_stalled_replication(&mut self) {
+        let before = std::mem::take(&mut self.unacknowledged);
         if self.role() != Role::Leader {
             return;
         }
@@ -101,11 +101,11 @@ impl Group {
             if replicates && progress.next_idx < in_memory && progress.matched + 1 < progress.next_idx {
                 let ticks =
                     before.get(&member).filter(|(matched, _)| *matched == progress.matched).map_or(0, |it| it.1);
-                self.unanswered.insert(member, (progress.matched, ticks + 1));
+                self.unacknowledged.insert(member, (progress.matched, ticks + 1));
             }
         }
-        let limit = ANSWER_TIMEOUTS_MAX * self.config.election_ticks;
-        let lost = self.unanswered.extract_if(.., |_, (_, ticks)| *ticks >= limit).map(|(member, _)| member);
+        let limit = ACK_TIMEOUTS_MAX * self.config.election_ticks;
+        let lost = self.unacknowledged.extract_if(.., |_, (_, ticks)| *ticks >= limit).map(|(member, _)| member);
         for member in lost.collect::<Vec<_>>() {
             self.report_unreachable(member);
         }
@@ -115,9 +115,10 @@ impl Group {
     ///
     /// The library sends more entries, or resends unacknowledged ones, for every heartbeat response, and linearizable
     /// reads cause thousands of those per second.
-    pub(super) fn hold_back(&mut self, message: &eraftpb::Message) -> HeldBack {
-        let answers = message.msg_type == eraftpb::MessageType::MsgHeartbeatResponse && message.term == self.term();
-        if !answers || self.role() != Role::Leader || self.answered.insert(message.from) {
+    pub(super) fn suspend_replication(&mut self, message: &eraftpb::Message) -> Suspended {
+        let is_heartbeat_response =
+            message.msg_type == eraftpb::MessageType::MsgHeartbeatResponse && message.term == self.term();
+        if !is_heartbeat_response || self.role() != Role::Leader || self.responded.insert(message.from) {
             return None;
         }
         let progress = self.raw.raft.mut_prs().get_mut(message.from)?;
@@ -126,8 +127,8 @@ impl Group {
         Some(before)
     }
 
-    /// Undoes [`Group::hold_back`] after the message has been processed.
-    pub(super) fn let_go(&mut self, held: HeldBack) {
+    /// Undoes [`Group::suspend_replication`] after the message has been processed.
+    pub(super) fn resume_replication(&mut self, held: Suspended) {
         if let Some((member, state, paused)) = held
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(member)
         {

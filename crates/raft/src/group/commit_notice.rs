@@ -8,9 +8,9 @@ use super::{Group, Role};
 
 /// Whether the commit index needs to be sent to followers.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum CommitNews {
+pub enum CommitNotice {
     /// The current commit index has been sent.
-    Told,
+    Sent,
     /// The commit index advanced, but no request on another member is known to be waiting for it.
     MayWait,
     /// The commit index advanced, and another member has a client waiting for an entry that it proposed.
@@ -19,7 +19,7 @@ pub enum CommitNews {
 
 /// The commit index last sent, and the last entry that a follower is waiting for.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct SentCommit {
     /// The term in which `commit` was sent.
     term: u64,
     /// The commit index at the last broadcast.
@@ -30,33 +30,33 @@ pub(super) struct Told {
 
 impl Group {
     /// Returns whether the commit index needs to be sent to followers.
-    pub fn commit_news(&self) -> CommitNews {
-        let told = if self.told.term == self.term() { self.told.commit } else { 0 };
-        if self.role() != Role::Leader || self.is_alone() || self.committed() <= told {
-            CommitNews::Told
-        } else if self.told.awaited > told {
-            CommitNews::Awaited
+    pub fn commit_notice(&self) -> CommitNotice {
+        let sent_commit = if self.sent_commit.term == self.term() { self.sent_commit.commit } else { 0 };
+        if self.role() != Role::Leader || self.is_alone() || self.committed() <= sent_commit {
+            CommitNotice::Sent
+        } else if self.sent_commit.awaited > sent_commit {
+            CommitNotice::Awaited
         } else {
-            CommitNews::MayWait
+            CommitNotice::MayWait
         }
     }
 
     /// Broadcasts the commit index.
-    pub fn tell_commit(&mut self) {
+    pub fn broadcast_commit(&mut self) {
         if self.role() == Role::Leader {
             self.raw.raft.bcast_append();
-            self.note_told();
+            self.mark_commit_sent();
         }
     }
 
     /// Records that an append carried the commit index to all followers.
-    pub(super) fn note_told(&mut self) {
-        self.told.term = self.term();
-        self.told.commit = self.committed();
+    pub(super) fn mark_commit_sent(&mut self) {
+        self.sent_commit.term = self.term();
+        self.sent_commit.commit = self.committed();
     }
 
     /// Records that another member is waiting for the last entry of the log.
     pub(super) fn await_last(&mut self) {
-        self.told.awaited = self.last_index();
+        self.sent_commit.awaited = self.last_index();
     }
 }

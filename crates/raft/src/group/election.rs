@@ -10,7 +10,7 @@ impl Group {
         if self.may_campaign() && self.raw.raft.promotable() {
             // An error means that the library ignored the request, so there is nothing to undo.
             let _ = self.raw.campaign();
-            self.draw_election_timeout();
+            self.randomize_election_timeout();
         }
     }
 
@@ -96,16 +96,16 @@ impl Group {
             && raft.election_elapsed + 1 >= raft.randomized_election_timeout()
     }
 
-    pub(super) fn draw_election_timeout(&mut self) {
+    pub(super) fn randomize_election_timeout(&mut self) {
         let now = (self.raw.raft.term, self.raw.raft.state);
-        if now != self.drawn_for {
-            self.drawn_for = now;
+        if now != self.timeout_chosen_for {
+            self.timeout_chosen_for = now;
             let ticks = self.config.election_ticks as u64;
-            self.drawn = self.rng.within(ticks, 2 * ticks) as usize;
+            self.election_timeout = self.rng.within(ticks, 2 * ticks) as usize;
         }
         // The library picks a new timeout at every reset, using an unseeded generator.
-        if self.raw.raft.randomized_election_timeout() != self.drawn {
-            self.raw.raft.set_randomized_election_timeout(self.drawn);
+        if self.raw.raft.randomized_election_timeout() != self.election_timeout {
+            self.raw.raft.set_randomized_election_timeout(self.election_timeout);
         }
     }
 }

@@ -18,9 +18,9 @@ impl Group {
         let term = self.term();
         let rest: Vec<_> = self.progress().into_iter().filter(|progress| !progress.is_learner).collect();
         for progress in &rest {
-            let told = self.own_message(MessageType::MsgHeartbeat, progress.member, term);
+            let heartbeat = self.own_message(MessageType::MsgHeartbeat, progress.member, term);
             let commit = progress.matched.min(self.committed());
-            self.released.push(raftpb::Message { commit, ..told });
+            self.released.push(raftpb::Message { commit, ..heartbeat });
         }
         if let Some(next) = rest.iter().rev().max_by_key(|progress| progress.matched) {
             self.released.push(self.own_message(MessageType::MsgTimeoutNow, next.member, term));
@@ -32,9 +32,9 @@ impl Group {
     ///
     /// Committed entries stay committed in every term. A removed member's term goes stale because it receives no new
     /// appends, and pre-votes do not advance it.
-    pub(super) fn learn_from_refusal(&mut self, message: &eraftpb::Message) {
+    pub(super) fn commit_from_vote_rejection(&mut self, message: &eraftpb::Message) {
         let raft = &mut self.raw.raft;
-        let is_old = convert::refuses_vote(message) && message.term < raft.term && message.commit_term != 0;
+        let is_old = convert::rejects_vote(message) && message.term < raft.term && message.commit_term != 0;
         if !is_old
             || raft.state == StateRole::Leader
             || !raft.raft_log.maybe_commit(message.commit, message.commit_term)

@@ -16,7 +16,7 @@ pub enum ConfProposal {
     /// The change was appended to the log or forwarded to the leader.
     Accepted,
     /// The change was rejected because another one is in progress.
-    Refused,
+    Rejected,
 }
 
 impl Group {
@@ -26,7 +26,7 @@ impl Group {
     /// As [`Group::propose`].
     pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> Result<ConfProposal, ProposeError> {
         if !self.takes_changes() {
-            return Ok(ConfProposal::Refused);
+            return Ok(ConfProposal::Rejected);
         }
         let data = change.encode_to_vec().into();
         let entry = Entry { index: 0, term: 0, kind: EntryKind::ConfChange, data };
@@ -46,7 +46,7 @@ impl Group {
     }
 
     /// Returns whether this exact membership change is in the log and not yet applied.
-    pub fn is_under_way(&self, change: &Bytes) -> bool {
+    pub fn is_in_progress(&self, change: &Bytes) -> bool {
         let log = &self.raw.raft.raft_log;
         let mut entries = self.entries_after(log.applied()).chain(log.unstable_entries());
         entries.any(|entry| entry.entry_type == eraftpb::EntryType::EntryConfChange && entry.context == *change)

@@ -9,8 +9,8 @@ use crate::convert;
 impl Group {
     /// Returns the members that need a snapshot and have none in flight. Each is reported again until it is offered
     /// one.
-    pub fn take_snapshot_wants(&mut self) -> Vec<u64> {
-        self.raw.mut_store().take_snapshot_wants()
+    pub fn take_snapshot_requests(&mut self) -> Vec<u64> {
+        self.raw.mut_store().take_snapshot_requests()
     }
 
     /// Queues a snapshot message with this metadata for `member`. Returns false if the member no longer needs a

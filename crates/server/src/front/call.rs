@@ -17,7 +17,7 @@ use super::local::LocalSink;
 use super::message::percent_encode;
 use super::pings::Load;
 use crate::requests::RequestRecord;
-use crate::seam::{CallId, STREAM_BUDGET_BYTES, Status};
+use crate::transport::{CallId, STREAM_BUDGET_BYTES, Status};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");

@@ -16,7 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Frontend;
-use crate::seam::PeerIdentity;
+use crate::transport::PeerIdentity;
 
 /// H-14.
 pub(crate) const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(300);

@@ -21,7 +21,7 @@ use super::pings::{GOAWAY, Guard, Load};
 use super::{Frontend, deadline_passed};
 use crate::clock;
 use crate::grace::within;
-use crate::seam::{CallId, CallMetadata, PeerIdentity, Status};
+use crate::transport::{CallId, CallMetadata, PeerIdentity, Status};
 
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Large enough that a stream with unread requests never blocks the others. The stream windows and [`UNREAD_BYTES_MAX`]

@@ -17,8 +17,8 @@ use super::http2::Http2Options;
 use crate::config::Url;
 use crate::log;
 use crate::open_files;
-use crate::seam::PeerIdentity;
 use crate::socket::{Either, Listener, Loose, Stream};
+use crate::transport::PeerIdentity;
 
 /// Idle time before the first probe and between probes (etcd's `NewKeepAliveListener`).
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);

@@ -16,7 +16,7 @@ use super::Frontend;
 use super::call::{Call, compact};
 use super::message::{Assembler, PREFIX_BYTES, too_large};
 use crate::clock;
-use crate::seam::{CallId, CallMetadata, STREAM_BUDGET_BYTES, Status};
+use crate::transport::{CallId, CallMetadata, STREAM_BUDGET_BYTES, Status};
 
 /// Request bytes that one call may add to a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;

@@ -17,7 +17,7 @@ use super::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use super::*;
 use crate::config::Url;
 use crate::requests::RequestObserver;
-use crate::seam::{Mail, STREAM_BUDGET_BYTES};
+use crate::transport::{Mail, STREAM_BUDGET_BYTES};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";

@@ -28,8 +28,8 @@ use crate::grace::within;
 use crate::metrics::{FrontendCounters, hour};
 use crate::node_thread::MailBox;
 use crate::requests::RequestObserver;
-use crate::seam::{Inbound, Mail, Outbound, Services};
 use crate::socket::Either;
+use crate::transport::{Inbound, Mail, Outbound, Services};
 
 /// Interval between service ticks and deadline checks.
 const TICK: Duration = Duration::from_millis(100);
@@ -71,7 +71,7 @@ impl MailBox for Inbox {
         });
     }
 
-    fn want_changes(&self, wanted: bool) {
+    fn subscribe_changes(&self, wanted: bool) {
         self.wants_changes.store(wanted, Ordering::Release);
     }
 

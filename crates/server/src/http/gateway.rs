@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use self::body::Requests;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, full};
-use crate::seam::{CallMetadata, PeerIdentity};
+use crate::transport::{CallMetadata, PeerIdentity};
 
 /// Allowed size of JSON relative to protobuf. Base64 adds a third; the rest covers names, whitespace and escapes.
 const JSON_LEN_FACTOR: usize = 2;

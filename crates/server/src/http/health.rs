@@ -13,7 +13,7 @@ use prost::Message as _;
 use super::{Page, Source};
 use crate::front::Frontend;
 use crate::metrics::METRICS;
-use crate::seam::CallMetadata;
+use crate::transport::CallMetadata;
 
 /// Added to the Range timeout, so that the node's more specific timeout error arrives first.
 const GRACE_MS: u64 = 500;
@@ -117,7 +117,7 @@ impl Checker<'_> {
     async fn range(&self, serializable: bool) -> Result<(), String> {
         let request = RangeRequest { key: Bytes::from_static(b"health"), limit: 1, serializable, ..Default::default() };
         let method = MethodId::Range.method();
-        let metadata = CallMetadata { is_own: true, ..CallMetadata::default() };
+        let metadata = CallMetadata { is_internal: true, ..CallMetadata::default() };
         let response =
             self.frontend.call_local(method, metadata, request.encode_to_vec().into(), self.timeout_ms).await;
         response.map(drop).map_err(|status| status.message)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_mvcc::View;
-use cetera_node::event::{Event, LeaseQuestion, Refusal, Renewal, Reply};
+use cetera_node::event::{Event, LeaseQuery, Rejection, Renewal, Reply};
 use cetera_node::published::Published;
 use cetera_proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, ResponseHeader,
@@ -184,7 +184,7 @@ impl PeerEndpoints {
             Ok(decoded) => decoded,
             Err(response) => return *response,
         };
-        let query = LeaseQuestion::TimeToLive { lease, keys };
+        let query = LeaseQuery::TimeToLive { lease, keys };
         match self.node.request(|ticket| Event::Lease(ticket, query), LEASE_WAIT) {
             Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, messages::LEASE_NOT_FOUND),
             Some(Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
@@ -261,7 +261,7 @@ fn revision_of(body: &[u8]) -> Option<i64> {
 }
 
 /// Encodes a `HashKVResponse` as Go does, omitting zero fields.
-fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::seam::Status> {
+fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::transport::Status> {
     let found = view.hash_kv(revision)?;
     let mut out = format!("{{\"header\":{{\"revision\":{}}}", view.revision());
     for (name, value) in [
@@ -279,8 +279,8 @@ fn hash_json(view: &View, revision: i64) -> Result<Bytes, crate::seam::Status> {
 
 fn reply_error(reply: Option<Reply>) -> Error {
     match reply {
-        Some(Reply::Refused(rejection)) => rejection.into(),
-        _ => Refusal::Stopped.into(),
+        Some(Reply::Rejected(rejection)) => rejection.into(),
+        _ => Rejection::Stopped.into(),
     }
 }
 

@@ -17,7 +17,7 @@
 //! - One thread at a time steps the node. It rechecks the inbox after unlocking, so no event is stranded.
 //! - The node's lock is taken before any other, and only the node thread blocks on it while the node runs.
 //! - The state that contains a write is published before that write's reply or watch event is posted.
-//! - A frontend that subscribes to changes misses none; see [`NodeHandle::want_changes`].
+//! - A frontend that subscribes to changes misses none; see [`NodeHandle::subscribe_changes`].
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -25,7 +25,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, TryLockError, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_node::event::{Event, Reply, Ticket};
-use cetera_node::shell::{By, Inbox, Next, Stepper};
+use cetera_node::shell::{Inbox, Next, SteppedBy, Stepper};
 use cetera_node::{Fatal, Published};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::{Logins, Work};
@@ -36,14 +36,14 @@ use super::process::Process;
 use super::work::{Queues, WorkKind};
 use crate::clock;
 use crate::peer::{PeerNode, PeersHandle};
-use crate::seam::{Made, Mail, OWN_FRONT, Status};
+use crate::transport::{INTERNAL_FRONTEND, JobOutput, Mail, Status};
 
 /// Receives replies and changes for one frontend thread.
 pub trait MailBox: Send + Sync {
     /// Drains `mail` into the mailbox with one lock and at most one wake-up.
     fn post(&self, mail: &mut Vec<Mail>);
     /// Subscribes to or unsubscribes from changes. A mailbox starts unsubscribed.
-    fn want_changes(&self, wanted: bool);
+    fn subscribe_changes(&self, wanted: bool);
     /// Returns whether the mailbox is subscribed.
     fn wants_changes(&self) -> bool;
 }
@@ -120,7 +120,7 @@ impl NodeHandle {
     /// Queues an event and, if possible, steps the node on this thread. A step posts mail and sends peer messages, so
     /// the caller must not hold a mailbox or peer lock.
     pub(crate) fn send_and_step(&self, event: Event) {
-        let turns_max = lock(&self.0.input).inbox.bring(event);
+        let turns_max = lock(&self.0.input).inbox.submit(event);
         self.step_or_wake(turns_max);
     }
 
@@ -130,8 +130,8 @@ impl NodeHandle {
             let next = lock(&self.0.input).inbox.next(turns, turns_max);
             match next {
                 Next::Nothing => return,
-                Next::Wakes => break,
-                Next::Steps => {}
+                Next::Wake => break,
+                Next::Step => {}
             }
             let mut guard = match self.0.node.try_lock() {
                 Ok(guard) => guard,
@@ -142,7 +142,7 @@ impl NodeHandle {
             else {
                 break;
             };
-            match stepper.turn(By::Another, process) {
+            match stepper.turn(SteppedBy::OtherThread, process) {
                 Ok(until) => {
                     drop(guard);
                     let now = self.now();
@@ -170,9 +170,9 @@ impl NodeHandle {
     /// The frontend subscribes and then reads the published state. The stepping thread publishes a change and then
     /// checks [`MailBox::wants_changes`]. The `published` lock orders the two, so the change is either in the state
     /// that the frontend reads or posted to its mailbox.
-    pub fn want_changes(&self, frontend: u16, wanted: bool) {
+    pub fn subscribe_changes(&self, frontend: u16, wanted: bool) {
         if let Some((_, mailbox)) = lock(&self.0.input).mailboxes.iter().find(|(number, _)| *number == frontend) {
-            mailbox.want_changes(wanted);
+            mailbox.subscribe_changes(wanted);
         }
     }
 
@@ -211,7 +211,7 @@ impl NodeHandle {
     }
 
     /// Like [`NodeHandle::run_job`], but blocks for the result.
-    pub fn run_job_blocking(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<Made, Status>> {
+    pub fn run_job_blocking(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<JobOutput, Status>> {
         match self.await_mail(|ticket| self.run_job(kind, ticket, work), timeout)? {
             Mail::Work(_, result) => Some(result),
             Mail::Reply(..) | Mail::Events(_) => None,
@@ -228,7 +228,7 @@ impl NodeHandle {
             }
             blocking.waiting.push((slot, sender));
         }
-        submit(Ticket { front: OWN_FRONT, slot });
+        submit(Ticket { frontend: INTERNAL_FRONTEND, slot });
         let mail = receiver.recv_timeout(timeout).ok();
         lock(&self.0.blocking).waiting.retain(|(waiting, _)| *waiting != slot);
         mail
@@ -267,7 +267,7 @@ impl NodeHandle {
     }
 
     /// Posts the result of a job to its requester.
-    pub(crate) fn complete_job(&self, ticket: Ticket, result: Result<Made, Status>) {
+    pub(crate) fn complete_job(&self, ticket: Ticket, result: Result<JobOutput, Status>) {
         let mailboxes = lock(&self.0.input).mailboxes.clone();
         self.post(&mailboxes, [(ticket, Mail::Work(ticket, result))]);
     }
@@ -281,8 +281,8 @@ impl PeerNode for NodeHandle {
     /// Like [`NodeHandle::send_and_step`]. Returns whether the inbox can take more peer messages.
     fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
         let mut input = lock(&self.0.input);
-        let turns_max = input.inbox.hear(messages, bytes);
-        let has_capacity = input.inbox.has_room_for_peers();
+        let turns_max = input.inbox.push_peer_messages(messages, bytes);
+        let has_capacity = input.inbox.has_peer_capacity();
         drop(input);
         self.step_or_wake(turns_max);
         has_capacity
@@ -292,7 +292,7 @@ impl PeerNode for NodeHandle {
         Box::pin(async {
             loop {
                 let taken = self.0.peer_capacity.notified();
-                if lock(&self.0.input).inbox.has_room_for_peers() {
+                if lock(&self.0.input).inbox.has_peer_capacity() {
                     return;
                 }
                 taken.await;
@@ -376,7 +376,7 @@ impl NodeHandle {
     /// Drains the inbox into `events` and refreshes the caller's copy of the mailbox list.
     pub(super) fn take(&self, events: &mut Vec<Event>, mailboxes: &mut Vec<(u16, Arc<dyn MailBox>)>) {
         let mut input = lock(&self.0.input);
-        if !input.inbox.has_room_for_peers() {
+        if !input.inbox.has_peer_capacity() {
             self.0.peer_capacity.notify_waiters();
         }
         input.inbox.take(events);
@@ -422,13 +422,13 @@ impl NodeHandle {
     pub(super) fn post(&self, mailboxes: &[(u16, Arc<dyn MailBox>)], mail: impl IntoIterator<Item = (Ticket, Mail)>) {
         let mut by_front: Vec<Vec<Mail>> = mailboxes.iter().map(|_| Vec::new()).collect();
         for (ticket, mail) in mail {
-            if ticket.front == OWN_FRONT {
+            if ticket.frontend == INTERNAL_FRONTEND {
                 let blocking = lock(&self.0.blocking);
                 if let Some((_, sender)) = blocking.waiting.iter().find(|(slot, _)| *slot == ticket.slot) {
                     // The requester may have timed out.
                     let _ = sender.send(mail);
                 }
-            } else if let Some(at) = mailboxes.iter().position(|(frontend, _)| *frontend == ticket.front) {
+            } else if let Some(at) = mailboxes.iter().position(|(frontend, _)| *frontend == ticket.frontend) {
                 by_front[at].push(mail);
             }
         }

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cetera_node::event::{Event, WalWrite};
-use cetera_node::shell::{LogRoom, LogWriter, ROOM_RETRY, put_back, write_bytes};
+use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, put_back, write_bytes};
 use cetera_storage::wal::{Prepared, Wal};
 
 use super::awake::Awake;
@@ -28,7 +28,7 @@ const PREPARE_PAUSE: Duration = Duration::from_millis(8);
 pub(super) struct Log {
     /// Held during writes and fsyncs.
     writer: Mutex<LogWriter>,
-    room: LogRoom,
+    space: LogSpace,
     queue: Mutex<VecDeque<WalWrite>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
@@ -39,10 +39,10 @@ pub(super) struct Log {
 impl Log {
     /// `prepare` leads to the jobs thread, which preallocates segments.
     pub(super) fn new(wal: Wal, sync: bool, prepare: mpsc::Sender<ShellJob>) -> Log {
-        let (writer, room) = LogWriter::new(wal, sync);
+        let (writer, space) = LogWriter::new(wal, sync);
         Log {
             writer: Mutex::new(writer),
-            room,
+            space,
             queue: Mutex::default(),
             prepare,
             wake: Condvar::new(),
@@ -78,26 +78,26 @@ impl Log {
     }
 
     pub(super) fn enqueue(&self, writes: VecDeque<WalWrite>) {
-        self.room.queued(&writes);
+        self.space.queued(&writes);
         lock(&self.queue).extend(writes);
         self.wake.notify_one();
     }
 
     /// Releases the segments that a checkpoint at `index` covers.
     pub(super) fn release(&self, index: u64) {
-        if let Err(error) = lock(&self.writer).release(index, &self.room) {
+        if let Err(error) = lock(&self.writer).release(index, &self.space) {
             log::warning!("failed to release write-ahead log segments", "error" = log::Shown(error));
         }
     }
 
     pub(super) fn throttle_prepare(&self) {
-        if !self.room.is_short() {
+        if !self.space.is_short() {
             thread::sleep(PREPARE_PAUSE);
         }
     }
 
     pub(super) fn install(&self, prepared: Prepared) {
-        if let Err(error) = lock(&self.writer).install(prepared, &self.room, clock::now_ms()) {
+        if let Err(error) = lock(&self.writer).install(prepared, &self.space, clock::now_ms()) {
             log::warning!("failed to preallocate a write-ahead log segment", "error" = log::Shown(error));
         }
     }
@@ -105,7 +105,7 @@ impl Log {
     /// Appends and syncs. Writes that do not fit on the disk stay in `writes`.
     fn write(&self, writer: &mut LogWriter, writes: &mut VecDeque<WalWrite>) -> Option<Event> {
         let started = Instant::now();
-        let written = writer.write(writes, &self.room, clock::now_ms());
+        let written = writer.write(writes, &self.space, clock::now_ms());
         if written.synced {
             let took = started.elapsed();
             METRICS.wal_synced(took);
@@ -124,16 +124,16 @@ impl Log {
         written.event
     }
 
-    pub(super) fn has_room_at_hand(&self, bytes: u64) -> bool {
-        self.room.is_at_hand(bytes)
+    pub(super) fn has_preallocated_space(&self, bytes: u64) -> bool {
+        self.space.is_preallocated(bytes)
     }
 
     /// Never waits for a write in progress.
-    pub(super) fn has_room(&self, bytes: u64) -> bool {
+    pub(super) fn has_log_space(&self, bytes: u64) -> bool {
         match self.writer.try_lock() {
-            Ok(mut writer) => self.room.has(bytes, Some(&mut writer)),
-            Err(TryLockError::WouldBlock) => self.room.has(bytes, None),
-            Err(TryLockError::Poisoned(writer)) => self.room.has(bytes, Some(&mut writer.into_inner())),
+            Ok(mut writer) => self.space.has(bytes, Some(&mut writer)),
+            Err(TryLockError::WouldBlock) => self.space.has(bytes, None),
+            Err(TryLockError::Poisoned(writer)) => self.space.has(bytes, Some(&mut writer.into_inner())),
         }
     }
 
@@ -157,7 +157,7 @@ impl Log {
             let event = self.write(&mut writer, &mut writes);
             awake.write_ends();
             let left: u64 = writes.iter().map(write_bytes).sum();
-            self.room.done(bytes - left);
+            self.space.done(bytes - left);
             METRICS.wal_written(bytes - left);
             let was_full = std::mem::replace(&mut full, !writes.is_empty());
             if full {
@@ -179,7 +179,7 @@ impl Log {
                 return;
             }
             if full {
-                thread::sleep(ROOM_RETRY);
+                thread::sleep(DISK_FULL_RETRY);
             }
         }
     }

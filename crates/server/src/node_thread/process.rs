@@ -10,7 +10,7 @@ use std::time::Duration;
 use cetera_node::Published;
 use cetera_node::event::{Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, Lane};
-use cetera_node::shell::{DiskLook, Outside};
+use cetera_node::shell::{DiskSpace, Environment};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
 use cetera_proto::ceterapb::PeerMessage;
@@ -25,7 +25,7 @@ use crate::log;
 use crate::metrics::METRICS;
 use crate::peer::PeersHandle;
 use crate::requests::slow::{self, Activity};
-use crate::seam::Mail;
+use crate::transport::Mail;
 
 pub(super) struct Process {
     pub(super) handle: NodeHandle,
@@ -38,7 +38,7 @@ pub(super) struct Process {
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
 }
 
-impl Outside for Process {
+impl Environment for Process {
     fn now(&self) -> Duration {
         self.handle.now()
     }
@@ -55,16 +55,16 @@ impl Outside for Process {
         self.handle.is_idle()
     }
 
-    fn has_room_at_hand(&self, bytes: u64) -> bool {
-        self.log.has_room_at_hand(bytes)
+    fn has_preallocated_space(&self, bytes: u64) -> bool {
+        self.log.has_preallocated_space(bytes)
     }
 
-    fn has_room(&mut self, bytes: u64) -> bool {
-        self.log.has_room(bytes)
+    fn has_log_space(&mut self, bytes: u64) -> bool {
+        self.log.has_log_space(bytes)
     }
 
-    fn look_at_disk(&self) -> DiskLook {
-        DiskLook::at(self.vfs.as_ref(), &self.checkpoints)
+    fn check_disk_space(&self) -> DiskSpace {
+        DiskSpace::at(self.vfs.as_ref(), &self.checkpoints)
     }
 
     fn disk_low(&mut self, low: bool, reserve_bytes: u64) {
@@ -107,13 +107,13 @@ impl Outside for Process {
 
     fn changed(&mut self, batch: Arc<EventBatch>) {
         METRICS.applied(&batch);
-        // Check subscriptions only after publishing; see `NodeHandle::want_changes`.
+        // Check subscriptions only after publishing; see `NodeHandle::subscribe_changes`.
         for (_, mailbox) in self.mailboxes.iter().filter(|(_, mailbox)| mailbox.wants_changes()) {
             mailbox.post(&mut vec![Mail::Events(batch.clone())]);
         }
     }
 
-    fn answer(&mut self, replies: Vec<(Ticket, Reply)>) {
+    fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {
         let mail = replies.into_iter().map(|(ticket, reply)| (ticket, Mail::Reply(ticket, reply)));
         self.handle.post(&self.mailboxes, mail);
     }

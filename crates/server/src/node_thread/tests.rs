@@ -20,14 +20,14 @@ use prost::Message;
 use super::*;
 use crate::clock;
 use crate::front::http1::Serving;
-use crate::front::memory::MemoryFront;
+use crate::front::memory::MemoryFrontend;
 use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::requests::RequestObserver;
 use crate::rpc::status::{Error, ok};
 use crate::rpc::watch::WatchService;
 use crate::rpc::{RequestIds, RpcServices, Settings};
-use crate::seam::{CallId, Mail, Status};
+use crate::transport::{CallId, Mail, Status};
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -48,7 +48,7 @@ impl MailBox for TestBox {
         self.filled.notify_one();
     }
 
-    fn want_changes(&self, wanted: bool) {
+    fn subscribe_changes(&self, wanted: bool) {
         self.wants_changes.store(wanted, Ordering::Release);
     }
 
@@ -85,7 +85,7 @@ fn services(handle: &NodeHandle, front: u16, first_id: u64) -> RpcServices<NodeH
 struct TestMember {
     handle: NodeHandle,
     threads: NodeThreads,
-    front: MemoryFront<RpcServices<NodeHandle>>,
+    front: MemoryFrontend<RpcServices<NodeHandle>>,
     inbox: Arc<TestBox>,
     _data_dir: DataDir,
 }
@@ -103,7 +103,11 @@ impl TestMember {
     ) -> Result<TestMember, StartError> {
         let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
         let start = Start {
-            founders: vec![Member { id: 7, peer_urls: vec!["http://localhost:2380".into()], ..Default::default() }],
+            initial_members: vec![Member {
+                id: 7,
+                peer_urls: vec!["http://localhost:2380".into()],
+                ..Default::default()
+            }],
             member_id: 7,
             cluster_id: 9,
             tick_ms: 10,
@@ -132,7 +136,7 @@ impl TestMember {
         let (handle, threads) = spawn(opened.node, shell).expect("threads");
         let inbox = Arc::new(TestBox::default());
         handle.register(0, inbox.clone());
-        let front = MemoryFront::new(services(&handle, 0, FIRST_ID + run * 1_000_000));
+        let front = MemoryFrontend::new(services(&handle, 0, FIRST_ID + run * 1_000_000));
         let member = TestMember { handle, threads, front, inbox, _data_dir: opened.data_dir };
         member.publish();
         Ok(member)
@@ -167,7 +171,7 @@ impl TestMember {
             let mut mail = std::mem::take(&mut *lock(&self.inbox.mail));
             self.front.turn(&mut mail);
             let statuses: Vec<Option<Status>> =
-                calls.iter().map(|call| self.front.answer(*call).status.clone()).collect();
+                calls.iter().map(|call| self.front.response(*call).status.clone()).collect();
             if statuses.iter().all(Option::is_some) || self.handle.has_ended() {
                 return statuses;
             }
@@ -190,7 +194,7 @@ impl TestMember {
             [false, true].map(|serializable| self.front.call(RANGE, &RangeRequest { serializable, ..all.clone() }));
         assert_eq!(self.statuses(&calls), [Some(ok()), Some(ok())]);
         let keys = calls.map(|call| {
-            let body = self.front.answer(call).messages[0].clone();
+            let body = self.front.response(call).messages[0].clone();
             let response = RangeResponse::decode(body).expect("a response");
             response.kvs.into_iter().map(|kv| kv.key).collect::<Vec<_>>()
         });
@@ -283,15 +287,15 @@ fn a_front_that_wants_no_changes_is_not_told() {
         lock(&other.mail).drain(..).filter(|mail| matches!(mail, Mail::Events(_))).count()
     };
     assert_eq!(put(0), 0);
-    other.want_changes(true);
+    other.subscribe_changes(true);
     assert_eq!(put(1), 1);
-    other.want_changes(false);
+    other.subscribe_changes(false);
     assert_eq!(put(2), 0);
     // Subscriptions are per frontend and start disabled.
     assert!(!sockets.wants_changes());
-    member.handle.want_changes(2, true);
+    member.handle.subscribe_changes(2, true);
     assert_eq!((sockets.wants_changes(), other.wants_changes()), (true, false));
-    member.handle.want_changes(2, false);
+    member.handle.subscribe_changes(2, false);
     assert!(!sockets.wants_changes());
     member.stop();
 }
@@ -425,7 +429,7 @@ fn a_lease_that_ends_on_a_full_disk_is_revoked_when_there_is_room() {
     let leases = |member: &mut TestMember| {
         let call = member.front.call("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
         assert_eq!(member.status(call), Some(ok()));
-        let body = member.front.answer(call).messages[0].clone();
+        let body = member.front.response(call).messages[0].clone();
         LeaseLeasesResponse::decode(body).expect("a response").leases.len()
     };
     // The leases expire without failing the log.

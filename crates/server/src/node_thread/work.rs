@@ -52,7 +52,7 @@ fn password_threads(response_threads: usize) -> usize {
 impl Queues {
     pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work) -> Result<(), Error> {
         let queue = match kind {
-            WorkKind::Answer => &self.responses,
+            WorkKind::Response => &self.responses,
             WorkKind::Hash => &self.hashes,
             WorkKind::Password => &self.passwords,
         };

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::asked::{Asked, Keys};
 use cetera_services::status::Code;
+use cetera_services::summary::{KeyOp, RequestSummary};
 
 use super::RequestRecord;
 use crate::clock;
 use crate::log::{self, LogFile, quote, rfc3339};
 use crate::metrics::{METRICS, code_name};
-use crate::seam::{PeerIdentity, Status};
+use crate::transport::{PeerIdentity, Status};
 
 /// The writer may hold as many bytes again.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
@@ -34,7 +34,7 @@ pub(crate) struct Line {
     method: &'static Method,
     user: Option<Arc<str>>,
     peer: Option<Arc<PeerIdentity>>,
-    asked: Asked,
+    summary: RequestSummary,
     revision: i64,
     succeeded: bool,
     /// `None` if the call is still open.
@@ -42,13 +42,18 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    pub(super) fn new(method: &'static Method, record: &RequestRecord, asked: Asked, status: Option<&Status>) -> Line {
+    pub(super) fn new(
+        method: &'static Method,
+        record: &RequestRecord,
+        summary: RequestSummary,
+        status: Option<&Status>,
+    ) -> Line {
         Line {
             at_ms: clock::unix_ms(),
             method,
             user: record.user.clone(),
             peer: record.peer.clone(),
-            asked,
+            summary,
             revision: record.revision,
             succeeded: record.succeeded,
             status: status.cloned(),
@@ -56,8 +61,8 @@ impl Line {
     }
 
     fn bytes(&self) -> usize {
-        let keys = self.asked.keys.iter().map(|keys| keys.key.len() + keys.range_end.len() + size_of::<Keys>());
-        LINE_BYTES + keys.sum::<usize>() + self.asked.more.iter().map(|(_, text)| text.len()).sum::<usize>()
+        let keys = self.summary.keys.iter().map(|keys| keys.key.len() + keys.range_end.len() + size_of::<KeyOp>());
+        LINE_BYTES + keys.sum::<usize>() + self.summary.fields.iter().map(|(_, text)| text.len()).sum::<usize>()
     }
 
     fn render(&self, out: &mut String) {
@@ -77,12 +82,12 @@ impl Line {
             text("peer", &peer.address);
         }
         text("method", self.method.path);
-        self.asked.more.iter().for_each(|(name, value)| text(name, value));
+        self.summary.fields.iter().for_each(|(name, value)| text(name, value));
         let is_done = self.status.as_ref().is_none_or(|status| status.code == 0);
         // For a completed transaction, log only the branch that ran.
-        let is_logged = |keys: &&Keys| !is_done || keys.if_succeeded.is_none_or(|branch| branch == self.succeeded);
+        let is_logged = |keys: &&KeyOp| !is_done || keys.if_succeeded.is_none_or(|branch| branch == self.succeeded);
         let mut before = ",\"keys\":[{";
-        for keys in self.asked.keys.iter().filter(is_logged) {
+        for keys in self.summary.keys.iter().filter(is_logged) {
             out.push_str(before);
             key(keys.verb, &keys.key, out);
             if !keys.range_end.is_empty() {

@@ -10,12 +10,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::asked::Asked;
+use cetera_services::summary::RequestSummary;
 
 use crate::clock;
 use crate::log::{self, quote, rfc3339};
 use crate::metrics::code_name;
-use crate::seam::Status;
+use crate::transport::Status;
 
 /// Per frontend thread. Suppressed requests are counted.
 const LINES_PER_SECOND: u32 = 10;
@@ -116,7 +116,7 @@ impl Slow {
         &self,
         method: &Method,
         caller: (&str, Option<&str>),
-        asked: &Asked,
+        summary: &RequestSummary,
         status: &Status,
         took: Duration,
     ) {
@@ -128,14 +128,14 @@ impl Slow {
         steps.push(("wait for others", took.saturating_sub(overlap.iter().sum())));
         steps.retain(|(_, took)| !took.is_zero());
         let (client, user) = (caller.0, caller.1.unwrap_or_default());
-        let request = text(asked);
+        let request = text(summary);
         let error = if status.code == 0 { String::new() } else { status.message.clone() };
         if took > self.apply {
             log::warning!(
                 "apply request took too long",
                 "took" = took,
                 "expected-duration" = self.apply,
-                "prefix" = prefix(method, asked),
+                "prefix" = prefix(method, summary),
                 "request" = request,
                 "response" = code_name(status.code),
                 "error" = error,
@@ -189,10 +189,10 @@ impl log::Field for Phases<'_> {
 }
 
 /// Returns etcd's prefix for read-only requests.
-fn prefix(method: &Method, asked: &Asked) -> &'static str {
+fn prefix(method: &Method, summary: &RequestSummary) -> &'static str {
     match method.id {
         MethodId::Range => "read-only range ",
-        MethodId::Txn if asked.only_reads() => "read-only txn ",
+        MethodId::Txn if summary.is_read_only() => "read-only txn ",
         _ => "",
     }
 }
@@ -203,19 +203,19 @@ fn shown(key: &[u8]) -> impl std::fmt::Display {
 }
 
 /// Formats a request approximately as etcd does.
-fn text(asked: &Asked) -> String {
+fn text(summary: &RequestSummary) -> String {
     let mut text = String::new();
-    for keys in asked.keys.iter().take(KEYS_MAX) {
+    for keys in summary.keys.iter().take(KEYS_MAX) {
         let _ = write!(text, "{}:<key:\"{}\" ", keys.verb, shown(&keys.key));
         if !keys.range_end.is_empty() {
             let _ = write!(text, "range_end:\"{}\" ", shown(&keys.range_end));
         }
         text.push_str("> ");
     }
-    if asked.keys.len() > KEYS_MAX {
-        let _ = write!(text, "and {} more ", asked.keys.len() - KEYS_MAX);
+    if summary.keys.len() > KEYS_MAX {
+        let _ = write!(text, "and {} more ", summary.keys.len() - KEYS_MAX);
     }
-    for (name, value) in &asked.more {
+    for (name, value) in &summary.fields {
         let _ = write!(text, "{name}:{value:?} ");
     }
     text.truncate(text.trim_end().len());

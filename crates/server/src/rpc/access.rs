@@ -32,8 +32,8 @@ impl NodeAccess for NodeHandle {
         NodeHandle::published(self)
     }
 
-    fn want_changes(&self, frontend: u16, wanted: bool) {
-        NodeHandle::want_changes(self, frontend, wanted);
+    fn subscribe_changes(&self, frontend: u16, wanted: bool) {
+        NodeHandle::subscribe_changes(self, frontend, wanted);
     }
 
     fn disk_low(&self) -> bool {
@@ -48,7 +48,7 @@ impl NodeAccess for NodeHandle {
         NodeHandle::run_job(self, kind, ticket, work);
     }
 
-    fn hour(&self) -> (i64, Vec<Sample>) {
+    fn last_hour_samples(&self) -> (i64, Vec<Sample>) {
         (hour::INTERVAL_MS as i64 / 1_000, hour::samples())
     }
 
@@ -56,7 +56,7 @@ impl NodeAccess for NodeHandle {
         Arc::clone(NodeHandle::logins(self))
     }
 
-    fn ask_feature_level(&self, ticket: Ticket, level: u64) {
+    fn check_feature_level(&self, ticket: Ticket, level: u64) {
         let node = self.clone();
         let check = move |_: &View| match versions::all_support(&node.published(), level) {
             true => Ok((0, Vec::new())),

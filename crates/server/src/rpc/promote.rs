@@ -19,7 +19,7 @@ use crate::log;
 use crate::metrics::METRICS;
 use crate::node_thread::NodeHandle;
 use crate::remote;
-use crate::seam::{Made, Status};
+use crate::transport::{JobOutput, Status};
 
 /// Each forwarded promotion uses a thread.
 const IN_FLIGHT_MAX: usize = 16;
@@ -49,7 +49,7 @@ pub(crate) fn promote_as_leader(
             let make_event = |ticket| Event::Change(Change { ticket, change, promotes: true });
             match node.request(make_event, Duration::from_millis(settings.request_timeout_ms())) {
                 Some(Reply::Changed { result, members }) => result.map(|_| members).map_err(Error::from),
-                Some(Reply::Refused(rejection)) => Err(rejection.into()),
+                Some(Reply::Rejected(rejection)) => Err(rejection.into()),
                 _ => Err(Error::Timeout),
             }
         }
@@ -66,7 +66,7 @@ pub(crate) fn promote_at_leader(
     node: NodeHandle,
     timeout: Duration,
     member: u64,
-    done: impl FnOnce(Result<Made, Status>) + Send + 'static,
+    done: impl FnOnce(Result<JobOutput, Status>) + Send + 'static,
 ) {
     if IN_FLIGHT.fetch_add(1, Ordering::AcqRel) >= IN_FLIGHT_MAX {
         IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);

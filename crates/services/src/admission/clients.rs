@@ -18,7 +18,7 @@ const UNKNOWN: &str = "unknown";
 /// A per-thread cache of counters by version, so that [`NodeAccess::client_calls`] is called only for new versions.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    met: Vec<(Option<Bytes>, Arc<ClientCalls>)>,
+    cached: Vec<(Option<Bytes>, Arc<ClientCalls>)>,
 }
 
 impl Clients {
@@ -29,17 +29,17 @@ impl Clients {
         is_unary: bool,
         node: &impl NodeAccess,
     ) -> Result<(), Utf8Error> {
-        let calls = match self.met.iter().find(|(met, _)| met.as_ref() == version) {
+        let calls = match self.cached.iter().find(|(cached, _)| cached.as_ref() == version) {
             Some((_, calls)) => calls,
             None => {
                 let text = version.map_or(Ok(UNKNOWN), |version| std::str::from_utf8(version))?;
                 let calls = node.client_calls(text);
                 // When the cache is full, the earliest versions stay and new ones reuse the last slot.
-                if self.met.len() == VERSIONS_MAX {
-                    self.met.pop();
+                if self.cached.len() == VERSIONS_MAX {
+                    self.cached.pop();
                 }
-                self.met.push((version.cloned(), calls));
-                &self.met[self.met.len() - 1].1
+                self.cached.push((version.cloned(), calls));
+                &self.cached[self.cached.len() - 1].1
             }
         };
         let counter = if is_unary { &calls.unary } else { &calls.stream };

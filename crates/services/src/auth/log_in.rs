@@ -14,15 +14,15 @@ use cetera_state::Applied;
 use cetera_state::auth::AuthError;
 use prost::Message as _;
 
-use super::tell_refused;
+use super::log_rejected_login;
 use crate::access::{NodeAccess, WorkKind};
 use crate::caller::Caller;
 use crate::calls::Call;
 use crate::calls::wait::auth::{LogIn, Wait};
 use crate::context::{Context, decode};
-use crate::seam::CallId;
 use crate::service::Progress;
 use crate::status::Error;
+use crate::transport::CallId;
 
 /// Maximum number of attempts per login. A user whose password changes faster than that has no use for a token.
 const TRIES_MAX: u32 = 5;
@@ -44,7 +44,7 @@ pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>
         Err(AuthError::AuthFailed) => None,
         Err(error) => {
             if error != AuthError::AuthNotEnabled {
-                tell_refused(cx, &log_in.name, Error::from(error).row().1);
+                log_rejected_login(cx, &log_in.name, Error::from(error).row().1);
             }
             return Err(Error::from(error).into());
         }
@@ -68,7 +68,7 @@ pub(super) fn compare<N: NodeAccess>(cx: &mut Context<N>, mut log_in: Box<LogIn>
 
 /// Proposes the entry that assigns a token, after the password has been verified.
 pub(super) fn assign<N: NodeAccess>(cx: &mut Context<N>, log_in: Box<LogIn>) -> Progress {
-    let simple_token = cx.logins.draw_token()?;
+    let simple_token = cx.logins.generate_token()?;
     let request = InternalAuthenticateRequest { name: log_in.name.clone(), password: String::new(), simple_token };
     let call = log_in.call.clone();
     cx.propose_for(&call, raft_request::AUTHENTICATE, &request.encode_to_vec(), Wait::LogIn(log_in))

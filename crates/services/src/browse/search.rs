@@ -15,9 +15,9 @@ use crate::access::{NodeAccess, WorkKind};
 use crate::caller::Caller;
 use crate::calls::Call;
 use crate::context::Context;
-use crate::seam::{CallId, Made, Outbound, Status};
 use crate::service::Progress;
 use crate::status::{Error, ok};
+use crate::transport::{CallId, JobOutput, Outbound, Status};
 
 /// Maximum number of matches per search.
 const FOUND_MAX: usize = 10_000;
@@ -31,14 +31,14 @@ pub(super) struct Search {
     caller: Caller,
     prefix: bytes::Bytes,
     /// Locked while a step runs. Nothing else accesses it during that time.
-    rest: Arc<Mutex<Rest>>,
-    at_work: bool,
+    rest: Arc<Mutex<SearchCursor>>,
+    job_running: bool,
     /// Set while the stream is over its output budget.
     paused: bool,
 }
 
 /// The remaining work of a search.
-struct Rest {
+struct SearchCursor {
     needle: Needle,
     prefix: bytes::Bytes,
     /// The key to resume from, or `None` if the search has finished.
@@ -54,7 +54,7 @@ impl Search {
     }
 }
 
-impl Rest {
+impl SearchCursor {
     fn piece(&mut self, view: &View) -> SearchResponse {
         let Some(start) = self.next.take() else { return SearchResponse::default() };
         let found = view.find(&self.prefix, &start, &self.needle, PIECE_KEYS, self.limit.min(PIECE_FOUND));
@@ -76,7 +76,7 @@ impl Browse {
     ) -> Progress {
         let SearchRequest { prefix, contains, ignore_case, .. } = request;
         check_prefix(cx, &call.caller, &prefix)?;
-        let rest = Rest {
+        let rest = SearchCursor {
             needle: Needle::new(&contains, ignore_case),
             prefix: prefix.clone(),
             next: Some(Vec::new()),
@@ -84,7 +84,7 @@ impl Browse {
         };
         let rest = Arc::new(Mutex::new(rest));
         cx.stream(call.id, ServiceId::Browse);
-        self.searches.insert(call.id, Search { caller: call.caller, prefix, rest, at_work: false, paused: false });
+        self.searches.insert(call.id, Search { caller: call.caller, prefix, rest, job_running: false, paused: false });
         self.resume_search(cx, call.id);
         Ok(())
     }
@@ -93,14 +93,14 @@ impl Browse {
     pub(super) fn resume_search<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(search) = self.searches.get_mut(&call) else { return };
         search.paused = false;
-        if search.at_work {
+        if search.job_running {
             return;
         }
         // The caller's permissions may have changed since the last step.
         if let Err(error) = check_prefix(cx, &search.caller, &search.prefix) {
             return self.end(cx, call, error.into());
         }
-        search.at_work = true;
+        search.job_running = true;
         let rest = Arc::downgrade(&search.rest);
         // With auth enabled, read the same state that the permission check used.
         let allowed = cx.published.auth.is_enabled().then(|| cx.published.view.clone());
@@ -110,13 +110,13 @@ impl Browse {
             let piece = rest.lock().unwrap_or_else(PoisonError::into_inner).piece(view);
             Ok((view.revision(), vec![piece.encode_to_vec().into()]))
         };
-        cx.node.run_job(WorkKind::Answer, cx.ticket(call), Box::new(work));
+        cx.node.run_job(WorkKind::Response, cx.ticket(call), Box::new(work));
     }
 
     /// Sends the matches of a step and schedules the next one.
-    pub(super) fn found<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<Made, Status>) {
+    pub(super) fn found<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, piece: Result<JobOutput, Status>) {
         let Some(search) = self.searches.get_mut(&call) else { return };
-        search.at_work = false;
+        search.job_running = false;
         let (revision, body) = match piece {
             Ok(piece) => piece,
             Err(status) => return self.end(cx, call, status),

@@ -18,7 +18,7 @@ pub(crate) enum Wait {
     OverQuota,
     /// Add a header to a response that is built elsewhere, and send it. A background job is skipped if `_awaited` has
     /// been dropped.
-    Made { _awaited: Option<Arc<()>> },
+    Background { _awaited: Option<Arc<()>> },
     /// Resume the KV service.
     Kv(kv::Wait),
     /// Resume the Lease service.

@@ -5,7 +5,7 @@ use cetera_proto::raftpb::{ConfChange, ConfChangeType};
 use cetera_state::member::write_promotion;
 
 use crate::access::NodeAccess;
-use crate::membership::Known;
+use crate::membership::ClusterView;
 use crate::status::Error;
 
 /// Runs the leader's checks before a promotion is proposed. The node separately checks that the learner has caught up.
@@ -15,14 +15,14 @@ use crate::status::Error;
 pub fn may_promote(node: &impl NodeAccess, published: &Published, strict: bool, id: u64) -> Result<(), Error> {
     let others = published.progress.iter().map(|member| (member.member, member.matched));
     let matched: Vec<_> = others.chain([(published.member_id, published.committed_index)]).collect();
-    let known = Known {
-        myself: published.member_id,
+    let cluster = ClusterView {
+        local_id: published.member_id,
         members: &published.members,
         connected_since_ms: &|member| node.connected_since_ms(member),
         now_ms: node.now_ms(),
         strict,
     };
-    known.may_promote(id, &matched)
+    cluster.may_promote(id, &matched)
 }
 
 /// Builds the log entry that promotes `member`.

@@ -6,17 +6,17 @@
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{RangeTotals, View};
 use cetera_proto::etcdserverpb::RangeRequest;
-use cetera_state::auth::Need;
+use cetera_state::auth::Requirement;
 use cetera_state::{range_query, validate};
 
 use super::{Kv, RANGES_PER_TURN_BYTES};
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::Call;
-use crate::calls::wait::kv::{Asked, Wait};
+use crate::calls::wait::kv::{PendingRead, Wait};
 use crate::context::{Context, decode};
-use crate::seam::{CallId, Status};
 use crate::service::Progress;
 use crate::status::Error;
+use crate::transport::{CallId, Status};
 use crate::work::is_heavy;
 
 impl Kv {
@@ -24,16 +24,16 @@ impl Kv {
     pub(super) fn range<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
         let request: RangeRequest = decode(body)?;
         // A learner does not take part in read confirmation (G-10).
-        if cx.published.is_learner && !call.caller.is_own && !request.serializable {
+        if cx.published.is_learner && !call.caller.is_internal && !request.serializable {
             return Err(Error::NotSupportedForLearner.into());
         }
         validate::range(&request)?;
         let serializable = request.serializable;
-        let asked = Box::new(Asked { caller: call.caller, request });
+        let read = Box::new(PendingRead { caller: call.caller, request });
         if serializable {
-            return self.range_in_turn(cx, call.id, asked);
+            return self.range_in_turn(cx, call.id, read);
         }
-        cx.confirm(call.id, Wait::Range(asked));
+        cx.confirm(call.id, Wait::Range(read));
         Ok(())
     }
 
@@ -42,23 +42,23 @@ impl Kv {
         &mut self,
         cx: &mut Context<N>,
         call: CallId,
-        asked: Box<Asked<RangeRequest>>,
+        read: Box<PendingRead<RangeRequest>>,
     ) -> Progress {
         if self.ranges.is_empty() && self.range_bytes < RANGES_PER_TURN_BYTES {
-            return self.serve_range(cx, call, asked);
+            return self.serve_range(cx, call, read);
         }
         cx.wait(call, Wait::Turn);
-        self.ranges.push_back((call, asked));
+        self.ranges.push_back((call, read));
         Ok(())
     }
 
     /// Serves queued ranges until the turn's budget is spent.
     pub(super) fn serve_ranges<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         while self.range_bytes < RANGES_PER_TURN_BYTES
-            && let Some((call, asked)) = self.ranges.pop_front()
+            && let Some((call, read)) = self.ranges.pop_front()
         {
             if cx.forget(call)
-                && let Err(status) = self.serve_range(cx, call, asked)
+                && let Err(status) = self.serve_range(cx, call, read)
             {
                 cx.finish(call, status);
             }
@@ -70,37 +70,37 @@ impl Kv {
         &mut self,
         cx: &mut Context<N>,
         call: CallId,
-        asked: Box<Asked<RangeRequest>>,
+        read: Box<PendingRead<RangeRequest>>,
     ) -> Progress {
-        check(cx, &asked)?;
-        let request = &asked.request;
+        check(cx, &read)?;
+        let request = &read.request;
         let view = &cx.published.view;
         cx.counts.ranges += 1;
         if !request.range_end.is_empty() && is_heavy(view, [request]) {
-            return cx.work(call, WorkKind::Answer, move |view| {
-                let mut answer = BytesMut::new();
-                range_into(view, &asked.request, &mut answer)?;
-                Ok(answer.freeze())
+            return cx.work(call, WorkKind::Response, move |view| {
+                let mut response = BytesMut::new();
+                range_into(view, &read.request, &mut response)?;
+                Ok(response.freeze())
             });
         }
-        if cx.ranging_from.is_none() {
-            cx.ranging_from = Some(cx.node.elapsed());
+        if cx.range_started_at.is_none() {
+            cx.range_started_at = Some(cx.node.elapsed());
         }
         cx.headers.put(view.revision(), &mut cx.arena);
         let written = range_into(view, request, &mut cx.arena);
-        cx.counts.ranged[usize::from(written.is_err())] += 1;
-        let answer = cx.arena.split();
-        self.range_bytes += answer.len();
+        cx.counts.inline_ranges[usize::from(written.is_err())] += 1;
+        let response = cx.arena.split();
+        self.range_bytes += response.len();
         written?;
-        cx.respond(call, vec![answer.freeze()]);
+        cx.respond(call, vec![response.freeze()]);
         Ok(())
     }
 }
 
 /// Checks that the caller may read the range.
-pub(super) fn check<N: NodeAccess>(cx: &Context<N>, asked: &Asked<RangeRequest>) -> Result<(), Error> {
-    let RangeRequest { key, range_end, .. } = &asked.request;
-    cx.check(&asked.caller, Need::Read { key, range_end })
+pub(super) fn check<N: NodeAccess>(cx: &Context<N>, read: &PendingRead<RangeRequest>) -> Result<(), Error> {
+    let RangeRequest { key, range_end, .. } = &read.request;
+    cx.check(&read.caller, Requirement::Read { key, range_end })
 }
 
 /// Appends the `kvs`, `more` and `count` fields of the response.

@@ -12,12 +12,12 @@ use super::Kv;
 use super::range::{check, range_into};
 use crate::access::NodeAccess;
 use crate::calls::Call;
-use crate::calls::wait::kv::{Asked, Wait};
+use crate::calls::wait::kv::{PendingRead, Wait};
 use crate::context::{Context, decode_of_stream};
 use crate::header::HEADER_BYTES_MAX;
-use crate::seam::{CallId, Outbound, STREAM_BUDGET_BYTES, Status};
 use crate::service::Progress;
 use crate::status::{Code, Error, ok, other};
+use crate::transport::{CallId, Outbound, STREAM_BUDGET_BYTES, Status};
 
 /// Keys in the first chunk (`initialStreamChunkLimit`).
 const FIRST_CHUNK_KEYS: i64 = 10;
@@ -65,11 +65,11 @@ impl Kv {
             return Err(other(Code::Unimplemented, "RangeStream does not support revision filters"));
         }
         let serializable = request.serializable;
-        let asked = Asked { caller: call.caller, request };
+        let read = PendingRead { caller: call.caller, request };
         if serializable {
-            return self.serve_range_stream(cx, call.id, asked);
+            return self.serve_range_stream(cx, call.id, read);
         }
-        cx.confirm(call.id, Wait::RangeStream(Box::new(asked)));
+        cx.confirm(call.id, Wait::RangeStream(Box::new(read)));
         Ok(())
     }
 
@@ -77,10 +77,10 @@ impl Kv {
         &mut self,
         cx: &mut Context<N>,
         call: CallId,
-        asked: Asked<RangeRequest>,
+        read: PendingRead<RangeRequest>,
     ) -> Progress {
-        check(cx, &asked)?;
-        let request = asked.request;
+        check(cx, &read)?;
+        let request = read.request;
         let view = cx.published.view.clone();
         if request.count_only {
             let mut body = BytesMut::new();
@@ -99,7 +99,7 @@ impl Kv {
 
     /// Continues the streams that are not paused by backpressure.
     pub(super) fn serve_streams<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        for call in std::mem::take(&mut self.going) {
+        for call in std::mem::take(&mut self.ready_streams) {
             if self.streams.get(&call).is_some_and(|stream| !stream.paused) {
                 self.resume_stream(cx, call);
             }
@@ -142,8 +142,8 @@ impl Kv {
             cx.forget(call);
             return cx.finish(call, end);
         }
-        if !self.going.contains(&call) {
-            self.going.push(call);
+        if !self.ready_streams.contains(&call) {
+            self.ready_streams.push(call);
         }
     }
 }
@@ -201,22 +201,22 @@ fn adjust(keys: i64, size: usize, target: usize) -> i64 {
 }
 
 /// Returns the byte range of each `KeyValue` in the `kvs` fields at the start of an encoded response.
-fn kvs(answer: &[u8]) -> impl Iterator<Item = std::ops::Range<usize>> + '_ {
+fn kvs(response: &[u8]) -> impl Iterator<Item = std::ops::Range<usize>> + '_ {
     let mut at = 0;
     std::iter::from_fn(move || {
-        if answer.get(at) != Some(&bytes_key(2)) {
+        if response.get(at) != Some(&bytes_key(2)) {
             return None;
         }
-        let mut rest = &answer[at + 1..];
+        let mut rest = &response[at + 1..];
         let len = take_varint(&mut rest)?;
-        let start = answer.len() - rest.len();
+        let start = response.len() - rest.len();
         at = start + len as usize;
         Some(start..at)
     })
 }
 
-fn kvs_len(answer: &[u8]) -> usize {
-    kvs(answer).last().map_or(0, |kv| kv.end)
+fn kvs_len(response: &[u8]) -> usize {
+    kvs(response).last().map_or(0, |kv| kv.end)
 }
 
 fn last_key(kvs_fields: &[u8]) -> Option<Bytes> {
@@ -239,9 +239,9 @@ mod tests {
 
     #[test]
     fn kvs_are_found_by_their_lengths() {
-        let answer = [0x12, 3, 0x0a, 1, b'a', 0x12, 3, 0x0a, 1, b'b', 0x18, 1, 0x20, 5];
-        assert_eq!(kvs_len(&answer), 10);
-        assert_eq!(last_key(&answer[..10]).as_deref(), Some(&b"b"[..]));
+        let response = [0x12, 3, 0x0a, 1, b'a', 0x12, 3, 0x0a, 1, b'b', 0x18, 1, 0x20, 5];
+        assert_eq!(kvs_len(&response), 10);
+        assert_eq!(last_key(&response[..10]).as_deref(), Some(&b"b"[..]));
         assert_eq!(kvs_len(&[0x20, 5]), 0);
     }
 }

@@ -9,10 +9,10 @@ use cetera_state::{quota, validate};
 
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::Call;
-use crate::calls::wait::kv::{Asked, Wait};
+use crate::calls::wait::kv::{PendingRead, Wait};
 use crate::context::{Context, decode};
-use crate::seam::CallId;
 use crate::service::Progress;
+use crate::transport::CallId;
 use crate::work::is_heavy;
 
 /// Handles Txn (TX-1 to TX-13, Q-1).
@@ -30,17 +30,17 @@ pub(super) fn txn<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -
         return cx.propose(&call, raft_request::TXN, &body);
     }
     let serializable = cetera_state::is_serializable(&request);
-    let asked = Asked { caller: call.caller, request };
+    let read = PendingRead { caller: call.caller, request };
     if serializable {
-        return serve(cx, call.id, asked);
+        return serve(cx, call.id, read);
     }
-    cx.confirm(call.id, Wait::Txn(Box::new(asked)));
+    cx.confirm(call.id, Wait::Txn(Box::new(read)));
     Ok(())
 }
 
 /// Evaluates a read-only transaction at the published revision.
-pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, call: CallId, asked: Asked<TxnRequest>) -> Progress {
-    let Asked { caller, request } = asked;
+pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, call: CallId, read: PendingRead<TxnRequest>) -> Progress {
+    let PendingRead { caller, request } = read;
     cx.check_txn(&caller, &request)?;
     cx.counts.ranges += (request.success.len() + request.failure.len()) as u64;
     let ranges = request.success.iter().chain(&request.failure).filter_map(|op| match &op.request {
@@ -48,7 +48,7 @@ pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, call: CallId, asked: Ask
         _ => None,
     });
     if is_heavy(&cx.published.view, ranges) {
-        return cx.work(call, WorkKind::Answer, move |view| Ok(cetera_state::read_txn(view, &request)?.1));
+        return cx.work(call, WorkKind::Response, move |view| Ok(cetera_state::read_txn(view, &request)?.1));
     }
     let (revision, body) = cetera_state::read_txn(&cx.published.view, &request)?;
     let header = cx.headers.shared(revision);

@@ -6,7 +6,7 @@
 
 use bcrypt::Version;
 
-use super::secret::{Known, Print, Secret};
+use super::secret::{Digest, Secret, VerifiedCache};
 
 /// Capacity of the cache of verified passwords (about 2 MB).
 const REMEMBERED_MAX: usize = 16_384;
@@ -14,19 +14,19 @@ const REMEMBERED_MAX: usize = 16_384;
 pub(crate) const PASSWORD_BYTES_MAX: usize = 72;
 
 /// Dummy salt and hash for users that do not exist. Comparing with it takes the usual time and never succeeds.
-const NOBODYS: &str = ".....................................................";
+const DUMMY_HASH: &str = ".....................................................";
 
 /// The password hasher and its cache of successful verifications.
 pub(crate) struct Passwords {
     cost: u32,
     key: Secret,
-    right: Known,
+    verified: VerifiedCache,
 }
 
 impl Passwords {
     /// Creates a hasher with this bcrypt cost. Each increment of `cost` doubles the time.
     pub(crate) fn new(cost: u32, key: Secret) -> Self {
-        Passwords { cost, key, right: Known::new(REMEMBERED_MAX) }
+        Passwords { cost, key, verified: VerifiedCache::new(REMEMBERED_MAX) }
     }
 
     /// Hashes a new password in the format that Go uses. This is slow.
@@ -39,26 +39,26 @@ impl Passwords {
     /// slow unless the match is cached.
     pub(crate) fn compare(&self, password: &str, hash: Option<&[u8]>) -> bool {
         let Some(hash) = hash else {
-            let nobodys = format!("$2a${:02}${NOBODYS}", self.cost);
-            return bcrypt::verify(password, &nobodys).is_ok_and(|_| false);
+            let dummy = format!("$2a${:02}${DUMMY_HASH}", self.cost);
+            return bcrypt::verify(password, &dummy).is_ok_and(|_| false);
         };
         if self.is_known(password, hash) {
             return true;
         }
         let is_right = std::str::from_utf8(hash).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false));
         if is_right {
-            self.right.insert(self.print(password, hash));
+            self.verified.insert(self.digest(password, hash));
         }
         is_right
     }
 
     /// Returns whether a match of `password` and `hash` is cached. This is fast.
     pub(crate) fn is_known(&self, password: &str, hash: &[u8]) -> bool {
-        self.right.contains(&self.print(password, hash))
+        self.verified.contains(&self.digest(password, hash))
     }
 
-    fn print(&self, password: &str, hash: &[u8]) -> Print {
-        self.key.print(&[&(hash.len() as u64).to_le_bytes(), hash, password.as_bytes()])
+    fn digest(&self, password: &str, hash: &[u8]) -> Digest {
+        self.key.digest(&[&(hash.len() as u64).to_le_bytes(), hash, password.as_bytes()])
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn what_is_compared_for_nobody_is_a_hash() {
-        let hash = format!("$2a$04${NOBODYS}");
+        let hash = format!("$2a$04${DUMMY_HASH}");
         assert!(matches!(bcrypt::verify("", &hash), Ok(false)), "an invalid hash would fail without the delay");
     }
 }

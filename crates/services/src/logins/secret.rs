@@ -7,7 +7,7 @@ use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
 
 /// An HMAC digest. It cannot be computed without the secret, and does not reveal its input.
-pub(crate) type Print = [u8; 32];
+pub(crate) type Digest = [u8; 32];
 
 /// An initialized HMAC key.
 #[derive(Clone)]
@@ -19,7 +19,7 @@ impl Secret {
     }
 
     /// Returns the digest of the concatenated parts. The boundaries between parts do not affect it.
-    pub(crate) fn print(&self, text: &[&[u8]]) -> Print {
+    pub(crate) fn digest(&self, text: &[&[u8]]) -> Digest {
         let mut mac = self.0.clone();
         text.iter().for_each(|part| mac.update(part));
         mac.finalize().into_bytes().into()
@@ -27,29 +27,29 @@ impl Secret {
 }
 
 /// A bounded set of digests of credentials that were expensive to verify. Each entry takes about 100 bytes.
-pub(crate) struct Known {
+pub(crate) struct VerifiedCache {
     /// The capacity. When it is exceeded, the oldest entry is evicted.
-    most: usize,
-    prints: Mutex<(HashSet<Print>, VecDeque<Print>)>,
+    capacity: usize,
+    digests: Mutex<(HashSet<Digest>, VecDeque<Digest>)>,
 }
 
-impl Known {
-    pub(crate) fn new(most: usize) -> Self {
-        Known { most, prints: Mutex::default() }
+impl VerifiedCache {
+    pub(crate) fn new(capacity: usize) -> Self {
+        VerifiedCache { capacity, digests: Mutex::default() }
     }
 
-    pub(crate) fn contains(&self, print: &Print) -> bool {
-        self.prints.lock().unwrap_or_else(PoisonError::into_inner).0.contains(print)
+    pub(crate) fn contains(&self, digest: &Digest) -> bool {
+        self.digests.lock().unwrap_or_else(PoisonError::into_inner).0.contains(digest)
     }
 
-    pub(crate) fn insert(&self, print: Print) {
-        let mut prints = self.prints.lock().unwrap_or_else(PoisonError::into_inner);
-        let (all, by_age) = &mut *prints;
-        if !all.insert(print) {
+    pub(crate) fn insert(&self, digest: Digest) {
+        let mut digests = self.digests.lock().unwrap_or_else(PoisonError::into_inner);
+        let (all, by_age) = &mut *digests;
+        if !all.insert(digest) {
             return;
         }
-        by_age.push_back(print);
-        if by_age.len() > self.most
+        by_age.push_back(digest);
+        if by_age.len() > self.capacity
             && let Some(oldest) = by_age.pop_front()
         {
             all.remove(&oldest);
@@ -63,14 +63,14 @@ mod tests {
 
     #[test]
     fn no_more_than_some_are_known() {
-        let (known, secret) = (Known::new(3), Secret::new([7; 32]));
-        let print = |n: u8| secret.print(&[&[n]]);
+        let (known, secret) = (VerifiedCache::new(3), Secret::new([7; 32]));
+        let digest = |n: u8| secret.digest(&[&[n]]);
         for n in 0..=3 {
-            known.insert(print(n));
-            known.insert(print(n));
+            known.insert(digest(n));
+            known.insert(digest(n));
         }
-        assert_eq!([0, 1, 2, 3].map(|n| known.contains(&print(n))), [false, true, true, true]);
-        let prints = known.prints.lock().unwrap();
-        assert_eq!((prints.0.len(), prints.1.len()), (3, 3));
+        assert_eq!([0, 1, 2, 3].map(|n| known.contains(&digest(n))), [false, true, true, true]);
+        let digests = known.digests.lock().unwrap();
+        assert_eq!((digests.0.len(), digests.1.len()), (3, 3));
     }
 }

@@ -13,9 +13,9 @@ use crate::calls::Call;
 use crate::calls::wait::maintenance::{Action, Downgrade, Wait};
 use crate::context::{Context, decode};
 use crate::log::{Level, LogLine};
-use crate::seam::CallId;
 use crate::service::Progress;
 use crate::status::{Code, Error, other};
+use crate::transport::CallId;
 
 /// Handles Downgrade. Every action waits for a read confirmation, because a stale state may show an earlier downgrade.
 pub(super) fn downgrade<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
@@ -33,8 +33,8 @@ pub(super) fn downgrade<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: By
 }
 
 /// Performs the action after its read is confirmed.
-pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, asked: Downgrade) -> Progress {
-    let Downgrade { call, action } = asked;
+pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, request: Downgrade) -> Progress {
+    let Downgrade { call, action } = request;
     let set = match action {
         Action::Validate(target) => {
             check(cx, target)?;

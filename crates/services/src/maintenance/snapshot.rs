@@ -21,16 +21,16 @@ use super::Maintenance;
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::maintenance::Wait;
 use crate::context::{Context, decode_of_stream};
-use crate::seam::{CallId, Outbound, Status};
 use crate::service::Progress;
 use crate::status::{Error, ok};
+use crate::transport::{CallId, Outbound, Status};
 
 /// A snapshot stream in progress.
 pub(super) struct SnapshotStream {
     /// The file generator. It is locked while a piece is generated, and nothing else accesses it during that time.
     file: Arc<Mutex<SnapshotFile>>,
     /// Whether a piece is being generated.
-    at_work: bool,
+    job_running: bool,
     /// Set while the stream is over its output budget.
     paused: bool,
 }
@@ -55,7 +55,7 @@ impl Maintenance {
     pub(super) fn serve_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, state: StateExport) {
         let file = Arc::new(Mutex::new(SnapshotFile::new(state)));
         cx.stream(call, ServiceId::Maintenance);
-        self.snapshots.insert(call, SnapshotStream { file, at_work: false, paused: false });
+        self.snapshots.insert(call, SnapshotStream { file, job_running: false, paused: false });
         self.resume_snapshot(cx, call);
     }
 
@@ -63,7 +63,7 @@ impl Maintenance {
     pub(super) fn resume_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(stream) = self.snapshots.get_mut(&call) else { return };
         stream.paused = false;
-        if std::mem::replace(&mut stream.at_work, true) {
+        if std::mem::replace(&mut stream.job_running, true) {
             return;
         }
         let file = Arc::downgrade(&stream.file);
@@ -73,7 +73,7 @@ impl Maintenance {
             // The revision is only used for a response header, and snapshot messages have none.
             Ok((0, piece))
         };
-        cx.node.run_job(WorkKind::Answer, cx.ticket(call), Box::new(work));
+        cx.node.run_job(WorkKind::Response, cx.ticket(call), Box::new(work));
     }
 
     /// Sends a piece and schedules the next one.
@@ -84,7 +84,7 @@ impl Maintenance {
         piece: Result<Vec<Bytes>, Status>,
     ) {
         let Some(stream) = self.snapshots.get_mut(&call) else { return };
-        stream.at_work = false;
+        stream.job_running = false;
         let status = match piece {
             Ok(messages) => {
                 cx.out.extend(messages.into_iter().map(|message| Outbound::Message { call, slices: vec![message] }));

@@ -35,9 +35,9 @@ impl Group {
         Group { members, since }
     }
 
-    fn ask<T>(&self, strict: bool, ask: impl FnOnce(&Known<'_>) -> T) -> T {
+    fn with_view<T>(&self, strict: bool, f: impl FnOnce(&ClusterView<'_>) -> T) -> T {
         let since = |id: u64| self.since.get(id as usize - 1).copied().flatten();
-        ask(&Known { myself: 1, members: &self.members, connected_since_ms: &since, now_ms: NOW, strict })
+        f(&ClusterView { local_id: 1, members: &self.members, connected_since_ms: &since, now_ms: NOW, strict })
     }
 }
 
@@ -69,9 +69,9 @@ fn additions() {
         ("v l-", Ok(()), Ok(())),
     ] {
         let group = Group::of(words);
-        assert_eq!(group.ask(true, |known| known.may_add(false)), voter, "a voter to {words}");
-        assert_eq!(group.ask(true, |known| known.may_add(true)), learner, "a learner to {words}");
-        assert_eq!(group.ask(false, |known| known.may_add(false)), Ok(()), "{words} without checks");
+        assert_eq!(group.with_view(true, |cluster| cluster.may_add(false)), voter, "a voter to {words}");
+        assert_eq!(group.with_view(true, |cluster| cluster.may_add(true)), learner, "a learner to {words}");
+        assert_eq!(group.with_view(false, |cluster| cluster.may_add(false)), Ok(()), "{words} without checks");
     }
 }
 
@@ -105,8 +105,8 @@ fn removals() {
         ("v", 9, Ok(())),
     ] {
         let group = Group::of(words);
-        assert_eq!(group.ask(true, |known| known.may_remove(id)), result, "{id} of {words}");
-        assert_eq!(group.ask(false, |known| known.may_remove(id)), Ok(()), "{id} of {words} without checks");
+        assert_eq!(group.with_view(true, |cluster| cluster.may_remove(id)), result, "{id} of {words}");
+        assert_eq!(group.with_view(false, |cluster| cluster.may_remove(id)), Ok(()), "{id} of {words} without checks");
     }
 }
 
@@ -124,8 +124,16 @@ fn promotions() {
         ("v u- u- l", 9, &[(1, 100), (2, 0), (3, 0), (4, 100)], Err(Error::MemberNotFound)),
     ] {
         let group = Group::of(words);
-        assert_eq!(group.ask(true, |known| known.may_promote(id, matched)), result, "{id} of {words} at {matched:?}");
-        assert_eq!(group.ask(false, |known| known.may_promote(id, matched)), Ok(()), "{words} without checks");
+        assert_eq!(
+            group.with_view(true, |cluster| cluster.may_promote(id, matched)),
+            result,
+            "{id} of {words} at {matched:?}"
+        );
+        assert_eq!(
+            group.with_view(false, |cluster| cluster.may_promote(id, matched)),
+            Ok(()),
+            "{words} without checks"
+        );
     }
 }
 
@@ -141,7 +149,11 @@ fn a_quorum_that_held() {
         // The majority is over all members, including learners.
         ("v v- l", LONG_AGO, true),
     ] {
-        assert_eq!(Group::of(words).ask(true, |known| known.had_quorum_since(since)), held, "{words} since {since}");
+        assert_eq!(
+            Group::of(words).with_view(true, |cluster| cluster.had_quorum_since(since)),
+            held,
+            "{words} since {since}"
+        );
     }
 }
 

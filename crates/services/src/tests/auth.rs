@@ -17,11 +17,11 @@ fn token(token: &str) -> CallMetadata {
     CallMetadata { token: Some(Bytes::copy_from_slice(token.as_bytes())), ..CallMetadata::default() }
 }
 
-fn nobody() -> CallMetadata {
+fn anonymous() -> CallMetadata {
     CallMetadata::default()
 }
 
-fn refused(error: Error) -> Option<Status> {
+fn rejected(error: Error) -> Option<Status> {
     Some(error.into())
 }
 
@@ -32,10 +32,10 @@ fn range(key: &'static str) -> RangeRequest {
 impl Harness {
     /// Makes an RPC with this metadata and returns its final status.
     pub(super) fn end(&mut self, metadata: &CallMetadata, path: &str, request: &impl Message) -> Option<Status> {
-        let call = self.front.open(path, metadata.clone());
-        self.front.send(call, request);
+        let call = self.frontend.open(path, metadata.clone());
+        self.frontend.send(call, request);
         self.turn();
-        self.front.answer(call).status.clone()
+        self.frontend.response(call).status.clone()
     }
 
     fn add_user(&mut self, name: &str, role: &str) {
@@ -86,13 +86,13 @@ fn who_has_the_password_gets_a_token() {
     }
     // The first successful login caches the result for later ones.
     let again = AuthenticateRequest { name: "alice".into(), password: "alice's".into() };
-    let call = harness.front.call(AUTHENTICATE, &again);
-    harness.front.turn(&mut Vec::new());
+    let call = harness.frontend.call(AUTHENTICATE, &again);
+    harness.frontend.turn(&mut Vec::new());
     let mut confirmed = harness.node.settle();
-    harness.front.turn(&mut confirmed);
+    harness.frontend.turn(&mut confirmed);
     assert!(harness.node.0.borrow().work.is_empty(), "the cached password needs no bcrypt job");
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
 }
 
 ///
@@ -107,7 +107,7 @@ fn who_cannot_log_in() {
     let request = AuthUserAddRequest { name: "machine".into(), password: "x".into(), options, ..Default::default() };
     assert_eq!(harness.end(&root, USER_ADD, &request), Some(ok()));
     assert_eq!(harness.fails(AUTHENTICATE, &login("machine")), Error::NoPasswordUser.into());
-    assert_eq!(harness.end(&certificate(Some("machine")), RANGE, &range("a")), refused(Error::PermissionDenied));
+    assert_eq!(harness.end(&certificate(Some("machine")), RANGE, &range("a")), rejected(Error::PermissionDenied));
     let long = AuthUserAddRequest { name: "long".into(), password: "x".repeat(73), ..Default::default() };
     assert_eq!(harness.end(&root, USER_ADD, &long).map(|status| status.code), Some(2));
 }
@@ -120,7 +120,7 @@ fn every_call_asks_for_its_right() {
     let users = ["bob", "alice", "root"].map(|name| harness.log_in(name));
     let put = PutRequest { key: "a".into(), ..Default::default() };
     let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
-    let looks = TxnRequest { success: vec![range_op(range("a"))], ..Default::default() };
+    let read_only = TxnRequest { success: vec![range_op(range("a"))], ..Default::default() };
     let writes = TxnRequest { success: vec![put_op("a")], ..Default::default() };
     let at_once = RangeRequest { serializable: true, ..range("a") };
     let set = AlarmRequest { action: 1, ..Default::default() };
@@ -138,7 +138,7 @@ fn every_call_asks_for_its_right() {
         ("KV/RangeStream", range("a").encode_to_vec(), Keys),
         ("KV/Put", put.encode_to_vec(), Keys),
         ("KV/DeleteRange", delete.encode_to_vec(), Keys),
-        ("KV/Txn", looks.encode_to_vec(), Keys),
+        ("KV/Txn", read_only.encode_to_vec(), Keys),
         ("KV/Txn", writes.encode_to_vec(), Keys),
         ("KV/Compact", Vec::new(), Root),
         ("Lease/LeaseGrant", Vec::new(), Login),
@@ -176,28 +176,28 @@ fn every_call_asks_for_its_right() {
     ] {
         let path = format!("/etcdserverpb.{path}");
         let mut end = |metadata: &CallMetadata| {
-            let call = harness.front.open(&path, metadata.clone());
-            harness.front.send_bytes(call, body.clone().into());
+            let call = harness.frontend.open(&path, metadata.clone());
+            harness.frontend.send_bytes(call, body.clone().into());
             harness.turn();
-            harness.front.answer(call).status.clone()
+            harness.frontend.response(call).status.clone()
         };
-        assert_eq!(end(&nobody()), refused(Error::UserEmpty), "{path}");
-        assert_eq!(end(&token("abcdefghijklmnop.1")), refused(Error::InvalidAuthToken), "{path}");
-        let denied = refused(Error::PermissionDenied);
+        assert_eq!(end(&anonymous()), rejected(Error::UserEmpty), "{path}");
+        assert_eq!(end(&token("abcdefghijklmnop.1")), rejected(Error::InvalidAuthToken), "{path}");
+        let denied = rejected(Error::PermissionDenied);
         let [without, with, root] = users.each_ref().map(end);
         assert_eq!(without == denied, right != Login, "{path}: {without:?}");
         assert_eq!(with == denied, right == Root, "{path}: {with:?}");
         assert!(root.is_some() && root != denied, "{path}: {root:?}");
     }
     // AuthStatus is open to all clients, but a token must be valid if there is one.
-    assert_eq!(harness.end(&nobody(), AUTH_STATUS, &AuthStatusRequest {}), Some(ok()));
-    assert_eq!(harness.end(&token("a.1"), AUTH_STATUS, &AuthStatusRequest {}), refused(Error::InvalidAuthToken));
+    assert_eq!(harness.end(&anonymous(), AUTH_STATUS, &AuthStatusRequest {}), Some(ok()));
+    assert_eq!(harness.end(&token("a.1"), AUTH_STATUS, &AuthStatusRequest {}), rejected(Error::InvalidAuthToken));
     //
     let alice = AuthUserGetRequest { name: "alice".into() };
     let ends = users.each_ref().map(|user| harness.end(user, USER_GET, &alice));
-    assert_eq!(ends, [refused(Error::PermissionDenied), Some(ok()), Some(ok())]);
+    assert_eq!(ends, [rejected(Error::PermissionDenied), Some(ok()), Some(ok())]);
     // The process's own RPCs are permitted.
-    let own = CallMetadata { is_own: true, ..CallMetadata::default() };
+    let own = CallMetadata { is_internal: true, ..CallMetadata::default() };
     assert_eq!(harness.end(&own, RANGE, &range("a")), Some(ok()));
 }
 
@@ -206,12 +206,12 @@ fn every_call_asks_for_its_right() {
 fn a_certificate_says_who_it_is() {
     let mut harness = Harness::with_users();
     assert_eq!(harness.end(&certificate(Some("alice")), RANGE, &range("a")), Some(ok()));
-    assert_eq!(harness.end(&certificate(Some("bob")), RANGE, &range("a")), refused(Error::PermissionDenied));
-    assert_eq!(harness.end(&certificate(Some("")), RANGE, &range("a")), refused(Error::UserEmpty));
-    assert_eq!(harness.end(&certificate(None), RANGE, &range("a")), refused(Error::UserEmpty));
+    assert_eq!(harness.end(&certificate(Some("bob")), RANGE, &range("a")), rejected(Error::PermissionDenied));
+    assert_eq!(harness.end(&certificate(Some("")), RANGE, &range("a")), rejected(Error::UserEmpty));
+    assert_eq!(harness.end(&certificate(None), RANGE, &range("a")), rejected(Error::UserEmpty));
     let bob = harness.log_in("bob");
     let both = CallMetadata { token: bob.token, ..certificate(Some("alice")) };
-    assert_eq!(harness.end(&both, RANGE, &range("a")), refused(Error::PermissionDenied), "the token takes precedence");
+    assert_eq!(harness.end(&both, RANGE, &range("a")), rejected(Error::PermissionDenied), "the token takes precedence");
 }
 
 /// an auth change between proposing and applying a write is invisible to the client.
@@ -219,13 +219,13 @@ fn a_certificate_says_who_it_is() {
 fn a_write_outlives_a_change_of_users() {
     let mut harness = Harness::with_users();
     let [root, alice] = ["root", "alice"].map(|name| harness.log_in(name));
-    let change = harness.front.open(ROLE_ADD, root);
-    harness.front.send(change, &AuthRoleAddRequest { name: "new".into() });
-    let put = harness.front.open(PUT, alice);
-    harness.front.send(put, &PutRequest { key: "a".into(), value: "1".into(), ..Default::default() });
+    let change = harness.frontend.open(ROLE_ADD, root);
+    harness.frontend.send(change, &AuthRoleAddRequest { name: "new".into() });
+    let put = harness.frontend.open(PUT, alice);
+    harness.frontend.send(put, &PutRequest { key: "a".into(), value: "1".into(), ..Default::default() });
     harness.turn();
     for call in [change, put] {
-        assert_eq!(harness.front.answer(call).status, Some(ok()));
+        assert_eq!(harness.frontend.response(call).status, Some(ok()));
     }
     let published = harness.node.published();
     assert_eq!(published.view.revision(), 2, "written once");
@@ -238,9 +238,9 @@ fn another_password_ends_the_tokens() {
     let [root, alice] = ["root", "alice"].map(|name| harness.log_in(name));
     let change = AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
     assert_eq!(harness.end(&root, "/etcdserverpb.Auth/UserChangePassword", &change), Some(ok()));
-    assert_eq!(harness.end(&alice, RANGE, &range("a")), refused(Error::InvalidAuthToken));
+    assert_eq!(harness.end(&alice, RANGE, &range("a")), rejected(Error::InvalidAuthToken));
     let old = AuthenticateRequest { name: "alice".into(), password: "alice's".into() };
-    assert_eq!(harness.end(&alice, AUTHENTICATE, &old), refused(Error::AuthFailed), "the old password is rejected");
+    assert_eq!(harness.end(&alice, AUTHENTICATE, &old), rejected(Error::AuthFailed), "the old password is rejected");
     let new = AuthenticateRequest { name: "alice".into(), password: "new".into() };
     assert_eq!(harness.end(&alice, AUTHENTICATE, &new), Some(ok()), "a revoked token does not block a login");
 }
@@ -252,21 +252,21 @@ fn a_member_that_is_behind_waits_for_the_token() {
     let before = harness.node.published();
     let alice = harness.log_in("alice");
     harness.node.0.borrow_mut().published = before;
-    let read = harness.front.open(RANGE, alice.clone());
-    harness.front.send(read, &range("a"));
-    harness.front.half_close(read);
-    let watch = harness.front.open("/etcdserverpb.Watch/Watch", alice);
+    let read = harness.frontend.open(RANGE, alice.clone());
+    harness.frontend.send(read, &range("a"));
+    harness.frontend.half_close(read);
+    let watch = harness.frontend.open("/etcdserverpb.Watch/Watch", alice);
     let create = WatchCreateRequest { key: "a".into(), ..Default::default() };
-    harness.front.send(watch, &WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
-    harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.front.answer(read).status, None);
+    harness.frontend.send(watch, &WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.frontend.response(read).status, None);
     let now = harness.node.0.borrow().node.published();
     harness.node.0.borrow_mut().published = now;
     harness.turn();
-    assert_eq!(harness.front.answer(read).status, Some(ok()));
-    let created = harness.front.take_messages(watch).pop().expect("an answer");
+    assert_eq!(harness.frontend.response(read).status, Some(ok()));
+    let created = harness.frontend.take_messages(watch).pop().expect("an answer");
     assert!(!WatchResponse::decode(created).expect("a response").canceled);
-    assert_eq!(harness.end(&token("abcdefghijklmnop.99999"), RANGE, &range("a")), refused(Error::InvalidAuthToken));
+    assert_eq!(harness.end(&token("abcdefghijklmnop.99999"), RANGE, &range("a")), rejected(Error::InvalidAuthToken));
 }
 
 /// A-17, W-7.
@@ -274,13 +274,13 @@ fn a_member_that_is_behind_waits_for_the_token() {
 fn watchers_need_the_whole_range() {
     let mut harness = Harness::with_users();
     let alice = harness.log_in("alice");
-    let call = harness.front.open("/etcdserverpb.Watch/Watch", alice);
+    let call = harness.frontend.open("/etcdserverpb.Watch/Watch", alice);
     for (key, range_end) in [("a", "b"), ("a", "c"), ("a", "\0"), ("", "b"), ("c", "")] {
         let create = WatchCreateRequest { key: key.into(), range_end: range_end.into(), ..Default::default() };
-        harness.front.send(call, &WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+        harness.frontend.send(call, &WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
     }
     harness.turn();
-    let told = harness.front.take_messages(call).into_iter().map(|message| {
+    let received = harness.frontend.take_messages(call).into_iter().map(|message| {
         let response = WatchResponse::decode(message).expect("a response");
         assert!(response.created);
         (response.watch_id, response.canceled, response.cancel_reason)
@@ -288,8 +288,8 @@ fn watchers_need_the_whole_range() {
     let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied".to_string();
     let mut want = vec![(-1, true, reason); 5];
     want[0] = (0, false, String::new());
-    assert_eq!(told.collect::<Vec<_>>(), want);
-    assert_eq!(harness.front.answer(call).status, None, "the stream stays open");
+    assert_eq!(received.collect::<Vec<_>>(), want);
+    assert_eq!(harness.frontend.response(call).status, None, "the stream stays open");
 }
 
 ///
@@ -300,19 +300,19 @@ fn leases_belong_to_who_may_write_their_keys() {
     let grant = LeaseGrantRequest { id: 7, ttl: 100 };
     assert_eq!(harness.end(&bob, GRANT, &grant), Some(ok()));
     let renew = |harness: &mut Harness, metadata: &CallMetadata| {
-        let call = harness.front.open(KEEP_ALIVE, metadata.clone());
-        harness.front.send(call, &LeaseKeepAliveRequest { id: 7 });
+        let call = harness.frontend.open(KEEP_ALIVE, metadata.clone());
+        harness.frontend.send(call, &LeaseKeepAliveRequest { id: 7 });
         harness.turn();
-        let renewed = harness.front.take_messages(call).pop();
+        let renewed = harness.frontend.take_messages(call).pop();
         let ttl = renewed.map(|message| LeaseKeepAliveResponse::decode(message).expect("a response").ttl);
-        ttl.ok_or_else(|| harness.front.answer(call).status.clone())
+        ttl.ok_or_else(|| harness.frontend.response(call).status.clone())
     };
     assert_eq!(renew(&mut harness, &bob), Ok(100), "any user may renew a lease without keys");
     let put = PutRequest { key: "a".into(), lease: 7, ..Default::default() };
     assert_eq!(harness.end(&alice, PUT, &put), Some(ok()));
-    let denied = refused(Error::PermissionDenied);
+    let denied = rejected(Error::PermissionDenied);
     assert_eq!(renew(&mut harness, &bob), Err(denied.clone()));
-    assert_eq!(renew(&mut harness, &nobody()), Err(refused(Error::UserEmpty)));
+    assert_eq!(renew(&mut harness, &anonymous()), Err(rejected(Error::UserEmpty)));
     assert_eq!((renew(&mut harness, &alice), renew(&mut harness, &root)), (Ok(100), Ok(100)));
     let time = |keys| LeaseTimeToLiveRequest { id: 7, keys };
     const TIME: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
@@ -351,9 +351,9 @@ fn passwords_do_not_reach_the_raft_log() {
     let add = AuthUserAddRequest { name: "u".into(), password: "in the clear".into(), ..Default::default() };
     let options = Some(UserAddOptions { no_password: true });
     let without = AuthUserAddRequest { options, name: "v".into(), ..add.clone() };
-    harness.front.call(USER_ADD, &add);
-    harness.front.call(USER_ADD, &without);
-    harness.front.turn(&mut Vec::new());
+    harness.frontend.call(USER_ADD, &add);
+    harness.frontend.call(USER_ADD, &without);
+    harness.frontend.turn(&mut Vec::new());
     let mut proposed = 0;
     for _ in 0..3 {
         for event in &harness.node.0.borrow().events {
@@ -364,7 +364,7 @@ fn passwords_do_not_reach_the_raft_log() {
             }
         }
         let mut mail = harness.node.settle();
-        harness.front.turn(&mut mail);
+        harness.frontend.turn(&mut mail);
     }
     assert_eq!(proposed, 2);
 }
@@ -391,15 +391,15 @@ fn a_long_answer_shows_what_was_allowed() {
         assert_eq!(harness.end(&root, PUT, &put), Some(ok()));
     }
     let all = RangeRequest { range_end: "b".into(), serializable: true, ..range("a") };
-    let call = harness.front.open(RANGE, alice);
-    harness.front.send(call, &all);
-    harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.front.answer(call).status, None, "the range runs in the background");
+    let call = harness.frontend.open(RANGE, alice);
+    harness.frontend.send(call, &all);
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.frontend.response(call).status, None, "the range runs in the background");
     let put = PutRequest { key: "a".into(), value: "later".into(), ..Default::default() };
     assert_eq!(harness.end(&root, PUT, &put), Some(ok()));
-    let response = RangeResponse::decode(harness.front.take_messages(call).remove(0)).expect("a response");
+    let response = RangeResponse::decode(harness.frontend.take_messages(call).remove(0)).expect("a response");
     assert_eq!(response.count, 600);
-    assert_eq!(harness.end(&nobody(), RANGE_STREAM, &all), refused(Error::UserEmpty));
+    assert_eq!(harness.end(&anonymous(), RANGE_STREAM, &all), rejected(Error::UserEmpty));
 }
 
 /// Locks and elections run with the caller's permissions.
@@ -413,7 +413,7 @@ fn locks_and_elections_need_the_keys_that_they_stand_for() {
     let unknown = |error: Error| Some(Status { code: 2, message: error.row().1.to_owned() });
     assert_eq!(harness.end(&alice, LOCK, &request("a", 0)), Some(ok()));
     assert_eq!(harness.end(&bob, LOCK, &request("a", 0)), unknown(Error::PermissionDenied));
-    assert_eq!(harness.end(&nobody(), LOCK, &request("a", 0)), unknown(Error::UserEmpty));
+    assert_eq!(harness.end(&anonymous(), LOCK, &request("a", 0)), unknown(Error::UserEmpty));
     assert_eq!(harness.end(&token("x.1"), LOCK, &request("a", 0)), unknown(Error::InvalidAuthToken));
     let leader = Some(election::LeaderKey { key: "a".into(), ..Default::default() });
     let proclaim = election::ProclaimRequest { leader: leader.clone(), value: "b".into() };
@@ -423,27 +423,30 @@ fn locks_and_elections_need_the_keys_that_they_stand_for() {
     assert_eq!(harness.end(&bob, "/v3electionpb.Election/Proclaim", &proclaim), denied);
     let resign = election::ResignRequest { leader };
     assert_eq!(harness.end(&bob, "/v3electionpb.Election/Resign", &resign), denied);
-    let ask = election::LeaderRequest { name: "a".into() };
-    assert_eq!(harness.end(&bob, "/v3electionpb.Election/Leader", &ask), denied);
+    let leader_request = election::LeaderRequest { name: "a".into() };
+    assert_eq!(harness.end(&bob, "/v3electionpb.Election/Leader", &leader_request), denied);
     // An observer without permission gets no response, and its stream ends.
-    let call = harness.front.open("/v3electionpb.Election/Observe", bob.clone());
-    harness.front.send(call, &ask);
+    let call = harness.frontend.open("/v3electionpb.Election/Observe", bob.clone());
+    harness.frontend.send(call, &leader_request);
     harness.turn();
-    assert_eq!((harness.front.answer(call).messages.len(), harness.front.answer(call).status.clone()), (0, Some(ok())));
+    assert_eq!(
+        (harness.frontend.response(call).messages.len(), harness.frontend.response(call).status.clone()),
+        (0, Some(ok()))
+    );
     // A canceled waiter leaves the queue even if it has lost its permissions.
-    let waiting = harness.front.open(LOCK, alice.clone());
-    harness.front.send(waiting, &request("a", 0));
+    let waiting = harness.frontend.open(LOCK, alice.clone());
+    harness.frontend.send(waiting, &request("a", 0));
     harness.turn();
-    assert_eq!(harness.front.answer(waiting).status, None);
+    assert_eq!(harness.frontend.response(waiting).status, None);
     let root = harness.log_in("root");
     let revoke = AuthUserRevokeRoleRequest { name: "alice".into(), role: "as".into() };
     assert_eq!(harness.end(&root, "/etcdserverpb.Auth/UserRevokeRole", &revoke), Some(ok()));
-    harness.front.cancel(waiting);
+    harness.frontend.cancel(waiting);
     harness.turn();
     let all = RangeRequest { key: "a/".into(), range_end: "a0".into(), count_only: true, ..Default::default() };
-    let call = harness.front.open(RANGE, root);
-    harness.front.send(call, &all);
+    let call = harness.frontend.open(RANGE, root);
+    harness.frontend.send(call, &all);
     harness.turn();
-    let left = RangeResponse::decode(harness.front.answer(call).messages[0].clone()).expect("a response");
+    let left = RangeResponse::decode(harness.frontend.response(call).messages[0].clone()).expect("a response");
     assert_eq!(left.count, 1, "only the holder's key remains");
 }

@@ -39,8 +39,9 @@ fn a_level_of_keys() {
     let rest: ChildrenResponse = harness.ok(CHILDREN, &rest);
     assert_eq!((names(&rest), rest.more), (vec!["e/f/g/".to_string()], false));
     let inside: ChildrenResponse = harness.ok(CHILDREN, &below("a/"));
-    let told: Vec<_> = inside.children.iter().map(|child| (child.is_prefix, child.keys, child.mod_revision)).collect();
-    assert_eq!(told, [(true, 2, 0), (false, 1, 4)]);
+    let received: Vec<_> =
+        inside.children.iter().map(|child| (child.is_prefix, child.keys, child.mod_revision)).collect();
+    assert_eq!(received, [(true, 2, 0), (false, 1, 4)]);
     let long = ChildrenRequest { delimiter: vec![b'/'; 17].into(), ..below("") };
     assert_eq!(harness.fails(CHILDREN, &long).code, 3);
 }
@@ -52,24 +53,24 @@ fn folders_with_their_history() {
         harness.put(key, "v");
     }
     let _: DeleteRangeResponse = harness.ok(DELETE, &DeleteRangeRequest { key: "a/b/1".into(), ..Default::default() });
-    let told = |response: &FoldersResponse| -> Vec<_> {
+    let received = |response: &FoldersResponse| -> Vec<_> {
         let name = |folder: &Folder| String::from_utf8_lossy(&folder.name).into_owned();
         response.folders.iter().map(|it| (name(it), it.depth, it.keys, it.history_revisions)).collect()
     };
-    let asked = FoldersRequest { delimiter: "/".into(), ..Default::default() };
-    let top: FoldersResponse = harness.ok(FOLDERS, &asked);
-    assert_eq!(told(&top), [("a/".to_string(), 1, 2, 2), ("e/f/g/".to_string(), 1, 1, 1)]);
+    let request = FoldersRequest { delimiter: "/".into(), ..Default::default() };
+    let top: FoldersResponse = harness.ok(FOLDERS, &request);
+    assert_eq!(received(&top), [("a/".to_string(), 1, 2, 2), ("e/f/g/".to_string(), 1, 1, 1)]);
     let total = top.total.clone().expect("a total");
     assert_eq!((total.keys, total.history_revisions, &*top.after), (4, 3, &b""[..]));
     let all: ChildrenResponse = harness.ok(CHILDREN, &below(""));
     assert_eq!((total.keys, total.bytes), (all.keys, all.bytes), "both RPCs report the same totals");
     assert_eq!(top.folders[1].history_bytes, top.folders[1].bytes);
-    let deep = FoldersRequest { depth: 2, ..asked.clone() };
+    let deep = FoldersRequest { depth: 2, ..request.clone() };
     let first: FoldersResponse = harness.ok(FOLDERS, &FoldersRequest { limit: 2, ..deep.clone() });
-    assert_eq!(told(&first)[1], ("a/b/".to_string(), 2, 1, 2));
+    assert_eq!(received(&first)[1], ("a/b/".to_string(), 2, 1, 2));
     let rest: FoldersResponse = harness.ok(FOLDERS, &FoldersRequest { after: first.after, ..deep });
-    assert_eq!(told(&rest), told(&top)[1..]);
-    let long = FoldersRequest { delimiter: vec![b'/'; 17].into(), ..asked };
+    assert_eq!(received(&rest), received(&top)[1..]);
+    let long = FoldersRequest { delimiter: vec![b'/'; 17].into(), ..request };
     assert_eq!(harness.fails(FOLDERS, &long).code, 3);
 }
 
@@ -82,9 +83,9 @@ fn a_search_finds_all_and_no_more_than_it_may() {
     }
     let mut search = |request: &SearchRequest| {
         let call = harness.call(SEARCH, request);
-        let answer = harness.front.answer(call);
-        assert_eq!(answer.status, Some(ok()));
-        let found = found(&answer.messages);
+        let response = harness.frontend.response(call);
+        assert_eq!(response.status, Some(ok()));
+        let found = found(&response.messages);
         let last = found.last().expect("at least one");
         (found.iter().map(|found| found.keys.len()).sum::<usize>(), found.len(), last.looked_at, last.of)
     };
@@ -105,15 +106,18 @@ fn a_search_waits_for_its_client_and_ends_with_it() {
         let put = PutRequest { key: format!("{n:04}").into(), ..Default::default() };
         let _: PutResponse = harness.ok(PUT, &put);
     }
-    let call = harness.front.call(SEARCH, &containing(""));
-    harness.answer_until_full(call);
-    let sent = harness.front.answer(call).messages.len();
+    let call = harness.frontend.call(SEARCH, &containing(""));
+    harness.respond_until_full(call);
+    let sent = harness.frontend.response(call).messages.len();
     harness.turn();
-    assert_eq!(harness.front.answer(call).messages.len(), sent, "the search is paused");
-    harness.front.drained(call);
+    assert_eq!(harness.frontend.response(call).messages.len(), sent, "the search is paused");
+    harness.frontend.drained(call);
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
-    assert_eq!(found(&harness.front.answer(call).messages).iter().map(|found| found.keys.len()).sum::<usize>(), 1_200);
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
+    assert_eq!(
+        found(&harness.frontend.response(call).messages).iter().map(|found| found.keys.len()).sum::<usize>(),
+        1_200
+    );
 }
 
 #[test]
@@ -123,17 +127,17 @@ fn what_was_changed() {
     harness.put("k", "22");
     let _: DeleteRangeResponse = harness.ok(DELETE, &DeleteRangeRequest { key: "k".into(), ..Default::default() });
     harness.put("k", "1");
-    let asked = HistoryRequest { key: "k".into(), ..Default::default() };
-    let told = |response: HistoryResponse| -> Vec<_> {
+    let request = HistoryRequest { key: "k".into(), ..Default::default() };
+    let received = |response: HistoryResponse| -> Vec<_> {
         response.changes.iter().map(|change| (change.mod_revision, change.version, change.deleted)).collect()
     };
     let all = [(5, 1, false), (4, 0, true), (3, 2, false), (2, 1, false)];
-    assert_eq!(told(harness.ok(HISTORY, &asked)), all);
-    assert_eq!(told(harness.ok(HISTORY, &HistoryRequest { before: 4, ..asked.clone() })), all[2..]);
-    let first: HistoryResponse = harness.ok(HISTORY, &HistoryRequest { limit: 3, ..asked.clone() });
+    assert_eq!(received(harness.ok(HISTORY, &request)), all);
+    assert_eq!(received(harness.ok(HISTORY, &HistoryRequest { before: 4, ..request.clone() })), all[2..]);
+    let first: HistoryResponse = harness.ok(HISTORY, &HistoryRequest { limit: 3, ..request.clone() });
     assert!(first.more);
     let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision: 3, physical: false });
-    assert_eq!(told(harness.ok(HISTORY, &asked)), all[..3]);
+    assert_eq!(received(harness.ok(HISTORY, &request)), all[..3]);
     assert_eq!(harness.fails(HISTORY, &HistoryRequest::default()), Error::EmptyKey.into());
 }
 
@@ -154,8 +158,8 @@ fn everybody_sees_what_their_roles_allow() {
     }
     assert_eq!(harness.end(&alice, HISTORY, &key("a/b")), Some(ok()));
     assert_eq!(harness.end(&alice, HISTORY, &key("b")), denied);
-    let nobody = CallMetadata::default();
-    assert_eq!(harness.end(&nobody, CHILDREN, &below("a")), Some(Error::UserEmpty.into()));
+    let anonymous = CallMetadata::default();
+    assert_eq!(harness.end(&anonymous, CHILDREN, &below("a")), Some(Error::UserEmpty.into()));
 }
 
 #[test]
@@ -167,12 +171,12 @@ fn a_search_ends_when_its_right_does() {
     for put in keys {
         assert_eq!(harness.end(&root, PUT, &put), Some(ok()));
     }
-    let call = harness.front.open(SEARCH, alice);
-    harness.front.send(call, &SearchRequest { prefix: "a".into(), ..Default::default() });
-    harness.answer_until_full(call);
+    let call = harness.frontend.open(SEARCH, alice);
+    harness.frontend.send(call, &SearchRequest { prefix: "a".into(), ..Default::default() });
+    harness.respond_until_full(call);
     let revoke = AuthUserRevokeRoleRequest { name: "alice".into(), role: "as".into() };
     assert_eq!(harness.end(&root, "/etcdserverpb.Auth/UserRevokeRole", &revoke), Some(ok()));
-    harness.front.drained(call);
+    harness.frontend.drained(call);
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(Error::PermissionDenied.into()));
+    assert_eq!(harness.frontend.response(call).status, Some(Error::PermissionDenied.into()));
 }

@@ -20,13 +20,13 @@ fn calls_of_the_process_for_a_client_are_admitted_as_the_clients() {
     const WATCH: &str = "/etcdserverpb.Watch/Watch";
     let token = CallMetadata { token: Some("a.1".into()), ..CallMetadata::default() };
     for (path, metadata) in [(RANGE, certificate(None)), (WATCH, certificate(None)), (WATCH, token)] {
-        let call = harness.front.open(path, metadata);
-        harness.front.turn(&mut Vec::new());
-        assert_eq!(harness.front.answer(call).status, Some(Error::NotCapable.into()), "{path}");
+        let call = harness.frontend.open(path, metadata);
+        harness.frontend.turn(&mut Vec::new());
+        assert_eq!(harness.frontend.response(call).status, Some(Error::NotCapable.into()), "{path}");
     }
-    let own = harness.front.open(WATCH, CallMetadata { is_own: true, ..CallMetadata::default() });
-    harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.front.answer(own).status, None);
+    let own = harness.frontend.open(WATCH, CallMetadata { is_internal: true, ..CallMetadata::default() });
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.frontend.response(own).status, None);
 }
 
 /// A bug in the node or a service fails one RPC, not the whole member.
@@ -34,12 +34,12 @@ fn calls_of_the_process_for_a_client_are_admitted_as_the_clients() {
 fn an_answer_of_another_kind_fails_its_call() {
     let mut harness = Harness::new();
     let put = PutRequest { key: "a".into(), ..Default::default() };
-    let calls = [harness.front.call(PUT, &put), harness.front.call(RANGE, &range("a"))];
-    harness.front.turn(&mut Vec::new());
-    let odd = calls.map(|call| Mail::Reply(Ticket { front: 0, slot: call.0 }, Reply::Leases(vec![1])));
-    harness.front.turn(&mut Vec::from(odd));
+    let calls = [harness.frontend.call(PUT, &put), harness.frontend.call(RANGE, &range("a"))];
+    harness.frontend.turn(&mut Vec::new());
+    let odd = calls.map(|call| Mail::Reply(Ticket { frontend: 0, slot: call.0 }, Reply::Leases(vec![1])));
+    harness.frontend.turn(&mut Vec::from(odd));
     for call in calls {
-        assert_eq!(harness.front.answer(call).status.as_ref().map(|status| status.code), Some(13));
+        assert_eq!(harness.frontend.response(call).status.as_ref().map(|status| status.code), Some(13));
     }
     assert_eq!(harness.node.0.borrow().lines.len(), 2);
 }

@@ -84,15 +84,15 @@ fn a_promotion_is_handed_to_the_leader() {
     let mut follower = (*harness.node.published()).clone();
     follower.leader = MEMBER + 1;
     harness.node.0.borrow_mut().published = Arc::new(follower);
-    let call = harness.front.call(PROMOTE, &MemberPromoteRequest { id: 5 });
-    harness.front.turn(&mut Vec::new());
+    let call = harness.frontend.call(PROMOTE, &MemberPromoteRequest { id: 5 });
+    harness.frontend.turn(&mut Vec::new());
     let (ticket, member) = harness.node.0.borrow_mut().handed_on.pop().expect("the promotion was forwarded");
     assert_eq!(member, 5);
     let body = MemberPromoteResponse { header: None, members: vec![Member { id: 5, ..Member::default() }] };
-    harness.front.turn(&mut vec![Mail::Work(ticket, Ok((0, vec![body.encode_to_vec().into()])))]);
-    let answer = harness.front.answer(call);
-    assert_eq!(answer.status, Some(ok()));
-    let response = MemberPromoteResponse::decode(answer.messages[0].clone()).expect("a response");
+    harness.frontend.turn(&mut vec![Mail::Work(ticket, Ok((0, vec![body.encode_to_vec().into()])))]);
+    let output = harness.frontend.response(call);
+    assert_eq!(output.status, Some(ok()));
+    let response = MemberPromoteResponse::decode(output.messages[0].clone()).expect("a response");
     assert_eq!((response.header.expect("a header").revision, response.members[0].id), (0, 5));
 }
 
@@ -105,26 +105,26 @@ fn a_learner_serves_its_own_state_and_status() {
     learner.is_learner = true;
     harness.node.0.borrow_mut().published = Arc::new(learner);
     let range = |serializable| RangeRequest { key: "a".into(), serializable, ..Default::default() };
-    let mut answer = |path: &str, request: &dyn Fn(&mut MemoryFront<RpcServices<TestNode>>) -> CallId| {
-        let call = request(&mut harness.front);
-        harness.front.turn(&mut Vec::new());
-        harness.front.answer(call).status.clone().unwrap_or_else(|| panic!("{path} waits"))
+    let mut response = |path: &str, request: &dyn Fn(&mut MemoryFrontend<RpcServices<TestNode>>) -> CallId| {
+        let call = request(&mut harness.frontend);
+        harness.frontend.turn(&mut Vec::new());
+        harness.frontend.response(call).status.clone().unwrap_or_else(|| panic!("{path} waits"))
     };
-    let refused = Status::from(Error::NotSupportedForLearner);
-    assert_eq!(answer(RANGE, &|front| front.call(RANGE, &range(true))), ok());
-    assert_eq!(answer(RANGE, &|front| front.call(RANGE, &range(false))), refused);
+    let rejected = Status::from(Error::NotSupportedForLearner);
+    assert_eq!(response(RANGE, &|frontend| frontend.call(RANGE, &range(true))), ok());
+    assert_eq!(response(RANGE, &|frontend| frontend.call(RANGE, &range(false))), rejected);
     const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-    assert_eq!(answer(STATUS, &|front| front.call(STATUS, &StatusRequest {})), ok());
+    assert_eq!(response(STATUS, &|frontend| frontend.call(STATUS, &StatusRequest {})), ok());
     const STREAM: &str = "/etcdserverpb.KV/RangeStream";
     const WATCH: &str = "/etcdserverpb.Watch/Watch";
     const HEALTH: &str = "/grpc.health.v1.Health/Check";
     for path in [PUT, DELETE, TXN, COMPACT, GRANT, KEEP_ALIVE, ALARM, ADD, STREAM, WATCH, HEALTH] {
-        assert_eq!(answer(path, &|front| front.open(path, CallMetadata::default())), refused, "{path}");
+        assert_eq!(response(path, &|frontend| frontend.open(path, CallMetadata::default())), rejected, "{path}");
     }
     // The process's own health check is not rejected.
-    let own = CallMetadata { is_own: true, ..CallMetadata::default() };
-    let call = harness.front.open(RANGE, own);
-    harness.front.send(call, &range(false));
+    let own = CallMetadata { is_internal: true, ..CallMetadata::default() };
+    let call = harness.frontend.open(RANGE, own);
+    harness.frontend.send(call, &range(false));
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
 }

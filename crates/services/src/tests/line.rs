@@ -38,15 +38,15 @@ impl Harness {
     }
 
     /// Returns the response of an RPC that has succeeded, or `None` if it is still open.
-    fn answered<R: Message + Default>(&self, call: CallId) -> Option<R> {
-        let answer = self.front.answer(call);
-        let status = answer.status.as_ref()?;
+    fn responded<R: Message + Default>(&self, call: CallId) -> Option<R> {
+        let response = self.frontend.response(call);
+        let status = response.status.as_ref()?;
         assert_eq!(*status, ok());
-        Some(R::decode(answer.messages[0].clone()).expect("a response"))
+        Some(R::decode(response.messages[0].clone()).expect("a response"))
     }
 
     fn waits(&self, call: CallId) -> bool {
-        self.front.answer(call).status.is_none()
+        self.frontend.response(call).status.is_none()
     }
 
     /// Returns the queued keys with their create revisions, oldest first.
@@ -59,7 +59,7 @@ impl Harness {
     }
 
     fn give_up(&mut self, call: CallId) {
-        self.front.cancel(call);
+        self.frontend.cancel(call);
         self.turn();
     }
 
@@ -80,12 +80,12 @@ fn a_lock_goes_from_one_to_the_next() {
     assert!(harness.waits(second) && harness.waits(third));
     assert_eq!(harness.queue("l/"), [("l/10".into(), 2), ("l/2a".into(), 3), ("l/3".into(), 4)]);
     assert_eq!(harness.unlock(first.key), 5);
-    let second: LockResponse = harness.answered(second).expect("the lock was acquired");
+    let second: LockResponse = harness.responded(second).expect("the lock was acquired");
     assert_eq!((second.key.as_ref(), second.header.expect("a header").revision), (&b"l/2a"[..], 5));
     assert!(harness.waits(third));
     // Revoking the lease releases the lock.
     let _: LeaseRevokeResponse = harness.ok(REVOKE, &LeaseRevokeRequest { id: 0x2a });
-    assert_eq!(harness.answered::<LockResponse>(third).expect("the lock was acquired").key, "l/3");
+    assert_eq!(harness.responded::<LockResponse>(third).expect("the lock was acquired").key, "l/3");
     assert!(!harness.node.0.borrow().wants_changes, "no watchers remain");
     // Unlocking a missing key is not an error.
     assert_eq!(harness.unlock("l/2a".into()), 6);
@@ -103,9 +103,9 @@ fn a_lock_without_a_lease_has_its_own() {
     let held: LockResponse = harness.ok(LOCK, &lock(0));
     let [lease] = leases(&mut harness).leases[..] else { panic!("one lease") };
     assert_eq!(held.key, format!("l/{:x}", lease.id));
-    let ask = LeaseTimeToLiveRequest { id: lease.id, keys: false };
-    let told: LeaseTimeToLiveResponse = harness.ok("/etcdserverpb.Lease/LeaseTimeToLive", &ask);
-    assert_eq!(told.granted_ttl, 60);
+    let request = LeaseTimeToLiveRequest { id: lease.id, keys: false };
+    let received: LeaseTimeToLiveResponse = harness.ok("/etcdserverpb.Lease/LeaseTimeToLive", &request);
+    assert_eq!(received.granted_ttl, 60);
     // A canceled waiter leaves neither its key nor its lease behind.
     let waiting = harness.call(LOCK, &lock(0));
     assert_eq!((harness.queue("l/").len(), leases(&mut harness).leases.len()), (2, 2));
@@ -123,7 +123,7 @@ fn a_lock_needs_a_lease_that_lives() {
     let waiting = harness.call(LOCK, &lock(2));
     assert!(harness.waits(waiting));
     let _: LeaseRevokeResponse = harness.ok(REVOKE, &LeaseRevokeRequest { id: 2 });
-    assert_eq!(harness.front.answer(waiting).status, Some(unknown("mutex: session is expired")));
+    assert_eq!(harness.frontend.response(waiting).status, Some(unknown("mutex: session is expired")));
 }
 
 #[test]
@@ -139,9 +139,9 @@ fn who_gives_up_leaves_the_line() {
     // The same holds if it is canceled before its key exists, even in the batch in which it arrived.
     harness.grant([4]);
     for turn_between in [true, false] {
-        let fourth = harness.front.call(LOCK, &lock(4));
+        let fourth = harness.frontend.call(LOCK, &lock(4));
         if turn_between {
-            harness.front.turn(&mut Vec::new());
+            harness.frontend.turn(&mut Vec::new());
         }
         harness.give_up(fourth);
         assert_eq!(harness.queue("l/"), [("l/3".into(), 4)]);
@@ -159,10 +159,10 @@ fn a_call_that_is_given_up_takes_nothing_from_the_one_after_it() {
     harness.give_up(lost);
     assert_eq!(harness.queue("l/"), [("l/1".into(), 2), ("l/2".into(), 3)], "the retry keeps its queue position");
     harness.unlock(first.key);
-    let held: LockResponse = harness.answered(again).expect("the lock was acquired");
+    let held: LockResponse = harness.responded(again).expect("the lock was acquired");
     // The holder may request the lock again and cancel that request in flight.
-    let third = harness.front.call(LOCK, &lock(2));
-    harness.front.turn(&mut Vec::new());
+    let third = harness.frontend.call(LOCK, &lock(2));
+    harness.frontend.turn(&mut Vec::new());
     harness.give_up(third);
     assert_eq!(harness.queue("l/"), [(held.key, 3)]);
 }
@@ -174,19 +174,19 @@ fn a_lock_does_not_go_to_who_has_left() {
     let mut harness = Harness::new();
     harness.grant([1, 2]);
     for lease in [1, 0] {
-        let given = harness.call(LOCK, &lock(lease));
-        assert!(!harness.waits(given));
-        harness.give_up(given);
+        let acquired = harness.call(LOCK, &lock(lease));
+        assert!(!harness.waits(acquired));
+        harness.give_up(acquired);
         assert_eq!(harness.queue("l/"), []);
     }
-    let given = harness.call(LOCK, &lock(1));
+    let acquired = harness.call(LOCK, &lock(1));
     let again = harness.call(LOCK, &lock(1));
     harness.give_up(again);
     assert_eq!(harness.queue("l/").len(), 1, "the earlier RPC still holds the lock");
     for now_ms in 1..5 {
-        harness.front.tick(now_ms);
+        harness.frontend.tick(now_ms);
     }
-    harness.give_up(given);
+    harness.give_up(acquired);
     assert_eq!(harness.queue("l/").len(), 1, "a late cancellation does not release the lock");
 }
 
@@ -196,8 +196,8 @@ fn what_cannot_be_removed_now_is_removed_later() {
     harness.grant([1, 2]);
     let _: LockResponse = harness.ok(LOCK, &lock(1));
     let second = harness.call(LOCK, &lock(2));
-    harness.front.cancel(second);
-    harness.front.turn(&mut Vec::new());
+    harness.frontend.cancel(second);
+    harness.frontend.turn(&mut Vec::new());
     // The node rejects the cleanup, as it does when there is no leader.
     let proposal = {
         let mut inner = harness.node.0.borrow_mut();
@@ -205,11 +205,11 @@ fn what_cannot_be_removed_now_is_removed_later() {
         let Event::Propose(proposals) = inner.events.remove(at) else { unreachable!() };
         proposals.into_iter().next().expect("one")
     };
-    let refused = Reply::Refused(cetera_node::event::Refusal::Timeout);
-    harness.front.turn(&mut vec![Mail::Reply(proposal.ticket, refused)]);
+    let rejected = Reply::Rejected(cetera_node::event::Rejection::Timeout);
+    harness.frontend.turn(&mut vec![Mail::Reply(proposal.ticket, rejected)]);
     harness.turn();
     assert_eq!(harness.queue("l/").len(), 2);
-    harness.front.tick(1);
+    harness.frontend.tick(1);
     harness.turn();
     assert_eq!(harness.queue("l/"), [("l/1".into(), 2)]);
 }
@@ -240,8 +240,8 @@ fn an_election_has_one_leader_and_then_the_next() {
     let waiting = harness.call(CAMPAIGN, &campaign(0xb, "two"));
     assert!(harness.waits(waiting));
     let leader = |harness: &mut Harness| {
-        let told: LeaderResponse = harness.ok(LEADER, &election());
-        told.kv.expect("a leader").value
+        let received: LeaderResponse = harness.ok(LEADER, &election());
+        received.kv.expect("a leader").value
     };
     assert_eq!(leader(&mut harness), "one");
     let proclaim = ProclaimRequest { leader: Some(one.clone()), value: "uno".into() };
@@ -250,7 +250,7 @@ fn an_election_has_one_leader_and_then_the_next() {
     let resign = ResignRequest { leader: Some(one) };
     let resigned: ResignResponse = harness.ok(RESIGN, &resign);
     assert_eq!(resigned.header.expect("a header").revision, 5);
-    let won: CampaignResponse = harness.answered(waiting).expect("the campaign succeeded");
+    let won: CampaignResponse = harness.responded(waiting).expect("the campaign succeeded");
     // As in Go, the header comes from the response that put the key.
     assert_eq!((won.header.expect("a header").revision, won.leader.expect("a leader").rev), (3, 3));
     assert_eq!(leader(&mut harness), "two");
@@ -269,7 +269,7 @@ fn a_candidate_without_a_lease_never_leads() {
     let _: CampaignResponse = harness.ok(CAMPAIGN, &campaign(1, "one"));
     let waiting = harness.call(CAMPAIGN, &campaign(2, "two"));
     let _: LeaseRevokeResponse = harness.ok(REVOKE, &LeaseRevokeRequest { id: 2 });
-    assert_eq!(harness.front.answer(waiting).status, Some(unknown("election: not leader")));
+    assert_eq!(harness.frontend.response(waiting).status, Some(unknown("election: not leader")));
 }
 
 /// A Proclaim request without a lease keeps the key's lease.
@@ -290,11 +290,11 @@ fn who_observes_sees_each_leader_and_what_it_proclaims() {
     harness.grant([1, 2]);
     let observer = harness.call(OBSERVE, &election());
     let seen = |harness: &mut Harness| -> Vec<(i64, Bytes)> {
-        let told = harness.front.take_messages(observer).into_iter().map(|message| {
-            let told = LeaderResponse::decode(message).expect("a response");
-            (told.header.expect("a header").revision, told.kv.expect("a leader").value)
+        let received = harness.frontend.take_messages(observer).into_iter().map(|message| {
+            let received = LeaderResponse::decode(message).expect("a response");
+            (received.header.expect("a header").revision, received.kv.expect("a leader").value)
         });
-        told.collect()
+        received.collect()
     };
     assert_eq!(seen(&mut harness), []);
     let won: CampaignResponse = harness.ok(CAMPAIGN, &campaign(1, "one"));
@@ -306,16 +306,16 @@ fn who_observes_sees_each_leader_and_what_it_proclaims() {
     assert!(!harness.waits(waiting));
     assert_eq!(seen(&mut harness), [(4, "uno".into()), (5, "two".into())]);
     // A slow observer is paused, and later receives what it missed.
-    harness.front.services().full(observer);
-    let two = harness.answered::<CampaignResponse>(waiting).expect("the campaign succeeded").leader;
+    harness.frontend.services().full(observer);
+    let two = harness.responded::<CampaignResponse>(waiting).expect("the campaign succeeded").leader;
     for value in ["dos", "deux"] {
         let proclaim = ProclaimRequest { leader: two.clone(), value: value.into() };
         let _: ProclaimResponse = harness.ok(PROCLAIM, &proclaim);
     }
     assert_eq!(seen(&mut harness), []);
-    harness.front.drained(observer);
+    harness.frontend.drained(observer);
     harness.turn();
-    harness.front.settle();
+    harness.frontend.settle();
     let values: Vec<Bytes> = seen(&mut harness).into_iter().map(|(_, value)| value).collect();
     assert_eq!(values, ["dos", "deux"]);
     harness.give_up(observer);

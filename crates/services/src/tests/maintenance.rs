@@ -18,14 +18,14 @@ fn only_a_voter_can_lead() {
     assert_eq!(moved.header, None);
 }
 
-fn asking(action: DowngradeAction, version: &str) -> DowngradeRequest {
+fn request_for(action: DowngradeAction, version: &str) -> DowngradeRequest {
     DowngradeRequest { action: action as i32, version: version.to_string() }
 }
 
 #[test]
 fn a_downgrade_goes_one_minor_version_back() {
     let mut harness = Harness::new();
-    let validate = |version: &str| asking(DowngradeAction::Validate, version);
+    let validate = |version: &str| request_for(DowngradeAction::Validate, version);
     for version in ["3.6.0", "3.6", "3.6.9", "3.6.0-rc.0"] {
         let response: DowngradeResponse = harness.ok(DOWNGRADE, &validate(version));
         assert_eq!((&*response.version, response.header.expect("a header").revision), ("3.7", 1), "{version}");
@@ -52,15 +52,15 @@ fn a_downgrade_is_replicated_until_it_is_cancelled() {
         (info.enabled, info.target_version)
     };
     assert_eq!(info(&mut harness), (false, String::new()));
-    let enabled: DowngradeResponse = harness.ok(DOWNGRADE, &asking(DowngradeAction::Enable, "3.6"));
+    let enabled: DowngradeResponse = harness.ok(DOWNGRADE, &request_for(DowngradeAction::Enable, "3.6"));
     assert_eq!(enabled.version, "3.7");
     assert_eq!(info(&mut harness), (true, "3.6.0".to_string()));
     for action in [DowngradeAction::Enable, DowngradeAction::Validate] {
-        assert_eq!(harness.fails(DOWNGRADE, &asking(action, "3.6.0")), Error::DowngradeInProcess.into());
+        assert_eq!(harness.fails(DOWNGRADE, &request_for(action, "3.6.0")), Error::DowngradeInProcess.into());
     }
     // The second request has nothing to cancel, which is only logged.
     for _ in 0..2 {
-        let _: DowngradeResponse = harness.ok(DOWNGRADE, &asking(DowngradeAction::Cancel, ""));
+        let _: DowngradeResponse = harness.ok(DOWNGRADE, &request_for(DowngradeAction::Cancel, ""));
         assert_eq!(info(&mut harness), (false, String::new()));
     }
 }

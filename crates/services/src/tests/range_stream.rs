@@ -15,9 +15,9 @@ fn range_streams_add_up_to_the_range() {
         let request = RangeRequest { key: "0".into(), range_end: "\0".into(), limit, revision, ..Default::default() };
         let whole: RangeResponse = harness.ok(RANGE, &request);
         let call = harness.call(RANGE_STREAM, &request);
-        assert_eq!(harness.front.answer(call).status, Some(ok()));
+        assert_eq!(harness.frontend.response(call).status, Some(ok()));
         let mut merged = RangeResponse::default();
-        let messages = harness.front.take_messages(call);
+        let messages = harness.frontend.take_messages(call);
         assert_eq!(messages.len() > 1, limit != 5);
         for message in messages {
             let chunk = RangeStreamResponse::decode(message)
@@ -54,19 +54,19 @@ fn long_range_stream() -> (Harness, CallId) {
 fn a_range_stream_waits_for_its_client() {
     let (mut harness, call) = long_range_stream();
     let bytes = |messages: Vec<Bytes>| messages.iter().map(Bytes::len).sum::<usize>();
-    let first = bytes(harness.front.take_messages(call));
+    let first = bytes(harness.frontend.take_messages(call));
     assert!((STREAM_BUDGET_BYTES..2 * STREAM_BUDGET_BYTES).contains(&first), "{first}");
-    harness.front.services().full(call);
+    harness.frontend.services().full(call);
     harness.turn();
-    assert!(harness.front.take_messages(call).is_empty());
-    harness.front.drained(call);
+    assert!(harness.frontend.take_messages(call).is_empty());
+    harness.frontend.drained(call);
     harness.turn();
-    let second = bytes(harness.front.take_messages(call));
+    let second = bytes(harness.frontend.take_messages(call));
     assert!(second > 0);
-    harness.front.drained(call);
+    harness.frontend.drained(call);
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
-    let third = bytes(harness.front.take_messages(call));
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
+    let third = bytes(harness.frontend.take_messages(call));
     assert!(first + second + third > 600 * 4_000);
 }
 
@@ -74,23 +74,23 @@ fn a_range_stream_waits_for_its_client() {
 #[test]
 fn a_range_stream_that_nobody_reads_ends_when_its_revision_is_compacted() {
     let (mut harness, call) = long_range_stream();
-    harness.front.services().full(call);
-    harness.front.tick(1_000);
-    assert_eq!(harness.front.answer(call).status, None);
+    harness.frontend.services().full(call);
+    harness.frontend.tick(1_000);
+    assert_eq!(harness.frontend.response(call).status, None);
     harness.put("a", "1");
     let revision = harness.revision();
     let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision, physical: true });
-    harness.front.tick(2_000);
-    assert_eq!(harness.front.answer(call).status, Some(Error::Compacted.into()));
+    harness.frontend.tick(2_000);
+    assert_eq!(harness.frontend.response(call).status, Some(Error::Compacted.into()));
 }
 
 #[test]
 fn a_range_stream_goes_on_by_itself_while_its_client_reads() {
     let (mut harness, call) = long_range_stream();
-    assert_eq!(harness.front.answer(call).status, None, "it is more than one turn's worth");
+    assert_eq!(harness.frontend.response(call).status, None, "it is more than one turn's worth");
     let mut out = Vec::new();
-    while harness.front.services().pending() {
-        harness.front.services().turn(&mut out);
+    while harness.frontend.services().pending() {
+        harness.frontend.services().turn(&mut out);
     }
     assert!(matches!(out.last(), Some(Outbound::Finish { status: Status { code: 0, .. }, .. })));
 }

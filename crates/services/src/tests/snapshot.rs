@@ -34,22 +34,22 @@ fn a_snapshot_is_one_moment_and_waits_for_its_client() {
     let mut harness = filled();
     let revision = harness.revision();
     let view = harness.node.published().view.clone();
-    let call = harness.front.call(SNAPSHOT, &SnapshotRequest {});
+    let call = harness.frontend.call(SNAPSHOT, &SnapshotRequest {});
     // One piece has been sent and one is in flight. No more follow until the stream drains.
-    harness.answer_until_full(call);
-    let sent = harness.front.answer(call).messages.len();
+    harness.respond_until_full(call);
+    let sent = harness.frontend.response(call).messages.len();
     // Later writes and compactions are not part of the snapshot.
     harness.put("k001", "new");
     let now = harness.revision();
     let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision: now, physical: true });
     harness.turn();
-    assert_eq!(harness.front.answer(call).messages.len(), sent);
-    assert_eq!(harness.front.answer(call).status, None);
-    harness.front.drained(call);
+    assert_eq!(harness.frontend.response(call).messages.len(), sent);
+    assert_eq!(harness.frontend.response(call).status, None);
+    harness.frontend.drained(call);
     harness.turn();
-    assert_eq!(harness.front.answer(call).status, Some(ok()));
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
 
-    let responses = responses(&harness.front.answer(call).messages);
+    let responses = responses(&harness.frontend.response(call).messages);
     assert!(responses.len() > sent + 8, "most of it came later");
     let (sum, database) = responses.split_last().expect("at least one response");
     assert_eq!((sum.blob.len(), sum.remaining_bytes), (SUM_BYTES, 0));
@@ -85,15 +85,15 @@ fn a_snapshot_is_one_moment_and_waits_for_its_client() {
 #[test]
 fn a_client_that_leaves_ends_its_snapshot() {
     let mut harness = filled();
-    let call = harness.front.call(SNAPSHOT, &SnapshotRequest {});
+    let call = harness.frontend.call(SNAPSHOT, &SnapshotRequest {});
     let mut mail = Vec::new();
-    while harness.front.answer(call).messages.is_empty() {
-        harness.front.turn(&mut mail);
+    while harness.frontend.response(call).messages.is_empty() {
+        harness.frontend.turn(&mut mail);
         mail = harness.node.settle();
     }
-    harness.front.turn(&mut mail);
-    harness.front.cancel(call);
-    harness.front.turn(&mut Vec::new());
+    harness.frontend.turn(&mut mail);
+    harness.frontend.cancel(call);
+    harness.frontend.turn(&mut Vec::new());
     let mail = harness.node.settle();
     assert!(matches!(&mail[..], [Mail::Work(_, Err(status))] if *status == Error::Canceled.into()), "{mail:?}");
 }

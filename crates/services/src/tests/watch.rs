@@ -20,15 +20,15 @@ impl Harness {
     }
 
     /// Takes the new responses of a stream, each as its watch ID, header revision and event revisions.
-    fn told(&mut self, call: CallId) -> Vec<(i64, i64, Vec<i64>)> {
-        let told = self.front.take_messages(call).into_iter().map(|message| {
+    fn received(&mut self, call: CallId) -> Vec<(i64, i64, Vec<i64>)> {
+        let received = self.frontend.take_messages(call).into_iter().map(|message| {
             let response = WatchResponse::decode(message).expect("a response");
             let header = response.header.expect("a header");
             assert_eq!((header.cluster_id, header.member_id), (CLUSTER, MEMBER));
             let events = response.events.iter().map(|event| event.kv.as_ref().expect("a pair").mod_revision);
             (response.watch_id, header.revision, events.collect())
         });
-        told.collect()
+        received.collect()
     }
 }
 
@@ -36,20 +36,20 @@ impl Harness {
 fn changes_reach_all_watchers_of_all_streams() {
     let mut harness = Harness::new();
     let (one, two) = (harness.watch("a"), harness.watch("a"));
-    harness.front.send(one, &create("a"));
-    harness.front.send(one, &create("b"));
+    harness.frontend.send(one, &create("a"));
+    harness.frontend.send(one, &create("b"));
     harness.turn();
-    assert_eq!(harness.told(one), [(0, 1, vec![]), (1, 1, vec![]), (2, 1, vec![])]);
-    assert_eq!(harness.told(two), [(0, 1, vec![])]);
+    assert_eq!(harness.received(one), [(0, 1, vec![]), (1, 1, vec![]), (2, 1, vec![])]);
+    assert_eq!(harness.received(two), [(0, 1, vec![])]);
     harness.put("a", "1");
     harness.put("b", "1");
-    assert_eq!(harness.told(one), [(0, 2, vec![2]), (1, 2, vec![2]), (2, 3, vec![3])]);
-    assert_eq!(harness.told(two), [(0, 2, vec![2])]);
-    harness.front.send(one, &request(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 0 })));
-    harness.front.send(one, &request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
+    assert_eq!(harness.received(one), [(0, 2, vec![2]), (1, 2, vec![2]), (2, 3, vec![3])]);
+    assert_eq!(harness.received(two), [(0, 2, vec![2])]);
+    harness.frontend.send(one, &request(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 0 })));
+    harness.frontend.send(one, &request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
     harness.turn();
     harness.put("a", "2");
-    assert_eq!(harness.told(one), [(0, 3, vec![]), (-1, 3, vec![]), (1, 4, vec![4])]);
+    assert_eq!(harness.received(one), [(0, 3, vec![]), (-1, 3, vec![]), (1, 4, vec![4])]);
 }
 
 #[test]
@@ -59,23 +59,23 @@ fn a_front_is_told_of_changes_while_it_has_streams() {
     harness.put("a", "1");
     assert!(!wants(&harness));
     let one = harness.watch("a");
-    let two = harness.front.open(WATCH, CallMetadata::default());
+    let two = harness.frontend.open(WATCH, CallMetadata::default());
     harness.put("a", "2");
-    assert_eq!(harness.told(one), [(0, 2, vec![]), (0, 3, vec![3])]);
-    harness.front.cancel(one);
+    assert_eq!(harness.received(one), [(0, 2, vec![]), (0, 3, vec![3])]);
+    harness.frontend.cancel(one);
     harness.turn();
     assert!(wants(&harness), "a stream without watchers may ask for progress");
-    harness.front.cancel(two);
+    harness.frontend.cancel(two);
     harness.turn();
     assert!(!wants(&harness));
     harness.put("a", "3");
     let call = harness.watch("a");
     let past = WatchCreateRequest { key: "a".into(), start_revision: 3, ..Default::default() };
-    harness.front.send(call, &request(RequestUnion::CreateRequest(past)));
+    harness.frontend.send(call, &request(RequestUnion::CreateRequest(past)));
     harness.turn();
-    assert_eq!(harness.told(call), [(0, 4, vec![]), (1, 4, vec![]), (1, 4, vec![3, 4])]);
+    assert_eq!(harness.received(call), [(0, 4, vec![]), (1, 4, vec![]), (1, 4, vec![3, 4])]);
     harness.put("a", "4");
-    assert_eq!(harness.told(call), [(0, 5, vec![5]), (1, 5, vec![5])]);
+    assert_eq!(harness.received(call), [(0, 5, vec![5]), (1, 5, vec![5])]);
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_change_right_before_the_first_stream_is_not_lost() {
     let past = WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
     let call = harness.call(WATCH, &request(RequestUnion::CreateRequest(past)));
     harness.put("a", "2");
-    assert_eq!(harness.told(call), [(0, 2, vec![]), (0, 2, vec![2]), (0, 3, vec![3])]);
+    assert_eq!(harness.received(call), [(0, 2, vec![]), (0, 2, vec![2]), (0, 3, vec![3])]);
 }
 
 #[test]
@@ -100,61 +100,61 @@ fn history_is_told_in_the_turn_of_the_request() {
     harness.put("a", "1");
     harness.put("a", "2");
     let past = WatchCreateRequest { key: "a".into(), start_revision: 2, ..Default::default() };
-    let call = harness.front.call(WATCH, &request(RequestUnion::CreateRequest(past)));
-    harness.front.turn(&mut Vec::new());
-    assert_eq!(harness.told(call), [(0, 3, vec![]), (0, 3, vec![2, 3])]);
+    let call = harness.frontend.call(WATCH, &request(RequestUnion::CreateRequest(past)));
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.received(call), [(0, 3, vec![]), (0, 3, vec![2, 3])]);
 }
 
 #[test]
 fn w17_a_request_of_no_kind_is_ignored_and_one_that_is_no_message_ends_the_stream() {
     let mut harness = Harness::new();
     let call = harness.watch("a");
-    harness.front.send(call, &WatchRequest { request_union: None });
+    harness.frontend.send(call, &WatchRequest { request_union: None });
     harness.put("a", "1");
-    assert_eq!(harness.told(call), [(0, 1, vec![]), (0, 2, vec![2])]);
-    assert_eq!(harness.front.answer(call).status, None);
-    harness.front.send(call, &create("b"));
+    assert_eq!(harness.received(call), [(0, 1, vec![]), (0, 2, vec![2])]);
+    assert_eq!(harness.frontend.response(call).status, None);
+    harness.frontend.send(call, &create("b"));
     // A WatchRequest with a truncated field 1.
-    harness.front.send(call, &Unfinished);
+    harness.frontend.send(call, &Unfinished);
     harness.turn();
-    assert_eq!(harness.told(call), [(1, 2, vec![])]);
-    let status = harness.front.answer(call).status.clone().expect("the stream ended");
+    assert_eq!(harness.received(call), [(1, 2, vec![])]);
+    let status = harness.frontend.response(call).status.clone().expect("the stream ended");
     assert_eq!((status.code, status.message.starts_with("grpc: failed to unmarshal")), (13, true));
     // No watcher receives later changes.
     harness.put("a", "2");
-    assert_eq!(harness.front.services().watch.stats().watchers, 0);
+    assert_eq!(harness.frontend.services().watch.stats().watchers, 0);
 }
 
 #[test]
 fn w18_a_stream_outlives_its_requests_but_not_its_client() {
     let mut harness = Harness::new();
     let call = harness.watch("a");
-    harness.front.half_close(call);
+    harness.frontend.half_close(call);
     harness.put("a", "1");
-    assert_eq!(harness.told(call), [(0, 1, vec![]), (0, 2, vec![2])]);
-    harness.front.cancel(call);
+    assert_eq!(harness.received(call), [(0, 1, vec![]), (0, 2, vec![2])]);
+    harness.frontend.cancel(call);
     harness.put("a", "2");
-    assert!(harness.told(call).is_empty());
-    assert_eq!(harness.front.answer(call).status, None);
-    assert_eq!(harness.front.services().watch.stats().streams, 0);
+    assert!(harness.received(call).is_empty());
+    assert_eq!(harness.frontend.response(call).status, None);
+    assert_eq!(harness.frontend.services().watch.stats().streams, 0);
 }
 
 #[test]
 fn w18_a_stream_that_needs_a_leader_ends_without_one() {
     let mut harness = Harness::new();
     let metadata = CallMetadata { has_leader: Some("true".into()), ..Default::default() };
-    let call = harness.front.open(WATCH, metadata);
-    harness.front.send(call, &create("a"));
+    let call = harness.frontend.open(WATCH, metadata);
+    harness.frontend.send(call, &create("a"));
     harness.turn();
     let mut leaderless = (*harness.node.published()).clone();
     leaderless.leader = 0;
     harness.node.0.borrow_mut().published = Arc::new(leaderless);
     for poll in 0..3 {
-        assert_eq!(harness.front.answer(call).status, None, "poll {poll}");
-        harness.front.tick(10_000 + 1_000 * poll);
+        assert_eq!(harness.frontend.response(call).status, None, "poll {poll}");
+        harness.frontend.tick(10_000 + 1_000 * poll);
     }
-    assert_eq!(harness.front.answer(call).status, Some(Error::NoLeader.into()));
-    assert_eq!(harness.front.services().watch.stats().streams, 0);
+    assert_eq!(harness.frontend.response(call).status, Some(Error::NoLeader.into()));
+    assert_eq!(harness.frontend.services().watch.stats().streams, 0);
 }
 
 #[test]
@@ -164,32 +164,35 @@ fn a_stream_ends_when_the_state_behind_it_is_wrong() {
     let mut fenced = (*harness.node.published()).clone();
     fenced.fenced = true;
     harness.node.0.borrow_mut().published = Arc::new(fenced);
-    harness.front.tick(10_000);
-    assert_eq!(harness.front.answer(call).status, Some(Error::Unhealthy.into()));
+    harness.frontend.tick(10_000);
+    assert_eq!(harness.frontend.response(call).status, Some(Error::Unhealthy.into()));
     let next = harness.watch("a");
-    assert_eq!(harness.front.answer(next).status, Some(Error::Unhealthy.into()));
-    assert_eq!(harness.front.services().watch.stats().streams, 0);
+    assert_eq!(harness.frontend.response(next).status, Some(Error::Unhealthy.into()));
+    assert_eq!(harness.frontend.services().watch.stats().streams, 0);
 }
 
 #[test]
 fn w19_a_full_stream_waits_and_misses_nothing() {
     let mut harness = Harness::new();
     let (slow, quick) = (harness.watch("a"), harness.watch("a"));
-    harness.told(slow);
-    harness.told(quick);
-    harness.front.services().full(slow);
+    harness.received(slow);
+    harness.received(quick);
+    harness.frontend.services().full(slow);
     for revision in 2..12 {
         harness.put("a", vec![1; 100]);
-        assert_eq!(harness.told(quick), [(0, revision, vec![revision])]);
+        assert_eq!(harness.received(quick), [(0, revision, vec![revision])]);
     }
-    assert!(harness.told(slow).is_empty());
-    harness.front.drained(slow);
+    assert!(harness.received(slow).is_empty());
+    harness.frontend.drained(slow);
     harness.turn();
-    harness.front.settle();
-    let told = harness.told(slow);
-    assert_eq!(told.iter().flat_map(|(_, _, events)| events.clone()).collect::<Vec<_>>(), (2..12).collect::<Vec<_>>());
+    harness.frontend.settle();
+    let received = harness.received(slow);
+    assert_eq!(
+        received.iter().flat_map(|(_, _, events)| events.clone()).collect::<Vec<_>>(),
+        (2..12).collect::<Vec<_>>()
+    );
     harness.put("a", "last");
-    assert_eq!(harness.told(slow), [(0, 12, vec![12])]);
+    assert_eq!(harness.received(slow), [(0, 12, vec![12])]);
 }
 
 /// Encodes to a malformed message.

@@ -4,7 +4,7 @@ use cetera_plant::{Bug, is_planted};
 use cetera_proto::etcdserverpb::RequestHeader;
 
 use super::intervals::SortedKeys;
-use super::store::{AuthStore, Rights};
+use super::store::{AuthStore, KeyPermissions};
 use super::{AuthError, ROOT};
 
 /// A user, and the auth revision at which it was identified.
@@ -18,7 +18,7 @@ pub struct Identity<'a> {
 
 impl Identity<'_> {
     /// An anonymous caller.
-    pub const NOBODY: Identity<'static> = Identity { user: "", revision: 0 };
+    pub const ANONYMOUS: Identity<'static> = Identity { user: "", revision: 0 };
 }
 
 impl<'a> From<&'a RequestHeader> for Identity<'a> {
@@ -29,7 +29,7 @@ impl<'a> From<&'a RequestHeader> for Identity<'a> {
 
 /// A required permission.
 #[derive(Copy, Clone)]
-pub enum Need<'a> {
+pub enum Requirement<'a> {
     /// Any authenticated user.
     Login,
     /// The `root` role.
@@ -57,18 +57,26 @@ pub enum Need<'a> {
 impl AuthStore {
     /// Checks that `identity` has the permission `need`. Always succeeds while auth is disabled.
     #[inline]
-    pub fn check(&self, identity: Identity<'_>, need: Need<'_>) -> Result<(), AuthError> {
+    pub fn check(&self, identity: Identity<'_>, need: Requirement<'_>) -> Result<(), AuthError> {
         if self.enabled { self.check_enabled(identity, need) } else { Ok(()) }
     }
 
-    fn check_enabled(&self, identity: Identity<'_>, need: Need<'_>) -> Result<(), AuthError> {
+    fn check_enabled(&self, identity: Identity<'_>, need: Requirement<'_>) -> Result<(), AuthError> {
         match need {
-            Need::Login => login(identity),
-            Need::Root => self.check_root(identity),
-            Need::Read { key, range_end } => self.check_keys(identity, |rights| rights.read.covers(key, range_end)),
-            Need::Write { key, range_end } => self.check_keys(identity, |rights| rights.write.covers(key, range_end)),
-            Need::ReadAll(keys) => self.check_all(identity, keys, |rights| rights.read.cover_all(keys)),
-            Need::WriteAll(keys) => self.check_all(identity, keys, |rights| rights.write.cover_all(keys)),
+            Requirement::Login => login(identity),
+            Requirement::Root => self.check_root(identity),
+            Requirement::Read { key, range_end } => {
+                self.check_keys(identity, |key_permissions| key_permissions.read.covers(key, range_end))
+            }
+            Requirement::Write { key, range_end } => {
+                self.check_keys(identity, |key_permissions| key_permissions.write.covers(key, range_end))
+            }
+            Requirement::ReadAll(keys) => {
+                self.check_all(identity, keys, |key_permissions| key_permissions.read.cover_all(keys))
+            }
+            Requirement::WriteAll(keys) => {
+                self.check_all(identity, keys, |key_permissions| key_permissions.write.cover_all(keys))
+            }
         }
     }
 
@@ -84,7 +92,7 @@ impl AuthStore {
     /// Checks access to keys (etcd `isOpPermitted`). An identity from a newer auth revision is rejected like an older
     /// one. In that case this member lags or was restored from a backup, and a user who has since lost a permission
     /// must not have it here.
-    fn check_keys(&self, identity: Identity<'_>, may: impl FnOnce(&Rights) -> bool) -> Result<(), AuthError> {
+    fn check_keys(&self, identity: Identity<'_>, may: impl FnOnce(&KeyPermissions) -> bool) -> Result<(), AuthError> {
         login(identity)?;
         if identity.revision < self.revision && is_planted(Bug::RightsOfProposal) {
             return Ok(());
@@ -93,7 +101,7 @@ impl AuthStore {
             return Err(AuthError::AuthOldRevision);
         }
         let user = self.user(identity.user).ok_or(AuthError::PermissionDenied)?;
-        if user.has_role(ROOT) || may(self.rights(user)) { Ok(()) } else { Err(AuthError::PermissionDenied) }
+        if user.has_role(ROOT) || may(self.key_permissions(user)) { Ok(()) } else { Err(AuthError::PermissionDenied) }
     }
 
     /// Checks access to a set of keys (etcd `checkLeasePutsKeys` and similar). An empty set requires only an
@@ -102,7 +110,7 @@ impl AuthStore {
         &self,
         identity: Identity<'_>,
         keys: &dyn SortedKeys,
-        may: impl FnOnce(&Rights) -> bool,
+        may: impl FnOnce(&KeyPermissions) -> bool,
     ) -> Result<(), AuthError> {
         login(identity)?;
         if keys.first_from(&[]).is_none() || self.check_root(identity).is_ok() {

@@ -27,11 +27,11 @@ pub struct Unverified<'a> {
     payload: Value,
 }
 
-/// Returns the header and payload to sign for a login. `ends_s` is the expiry in Unix seconds.
-pub fn to_sign(method: SignMethod, claims: &Claims, ends_s: u64) -> String {
+/// Returns the header and payload to sign for a login. `expires_s` is the expiry in Unix seconds.
+pub fn to_sign(method: SignMethod, claims: &Claims, expires_s: u64) -> String {
     let header = format!(r#"{{"alg":"{}","typ":"JWT"}}"#, method.name());
     let user = Value::from(&claims.user[..]);
-    let payload = format!(r#"{{"exp":{ends_s},"revision":{},"username":{user}}}"#, claims.revision);
+    let payload = format!(r#"{{"exp":{expires_s},"revision":{},"username":{user}}}"#, claims.revision);
     let mut text = String::new();
     BASE64_URL_SAFE_NO_PAD.encode_string(header, &mut text);
     text.push('.');

@@ -8,7 +8,7 @@ use cetera_proto::etcdserverpb::{
     AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse, AuthUserListResponse,
 };
 
-use super::{AuthError, AuthStore, Identity, Need, ROOT};
+use super::{AuthError, AuthStore, Identity, ROOT, Requirement};
 
 /// The data needed to verify a password. See [`AuthStore::credentials`].
 #[derive(Clone, Eq, PartialEq)]
@@ -47,7 +47,7 @@ impl AuthStore {
 
     /// Returns the roles of a user. Permitted for root and for that user.
     pub fn user_get(&self, identity: Identity<'_>, name: &str) -> Result<AuthUserGetResponse, AuthError> {
-        if let Err(error) = self.check(identity, Need::Root)
+        if let Err(error) = self.check(identity, Requirement::Root)
             && name != identity.user
         {
             return Err(error);
@@ -58,7 +58,7 @@ impl AuthStore {
 
     /// Returns the permissions of a role. Permitted for root and for users with that role.
     pub fn role_get(&self, identity: Identity<'_>, name: &str) -> Result<AuthRoleGetResponse, AuthError> {
-        if let Err(error) = self.check(identity, Need::Root)
+        if let Err(error) = self.check(identity, Requirement::Root)
             && !self.user(identity.user).is_some_and(|user| user.has_role(name))
         {
             return Err(error);
@@ -70,13 +70,13 @@ impl AuthStore {
 
     /// Returns the names of all users. Requires root.
     pub fn user_list(&self, identity: Identity<'_>) -> Result<AuthUserListResponse, AuthError> {
-        self.check(identity, Need::Root)?;
+        self.check(identity, Requirement::Root)?;
         Ok(AuthUserListResponse { header: None, users: self.user_names().map(str::to_owned).collect() })
     }
 
     /// Returns the names of all roles. Requires root.
     pub fn role_list(&self, identity: Identity<'_>) -> Result<AuthRoleListResponse, AuthError> {
-        self.check(identity, Need::Root)?;
+        self.check(identity, Requirement::Root)?;
         Ok(AuthRoleListResponse { header: None, roles: self.role_names().map(str::to_owned).collect() })
     }
 }

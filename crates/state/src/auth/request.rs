@@ -10,7 +10,7 @@ use cetera_proto::etcdserverpb::{
 };
 use prost::Message;
 
-use super::{AuthError, AuthStore, Identity, Need, TokenEffect, tokens};
+use super::{AuthError, AuthStore, Identity, Requirement, TokenEffect, tokens};
 
 /// An auth request in the log.
 pub(crate) enum AuthRequest {
@@ -100,14 +100,14 @@ impl AuthRequest {
         index: u64,
     ) -> Result<Done, AuthError> {
         match self {
-            Self::Status => answer(&store.status()),
+            Self::Status => respond(&store.status()),
             Self::Authenticate(request) => authenticate(store, request, index),
-            Self::UserGet(request) => answer(&store.user_get(identity, &request.name)?),
-            Self::UserList => answer(&store.user_list(identity)?),
-            Self::RoleGet(request) => answer(&store.role_get(identity, &request.role)?),
-            Self::RoleList => answer(&store.role_list(identity)?),
+            Self::UserGet(request) => respond(&store.user_get(identity, &request.name)?),
+            Self::UserList => respond(&store.user_list(identity)?),
+            Self::RoleGet(request) => respond(&store.role_get(identity, &request.role)?),
+            Self::RoleList => respond(&store.role_list(identity)?),
             Self::Change(change) => {
-                store.check(identity, Need::Root)?;
+                store.check(identity, Requirement::Root)?;
                 Ok((Vec::new(), change.apply(store)?))
             }
         }
@@ -145,13 +145,13 @@ fn authenticate(store: &AuthStore, request: &InternalAuthenticateRequest, index:
     let credentials = store.credentials(&request.name);
     credentials.map_err(|error| if error == AuthError::NoPasswordUser { AuthError::AuthFailed } else { error })?;
     if request.simple_token.is_empty() {
-        return answer(&AuthenticateResponse::default());
+        return respond(&AuthenticateResponse::default());
     }
     let token = tokens::token(&request.simple_token, index);
-    let (body, _) = answer(&AuthenticateResponse { header: None, token: token.clone() })?;
+    let (body, _) = respond(&AuthenticateResponse { header: None, token: token.clone() })?;
     Ok((body, Some(TokenEffect::Assigned { token, user: request.name.clone() })))
 }
 
-fn answer(response: &impl Message) -> Result<Done, AuthError> {
+fn respond(response: &impl Message) -> Result<Done, AuthError> {
     Ok((response.encode_to_vec(), None))
 }

@@ -39,12 +39,12 @@ pub(super) struct User {
     /// Sorted.
     pub(super) roles: Vec<String>,
     /// Computed from the roles on first use, and reset when one of them changes.
-    rights: OnceLock<Rights>,
+    key_permissions: OnceLock<KeyPermissions>,
 }
 
 /// The keys that a user may read and write.
 #[derive(Default)]
-pub(super) struct Rights {
+pub(super) struct KeyPermissions {
     pub(super) read: Intervals,
     pub(super) write: Intervals,
 }
@@ -103,7 +103,8 @@ impl AuthStore {
             let no_password = user.options.is_some_and(|options| options.no_password);
             let mut roles = user.roles;
             roles.sort_unstable();
-            store.put_user(name, User { password: user.password, no_password, roles, rights: OnceLock::new() });
+            store
+                .put_user(name, User { password: user.password, no_password, roles, key_permissions: OnceLock::new() });
         }
         Ok(store)
     }
@@ -160,8 +161,8 @@ impl AuthStore {
 
     /// Returns the union of the permissions of a user's roles. The result is cached until one of the roles
     /// changes.
-    pub(super) fn rights<'a>(&'a self, user: &'a User) -> &'a Rights {
-        user.rights.get_or_init(|| {
+    pub(super) fn key_permissions<'a>(&'a self, user: &'a User) -> &'a KeyPermissions {
+        user.key_permissions.get_or_init(|| {
             let granted = |wanted: permission::Type| {
                 let roles = user.roles.iter().filter_map(|role| self.role(role)).flatten();
                 let counts = move |granted: &&Permission| {
@@ -170,34 +171,34 @@ impl AuthStore {
                 };
                 Intervals::union(roles.filter(counts).map(|granted| (&granted.key, &granted.range_end)))
             };
-            Rights { read: granted(permission::Type::Read), write: granted(permission::Type::Write) }
+            KeyPermissions { read: granted(permission::Type::Read), write: granted(permission::Type::Write) }
         })
     }
 
     /// Adds or replaces a user.
     pub(super) fn put_user(&mut self, name: &str, user: User) {
         self.remove_user(name);
-        self.sum = self.sum.wrapping_add(user.print(name));
+        self.sum = self.sum.wrapping_add(user.fingerprint(name));
         self.users.insert(name.into(), Arc::new(user));
     }
 
     pub(super) fn remove_user(&mut self, name: &str) {
         if let Some(user) = self.users.remove(name) {
-            self.sum = self.sum.wrapping_sub(user.print(name));
+            self.sum = self.sum.wrapping_sub(user.fingerprint(name));
         }
     }
 
     /// Adds or replaces a role, and resets the cached permissions of its users.
     pub(super) fn put_role(&mut self, name: &str, role: Role) {
         self.remove_role(name);
-        self.sum = self.sum.wrapping_add(role_print(name, &role));
+        self.sum = self.sum.wrapping_add(role_fingerprint(name, &role));
         self.roles.insert(name.into(), Arc::new(role));
     }
 
     /// Removes a role without revoking it from its users.
     pub(super) fn remove_role(&mut self, name: &str) {
         if let Some(role) = self.roles.remove(name) {
-            self.sum = self.sum.wrapping_sub(role_print(name, &role));
+            self.sum = self.sum.wrapping_sub(role_fingerprint(name, &role));
         }
         if is_planted(Bug::RightsNotRenewed) {
             return;
@@ -211,15 +212,15 @@ impl AuthStore {
     pub(super) fn take_from_users(&mut self, role: &str) {
         for (name, user) in self.users.iter_mut().filter(|(_, user)| user.has_role(role)) {
             let changed = user.without_role(role);
-            self.sum = self.sum.wrapping_sub(user.print(name)).wrapping_add(changed.print(name));
+            self.sum = self.sum.wrapping_sub(user.fingerprint(name)).wrapping_add(changed.fingerprint(name));
             *user = Arc::new(changed);
         }
     }
 
     /// Panics if the store is inconsistent. Takes linear time; intended for tests and simulation.
     pub(crate) fn check_invariants(&self) {
-        let users = self.users.iter().map(|(name, user)| user.print(name));
-        let roles = self.roles.iter().map(|(name, role)| role_print(name, role));
+        let users = self.users.iter().map(|(name, user)| user.fingerprint(name));
+        let roles = self.roles.iter().map(|(name, role)| role_fingerprint(name, role));
         assert_eq!(self.sum, users.chain(roles).fold(0, u64::wrapping_add), "the cached auth fingerprint is stale");
         for (name, user) in &self.users {
             assert!(user.roles.is_sorted_by(|a, b| a < b), "the roles of {name} must be sorted and unique");
@@ -239,7 +240,7 @@ impl User {
     }
 
     pub(super) fn with_roles(&self, roles: Vec<String>) -> User {
-        User { password: self.password.clone(), no_password: self.no_password, roles, rights: OnceLock::new() }
+        User { password: self.password.clone(), no_password: self.no_password, roles, key_permissions: OnceLock::new() }
     }
 
     pub(super) fn without_role(&self, name: &str) -> User {
@@ -259,7 +260,7 @@ impl User {
         }
     }
 
-    fn print(&self, name: &str) -> u64 {
+    fn fingerprint(&self, name: &str) -> u64 {
         fingerprint(Kind::User, &[], &self.to_etcd(name).encode_to_vec())
     }
 }
@@ -268,7 +269,7 @@ fn role_to_etcd(name: &str, role: &Role) -> authpb::Role {
     authpb::Role { name: Bytes::copy_from_slice(name.as_bytes()), key_permission: role.clone() }
 }
 
-fn role_print(name: &str, role: &Role) -> u64 {
+fn role_fingerprint(name: &str, role: &Role) -> u64 {
     fingerprint(Kind::Role, &[], &role_to_etcd(name, role).encode_to_vec())
 }
 

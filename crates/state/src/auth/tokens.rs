@@ -80,7 +80,7 @@ pub struct SimpleTokens {
 struct Token {
     user: Arc<str>,
     /// Atomic so that lookups can extend it through a shared reference.
-    ends_ms: AtomicU64,
+    expires_ms: AtomicU64,
 }
 
 impl SimpleTokens {
@@ -94,11 +94,11 @@ impl SimpleTokens {
     pub fn apply(&mut self, effect: &TokenEffect, now_ms: u64) {
         match effect {
             TokenEffect::Assigned { token, user } => {
-                self.forget_ended(now_ms);
-                let (token, ends_ms): (Arc<str>, _) = (Arc::from(&token[..]), now_ms + self.ttl_ms);
-                let assigned = Token { user: Arc::from(&user[..]), ends_ms: AtomicU64::new(ends_ms) };
+                self.remove_expired(now_ms);
+                let (token, expires_ms): (Arc<str>, _) = (Arc::from(&token[..]), now_ms + self.ttl_ms);
+                let assigned = Token { user: Arc::from(&user[..]), expires_ms: AtomicU64::new(expires_ms) };
                 if self.tokens.insert(token.clone(), assigned).is_none() {
-                    self.due.push_back((ends_ms, token));
+                    self.due.push_back((expires_ms, token));
                 }
             }
             TokenEffect::Revoked { user } => self.tokens.retain(|_, token| *token.user != **user),
@@ -109,13 +109,13 @@ impl SimpleTokens {
     /// Returns the owner of a valid token and resets the token's TTL. Lookups may run concurrently.
     pub fn user_of(&self, token: &str, now_ms: u64) -> Option<Arc<str>> {
         let found = self.tokens.get(token)?;
-        let ends_ms = found.ends_ms.load(Ordering::Relaxed);
-        if now_ms >= ends_ms {
+        let expires_ms = found.expires_ms.load(Ordering::Relaxed);
+        if now_ms >= expires_ms {
             return None;
         }
         // Write at most once per millisecond, because each write invalidates the cache line on other CPUs.
-        if ends_ms < now_ms + self.ttl_ms {
-            found.ends_ms.store(now_ms + self.ttl_ms, Ordering::Relaxed);
+        if expires_ms < now_ms + self.ttl_ms {
+            found.expires_ms.store(now_ms + self.ttl_ms, Ordering::Relaxed);
         }
         Some(found.user.clone())
     }
@@ -127,14 +127,16 @@ impl SimpleTokens {
     }
 
     /// Removes expired tokens and makes space for one more.
-    fn forget_ended(&mut self, now_ms: u64) {
+    fn remove_expired(&mut self, now_ms: u64) {
         while let Some((due_ms, _)) = self.due.front()
             && (*due_ms <= now_ms || self.due.len() >= TOKENS_MAX)
         {
             let (due_ms, token) = self.due.pop_front().expect("checked above");
-            match self.tokens.get(&token).map(|found| found.ends_ms.load(Ordering::Relaxed)) {
+            match self.tokens.get(&token).map(|found| found.expires_ms.load(Ordering::Relaxed)) {
                 // The token was used after it was queued.
-                Some(ends_ms) if ends_ms > now_ms && ends_ms > due_ms => self.due.push_back((ends_ms, token)),
+                Some(expires_ms) if expires_ms > now_ms && expires_ms > due_ms => {
+                    self.due.push_back((expires_ms, token))
+                }
                 _ => drop(self.tokens.remove(&token)),
             }
         }

@@ -13,6 +13,6 @@ pub(crate) fn apply(store: &mut Store, revision: i64) -> Result<Option<Compactio
             store.compact(revision)?;
             Ok(None)
         }
-        Err(refused) => Err(refused.into()),
+        Err(rejected) => Err(rejected.into()),
     }
 }

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use cetera_mvcc::EventRec;
 use cetera_proto::etcdserverpb::DeleteRangeRequest;
 
-use super::{Answer, Source, Writing};
+use super::{OpResult, Source, WriteContext};
 use crate::error::Failure;
 use crate::wire;
 
@@ -15,23 +15,23 @@ const PREV_KVS: u32 = 3;
 
 /// Applies a DeleteRange outside a transaction.
 pub(crate) fn apply(
-    mut w: Writing<'_>,
+    mut w: WriteContext<'_>,
     request: &DeleteRangeRequest,
     events: &mut Vec<EventRec>,
-) -> Result<Answer, Failure> {
+) -> Result<OpResult, Failure> {
     let mut body = BytesMut::new();
     let result = write(&mut w, request, &mut body);
     let (revision, ()) = w.finish(result, events)?;
-    Ok(Answer::new(revision, body))
+    Ok(OpResult::new(revision, body))
 }
 
 /// Deletes the keys, detaches them from their leases (L-14), and appends the response's fields.
-pub(super) fn write(w: &mut Writing<'_>, request: &DeleteRangeRequest, out: &mut BytesMut) -> Result<(), Failure> {
+pub(super) fn write(w: &mut WriteContext<'_>, request: &DeleteRangeRequest, out: &mut BytesMut) -> Result<(), Failure> {
     let mut previous = Vec::new();
-    let Writing { txn, leases, answers, .. } = w;
+    let WriteContext { txn, leases, needs_response, .. } = w;
     let deleted = txn.delete_range(&request.key, &request.range_end, &mut |key, location| {
         leases.detach(key);
-        if request.prev_kv && *answers {
+        if request.prev_kv && *needs_response {
             previous.push(location);
         }
     });

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use cetera_mvcc::EventRec;
 use cetera_proto::etcdserverpb::PutRequest;
 
-use super::{Answer, Source, Writing, key_value};
+use super::{OpResult, Source, WriteContext, key_value};
 use crate::error::{ApplyError, Failure};
 use crate::lease::NO_LEASE;
 use crate::wire;
@@ -13,16 +13,20 @@ use crate::wire;
 const PREV_KV: u32 = 2;
 
 /// Applies a Put outside a transaction.
-pub(crate) fn apply(mut w: Writing<'_>, request: &PutRequest, events: &mut Vec<EventRec>) -> Result<Answer, Failure> {
+pub(crate) fn apply(
+    mut w: WriteContext<'_>,
+    request: &PutRequest,
+    events: &mut Vec<EventRec>,
+) -> Result<OpResult, Failure> {
     check(&w, request)?;
     let mut body = BytesMut::new();
     let result = write(&mut w, request, &mut body);
     let (revision, ()) = w.finish(result, events)?;
-    Ok(Answer::new(revision, body))
+    Ok(OpResult::new(revision, body))
 }
 
 /// Validates a put before any write (TX-7; etcd `checkPut`).
-pub(super) fn check(w: &Writing<'_>, request: &PutRequest) -> Result<(), ApplyError> {
+pub(super) fn check(w: &WriteContext<'_>, request: &PutRequest) -> Result<(), ApplyError> {
     if request.key.is_empty() {
         return Err(ApplyError::EmptyKey);
     }
@@ -36,7 +40,7 @@ pub(super) fn check(w: &Writing<'_>, request: &PutRequest) -> Result<(), ApplyEr
 }
 
 /// Writes the pair and appends the response's fields.
-pub(super) fn write(w: &mut Writing<'_>, request: &PutRequest, out: &mut BytesMut) -> Result<(), Failure> {
+pub(super) fn write(w: &mut WriteContext<'_>, request: &PutRequest, out: &mut BytesMut) -> Result<(), Failure> {
     let needs_previous = request.ignore_value || request.ignore_lease;
     let live = if needs_previous { w.get(&request.key) } else { None };
     // [`check`] found the key. Only an earlier unbounded delete in the same transaction can have removed it, and
@@ -47,7 +51,7 @@ pub(super) fn write(w: &mut Writing<'_>, request: &PutRequest, out: &mut BytesMu
     let lease = if request.ignore_lease { previous.lease } else { request.lease };
     let replaced = w.txn.put(&request.key, value, lease);
     w.leases.assign(&request.key, lease, replaced.is_some());
-    if let (true, Some(location)) = (request.prev_kv && w.answers, replaced) {
+    if let (true, Some(location)) = (request.prev_kv && w.needs_response, replaced) {
         wire::bytes_field(out, PREV_KV, &w.payload(location)?);
     }
     Ok(())

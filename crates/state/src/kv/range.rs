@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use cetera_mvcc::{RangeQuery, SortOrder, SortTarget};
 use cetera_proto::etcdserverpb::RangeRequest;
 
-use super::{Answer, Source};
+use super::{OpResult, Source};
 use crate::error::{ApplyError, Failure};
 
 /// Converts a request to a store query. Fails if an enum value is out of range (KV-6).
@@ -27,10 +27,10 @@ pub fn query(request: &RangeRequest) -> Result<RangeQuery<'_>, ApplyError> {
 }
 
 /// Evaluates a Range outside a transaction. The header carries the store's revision (KV-10).
-pub(crate) fn apply(source: &impl Source, request: &RangeRequest) -> Result<Answer, Failure> {
+pub(crate) fn apply(source: &impl Source, request: &RangeRequest) -> Result<OpResult, Failure> {
     let mut body = BytesMut::new();
     write(source, request, &mut body)?;
-    Ok(Answer::new(source.revision(), body))
+    Ok(OpResult::new(source.revision(), body))
 }
 
 /// Validates a range in a transaction before any write (TX-7; etcd `checkRange`). A negative revision counts as

@@ -28,7 +28,7 @@ fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
 #[derive(Debug)]
 pub enum ReadError {
     /// The request was rejected.
-    Refused(ApplyError),
+    Rejected(ApplyError),
     /// The revision log could not be read.
     Log(LogError),
 }
@@ -36,7 +36,7 @@ pub enum ReadError {
 impl std::fmt::Display for ReadError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Refused(error) => error.fmt(f),
+            Self::Rejected(error) => error.fmt(f),
             Self::Log(error) => error.fmt(f),
         }
     }
@@ -47,7 +47,7 @@ impl std::error::Error for ReadError {}
 impl From<Failure> for ReadError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Refused(error) => Self::Refused(error),
+            Failure::Rejected(error) => Self::Rejected(error),
             Failure::Fatal(crate::Fatal::Log(error)) => Self::Log(error),
             Failure::Fatal(other) => unreachable!("unexpected error in a read: {other}"),
         }

@@ -10,7 +10,7 @@ use cetera_mvcc::EventRec;
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
-use super::{Answer, Source, Writing, compare, delete, put, range};
+use super::{OpResult, Source, WriteContext, compare, delete, put, range};
 use crate::error::Failure;
 use crate::wire;
 
@@ -25,14 +25,18 @@ const RESPONSE_DELETE_RANGE: u32 = 3;
 const RESPONSE_TXN: u32 = 4;
 
 /// Applies a top-level transaction.
-pub(crate) fn apply(mut w: Writing<'_>, request: &TxnRequest, events: &mut Vec<EventRec>) -> Result<Answer, Failure> {
+pub(crate) fn apply(
+    mut w: WriteContext<'_>,
+    request: &TxnRequest,
+    events: &mut Vec<EventRec>,
+) -> Result<OpResult, Failure> {
     let mut path = Vec::new();
     choose(&w, request, &mut path)?;
     check(&w, request, &mut path.iter().copied())?;
     let mut body = BytesMut::new();
     let result = execute(&mut w, request, &mut path.iter().copied(), &mut body);
     let (revision, ()) = w.finish(result, events)?;
-    Ok(Answer::new(revision, body))
+    Ok(OpResult::new(revision, body))
 }
 
 /// Appends to `path` whether the comparisons hold, first for this transaction and then for those nested in the chosen
@@ -57,7 +61,7 @@ pub(super) fn next(path: &mut dyn Iterator<Item = bool>) -> bool {
     path.next().expect("the path has a decision for each transaction on it")
 }
 
-fn check(w: &Writing<'_>, request: &TxnRequest, path: &mut dyn Iterator<Item = bool>) -> Result<(), Failure> {
+fn check(w: &WriteContext<'_>, request: &TxnRequest, path: &mut dyn Iterator<Item = bool>) -> Result<(), Failure> {
     for op in branch(request, next(path)) {
         match &op.request {
             Some(Request::RequestRange(request)) => range::check(w, request)?,
@@ -71,7 +75,7 @@ fn check(w: &Writing<'_>, request: &TxnRequest, path: &mut dyn Iterator<Item = b
 
 /// Performs the chosen branch and appends its `TxnResponse`, without the header.
 fn execute(
-    w: &mut Writing<'_>,
+    w: &mut WriteContext<'_>,
     request: &TxnRequest,
     path: &mut dyn Iterator<Item = bool>,
     out: &mut BytesMut,
@@ -90,7 +94,7 @@ fn execute(
 /// Performs one operation and appends its `ResponseOp`. Its header carries only a revision, and the header of a nested
 /// transaction is empty (TX-9).
 fn execute_op(
-    w: &mut Writing<'_>,
+    w: &mut WriteContext<'_>,
     op: &RequestOp,
     path: &mut dyn Iterator<Item = bool>,
     out: &mut BytesMut,
@@ -100,7 +104,7 @@ fn execute_op(
     match &op.request {
         Some(Request::RequestRange(request)) => wire::message_field(out, RESPONSE_RANGE, |out| {
             wire::revision_header(out, w.revision());
-            if w.answers { range::write(w, request, out) } else { Ok(()) }
+            if w.needs_response { range::write(w, request, out) } else { Ok(()) }
         }),
         Some(Request::RequestPut(request)) => {
             let mut fields = BytesMut::new();

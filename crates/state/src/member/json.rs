@@ -180,8 +180,8 @@ mod tests {
     /// D-8. The first two cases come from an etcd 3.5.30 log.
     #[test]
     fn written_as_go_writes() {
-        let founder = Member { name: "n1".into(), ..member(3517084396909456240, "http://127.0.0.1:42380") };
-        let written = text(write_member(&founder));
+        let initial_member = Member { name: "n1".into(), ..member(3517084396909456240, "http://127.0.0.1:42380") };
+        let written = text(write_member(&initial_member));
         assert_eq!(written, r#"{"id":3517084396909456240,"peerURLs":["http://127.0.0.1:42380"],"name":"n1"}"#);
 
         let learner = Member { is_learner: true, ..member(16827695944540787954, "http://127.0.0.1:49999") };

@@ -29,9 +29,9 @@ fn update(id: u64, url: &str) -> ConfChange {
     change(ConfChangeType::ConfChangeUpdateNode, id, write_member(&m))
 }
 
-fn refused(result: Result<MemberChange, Refusal>) -> ApplyError {
+fn rejected(result: Result<MemberChange, Rejection>) -> ApplyError {
     match result {
-        Err(Refusal::Refused(error)) => error,
+        Err(Rejection::Rejected(error)) => error,
         other => panic!("expected a refusal, got {other:?}"),
     }
 }
@@ -80,7 +80,7 @@ fn refusals() {
         (update(8, "http://x"), ApplyError::MemberNotFound),
         (update(1, "http://m3:2380"), ApplyError::PeerUrlExist),
     ] {
-        assert_eq!(refused(group.apply(&entry, MAX_LEARNERS)), want, "{entry:?}");
+        assert_eq!(rejected(group.apply(&entry, MAX_LEARNERS)), want, "{entry:?}");
     }
     assert_eq!(group.list(), before);
     assert_eq!(conf(&group), (vec![1, 2], vec![3]));
@@ -94,9 +94,9 @@ fn how_many_learners_there_may_be_is_said_by_the_entry() {
         context: write_addition(&member(id, true), max_learners).into(),
         ..add(&member(id, true))
     };
-    assert_eq!(refused(group.apply(&learner(4, 1), 5)), ApplyError::TooManyLearners);
+    assert_eq!(rejected(group.apply(&learner(4, 1), 5)), ApplyError::TooManyLearners);
     group.apply(&learner(4, 2), 1).unwrap();
-    assert_eq!(refused(group.apply(&add(&member(5, true)), 2)), ApplyError::TooManyLearners);
+    assert_eq!(rejected(group.apply(&add(&member(5, true)), 2)), ApplyError::TooManyLearners);
     group.apply(&add(&member(5, true)), 3).unwrap();
 }
 
@@ -106,7 +106,7 @@ fn a_removed_id_never_returns() {
     let mut group = group();
     group.apply(&remove(2), MAX_LEARNERS).unwrap();
     for entry in [add(&member(2, false)), remove(2), update(2, "http://x"), promote(2)] {
-        assert_eq!(refused(group.apply(&entry, MAX_LEARNERS)), ApplyError::MemberNotFound);
+        assert_eq!(rejected(group.apply(&entry, MAX_LEARNERS)), ApplyError::MemberNotFound);
     }
 }
 
@@ -114,7 +114,7 @@ fn a_removed_id_never_returns() {
 fn the_last_voter_stays() {
     let mut group = group();
     group.apply(&remove(2), MAX_LEARNERS).unwrap();
-    assert_eq!(refused(group.apply(&remove(1), MAX_LEARNERS)), ApplyError::MemberNotEnoughStarted);
+    assert_eq!(rejected(group.apply(&remove(1), MAX_LEARNERS)), ApplyError::MemberNotEnoughStarted);
     group.apply(&remove(3), MAX_LEARNERS).unwrap();
     assert_eq!(conf(&group), (vec![1], vec![]));
 }
@@ -149,7 +149,7 @@ fn what_no_member_writes_is_malformed() {
     let garbage = change(ConfChangeType::ConfChangeAddNode, 9, b"{".to_vec());
     let unknown = ConfChange { r#type: 9, ..add(&member(9, false)) };
     for entry in [other, garbage, unknown] {
-        assert!(matches!(group.apply(&entry, MAX_LEARNERS), Err(Refusal::Malformed(_))), "{entry:?}");
+        assert!(matches!(group.apply(&entry, MAX_LEARNERS), Err(Rejection::Malformed(_))), "{entry:?}");
     }
     assert_eq!(group.list().len(), 3);
 }
@@ -175,7 +175,7 @@ fn a_member_of_two_minds_is_malformed() {
         (ConfChangeType::ConfChangeAddLearnerNode, write_promotion(3)),
     ] {
         let id = read_context(&context).unwrap().member.id;
-        assert!(matches!(group.apply(&change(kind, id, context), 9), Err(Refusal::Malformed(_))));
+        assert!(matches!(group.apply(&change(kind, id, context), 9), Err(Rejection::Malformed(_))));
     }
     assert_eq!((conf(&group), group.list().len()), (before, 3));
 }

@@ -5,22 +5,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cetera_proto::authpb::{Permission, UserAddOptions, permission::Type};
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest, PutRequest, RequestHeader, TxnRequest};
-use cetera_state::auth::{AuthError, AuthStore, Identity, Need, TokenEffect, system_header};
+use cetera_state::auth::{AuthError, AuthStore, Identity, Requirement, TokenEffect, system_header};
 use cetera_state::{Applied, ApplyError};
 use prost::Message;
 
 use crate::harness::{Machine, bytes, op_delete, op_put, op_range, op_txn, put, range, request_put, then, typed};
 
-pub(crate) type Answer = Result<Applied, ApplyError>;
+pub(crate) type ApplyResult = Result<Applied, ApplyError>;
 
 impl Machine {
     /// Applies a request in somebody's name, identified just now; "" is nobody.
-    pub(crate) fn apply_as(&mut self, user: &str, request: InternalRaftRequest) -> Answer {
+    pub(crate) fn apply_as(&mut self, user: &str, request: InternalRaftRequest) -> ApplyResult {
         let revision = if user.is_empty() { 0 } else { self.state.auth_view().revision() };
         self.apply_with(RequestHeader { id: 0, username: user.into(), auth_revision: revision }, request)
     }
 
-    pub(crate) fn apply_with(&mut self, header: RequestHeader, request: InternalRaftRequest) -> Answer {
+    pub(crate) fn apply_with(&mut self, header: RequestHeader, request: InternalRaftRequest) -> ApplyResult {
         let entry = InternalRaftRequest { header: Some(header), ..request };
         self.entry(&entry.encode_to_vec().into()).unwrap().result
     }
@@ -118,18 +118,18 @@ fn guarded() -> Machine {
 #[test]
 fn turned_on_and_off() {
     let mut m = Machine::new();
-    let refused = |m: &mut Machine, user: &str, request| match m.apply_as(user, request) {
+    let rejected = |m: &mut Machine, user: &str, request| match m.apply_as(user, request) {
         Err(ApplyError::Auth(error)) => error,
         other => panic!("{other:?}"),
     };
-    assert_eq!(refused(&mut m, "", enable()), AuthError::RootUserNotExist);
+    assert_eq!(rejected(&mut m, "", enable()), AuthError::RootUserNotExist);
     m.apply_as("", user_add("root")).unwrap();
-    assert_eq!(refused(&mut m, "", enable()), AuthError::RootRoleNotExist);
+    assert_eq!(rejected(&mut m, "", enable()), AuthError::RootRoleNotExist);
     m.apply_as("", grant_role("root", "root")).unwrap();
     let revision = m.state.auth_view().revision();
     m.apply_as("", enable()).unwrap();
     assert_eq!(m.state.auth_view().revision(), revision, "no change of users or roles");
-    assert_eq!(refused(&mut m, "", enable()), AuthError::UserEmpty);
+    assert_eq!(rejected(&mut m, "", enable()), AuthError::UserEmpty);
     m.root(enable());
     m.root(role_add("root"));
 
@@ -138,7 +138,7 @@ fn turned_on_and_off() {
     let revoke = pb::AuthUserRevokeRoleRequest { name: "root".into(), role: "root".into() };
     let revoke = request!(auth_user_revoke_role, revoke.into());
     for request in [user_delete, role_delete, revoke.clone()] {
-        assert_eq!(refused(&mut m, "root", request), AuthError::InvalidAuthMgmt);
+        assert_eq!(rejected(&mut m, "root", request), AuthError::InvalidAuthMgmt);
     }
     m.root(request!(auth_disable, pb::AuthDisableRequest {}));
     assert_eq!(m.state.auth_view().revision(), revision + 2, "the role, and turning it off");
@@ -224,9 +224,9 @@ fn leases_belong_to_who_may_write_their_keys() {
     let auth = m.state.auth_view();
     let alice = Identity { user: "alice", revision: auth.revision() };
     let lease = m.state.leases().get(1).unwrap();
-    assert_eq!(auth.check(alice, Need::ReadAll(lease)), Ok(()), "she reads b, c and x");
-    assert_eq!(auth.check(alice, Need::WriteAll(lease)), Err(AuthError::PermissionDenied));
-    assert_eq!(auth.check(alice, Need::ReadAll(m.state.leases())), Ok(()));
+    assert_eq!(auth.check(alice, Requirement::ReadAll(lease)), Ok(()), "she reads b, c and x");
+    assert_eq!(auth.check(alice, Requirement::WriteAll(lease)), Err(AuthError::PermissionDenied));
+    assert_eq!(auth.check(alice, Requirement::ReadAll(m.state.leases())), Ok(()));
     // A lease whose time is over ends in the name of the member.
     m.apply_with(system_header(9), revoke(1)).unwrap();
 }
@@ -245,7 +245,7 @@ fn an_old_identity_is_refused_for_keys() {
     m.apply_with(header(auth.revision() + 1), request_put(put("c", "v"))).unwrap();
     // What a reader holds has not moved.
     let before = Identity { user: "alice", revision: auth.revision() };
-    assert_eq!(auth.check(before, Need::Read { key: b"b", range_end: b"" }), Ok(()));
+    assert_eq!(auth.check(before, Requirement::Read { key: b"b", range_end: b"" }), Ok(()));
     // Etcd asks for the role of an administrator, not for the age of its login.
     let compact = pb::CompactionRequest { revision: 2, physical: false };
     m.apply_with(RequestHeader { username: "root".into(), ..header(1) }, request!(compaction, compact.into())).unwrap();
@@ -302,8 +302,8 @@ fn tokens_come_and_go_with_the_log() {
     let off = ApplyError::Auth(AuthError::AuthNotEnabled);
     assert_eq!(m.apply_as("", authenticate("alice")).unwrap_err(), off);
     m = guarded();
-    let (_, answer): (_, pb::AuthenticateResponse) = typed(m.apply_as("", authenticate("alice")).unwrap());
-    assert_eq!(answer.token, format!("abcdefghijklmnop.{}", m.state.applied_index()));
+    let (_, response): (_, pb::AuthenticateResponse) = typed(m.apply_as("", authenticate("alice")).unwrap());
+    assert_eq!(response.token, format!("abcdefghijklmnop.{}", m.state.applied_index()));
     let token = format!("abcdefghijklmnop.{}", m.state.applied_index() + 1);
     assert_eq!(effect(&mut m, authenticate("alice")), Some(TokenEffect::Assigned { token, user: "alice".into() }));
 
@@ -337,8 +337,8 @@ fn passwords_arrive_hashed() {
             hashed_password: hashed_password.into(),
             ..Default::default()
         };
-        let refused = m.apply_as("", request!(auth_user_add, add.into())).unwrap_err();
-        assert_eq!(refused, ApplyError::Auth(AuthError::NoPasswordUser));
+        let rejected = m.apply_as("", request!(auth_user_add, add.into())).unwrap_err();
+        assert_eq!(rejected, ApplyError::Auth(AuthError::NoPasswordUser));
     }
     assert_eq!(m.state.auth_view().users().count(), 0);
 }
@@ -351,7 +351,7 @@ fn one_key_does_not_open_those_behind_it() {
     m.root(grant("reader", Type::Read, "k", ""));
     let auth = m.state.auth_view();
     let alice = Identity { user: "alice", revision: auth.revision() };
-    let read = |key: &[u8], range_end: &[u8]| auth.check(alice, Need::Read { key, range_end });
+    let read = |key: &[u8], range_end: &[u8]| auth.check(alice, Requirement::Read { key, range_end });
     assert_eq!(read(b"k", b""), Ok(()));
     assert_eq!(read(b"k", b"\0"), Err(AuthError::PermissionDenied));
     assert_eq!(read(b"k", b"k\0"), Ok(()));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cetera_proto::authpb::permission::Type;
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest};
 use cetera_state::ApplyError;
-use cetera_state::auth::{AuthError, Identity, Need};
+use cetera_state::auth::{AuthError, Identity, Requirement};
 
 use crate::auth::{enable, grant, grant_role, request, role_add, user_add};
 use crate::harness::{Machine, Random, bytes};
@@ -137,8 +137,8 @@ impl Model {
                 self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?.insert((key, end), right);
             }
             Change::Revoke(role, key, end) => {
-                let rights = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
-                rights.remove(&(key, end)).ok_or(AuthError::PermissionNotGranted)?;
+                let key_permissions = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
+                key_permissions.remove(&(key, end)).ok_or(AuthError::PermissionNotGranted)?;
             }
         }
         self.revision += 1;
@@ -147,9 +147,9 @@ impl Model {
 
     fn may(&self, user: &str, wanted: Type, key: &str) -> bool {
         let Some(has) = self.users.get(user) else { return false };
-        let rights = has.iter().filter_map(|role| self.roles.get(role)).flatten();
+        let key_permissions = has.iter().filter_map(|role| self.roles.get(role)).flatten();
         has.contains("root")
-            || rights.into_iter().any(|((start, end), right)| {
+            || key_permissions.into_iter().any(|((start, end), right)| {
                 let inside = match *end {
                     "" => key == *start,
                     "\0" => key >= *start,
@@ -161,16 +161,17 @@ impl Model {
 }
 
 /// Both give each user the same rights to each key.
-fn check_rights(m: &Machine, model: &Model) {
+fn check_key_permissions(m: &Machine, model: &Model) {
     let auth = m.state.auth_view();
     assert_eq!((auth.is_enabled(), auth.revision()), (model.enabled, model.revision));
     for user in USERS.into_iter().skip(1).chain(["nobody"]) {
         let identity = Identity { user, revision: auth.revision() };
         for key in KEYS.into_iter().chain(["a\0", "zz"]) {
             let (key, range_end) = (key.as_bytes(), &b""[..]);
-            for (wanted, need) in
-                [(Type::Read, Need::Read { key, range_end }), (Type::Write, Need::Write { key, range_end })]
-            {
+            for (wanted, need) in [
+                (Type::Read, Requirement::Read { key, range_end }),
+                (Type::Write, Requirement::Write { key, range_end }),
+            ] {
                 let may = !model.enabled || model.may(user, wanted, std::str::from_utf8(key).unwrap());
                 assert_eq!(auth.check(identity, need).is_ok(), may, "{user} {wanted:?} {key:?}");
             }
@@ -181,7 +182,7 @@ fn check_rights(m: &Machine, model: &Model) {
 ///
 #[test]
 fn random_changes_against_the_plain_model() {
-    let (mut done, mut refused) = (0, 0);
+    let (mut done, mut rejected) = (0, 0);
     for seed in 1..=60 {
         let mut r = Random::new(seed * 7);
         let mut m = Machine::new();
@@ -194,9 +195,9 @@ fn random_changes_against_the_plain_model() {
             if want.is_ok() {
                 done += 1
             } else {
-                refused += 1
+                rejected += 1
             }
-            check_rights(&m, &model);
+            check_key_permissions(&m, &model);
             if r.chance(3) {
                 let chunks = m.checkpoint();
                 let again = m.restored(&chunks, seed);
@@ -206,7 +207,7 @@ fn random_changes_against_the_plain_model() {
         }
         m.state.check_invariants();
     }
-    assert!(done > 2000 && refused > 2000, "{done} done, {refused} refused");
+    assert!(done > 2000 && rejected > 2000, "{done} done, {rejected} refused");
 }
 
 /// the hash of the state sees each fact about users and roles, and not how it came about.

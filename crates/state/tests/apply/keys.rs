@@ -139,20 +139,20 @@ fn range_in_the_log() {
     let mut m = Machine::new();
     m.put("k", "1");
     m.put("k", "2");
-    let ask = |m: &mut Machine, range: pb::RangeRequest| {
+    let query = |m: &mut Machine, range: pb::RangeRequest| {
         m.apply(InternalRaftRequest { range: Some(Box::new(range)), ..Default::default() })
             .map(typed::<pb::RangeResponse>)
     };
-    let (revision, response) = ask(&mut m, pb::RangeRequest { revision: 2, ..range("k") }).unwrap();
+    let (revision, response) = query(&mut m, pb::RangeRequest { revision: 2, ..range("k") }).unwrap();
     assert_eq!((revision, response.count, &response.kvs[0].value[..]), (3, 1, &b"1"[..]));
     let future = pb::RangeRequest { revision: 9, ..range("k") };
-    assert_eq!(ask(&mut m, future).unwrap_err(), ApplyError::FutureRevision);
+    assert_eq!(query(&mut m, future).unwrap_err(), ApplyError::FutureRevision);
     m.compact(3).unwrap();
     let gone = pb::RangeRequest { revision: 2, ..range("k") };
-    assert_eq!(ask(&mut m, gone).unwrap_err(), ApplyError::Compacted);
-    assert_eq!(ask(&mut m, pb::RangeRequest { revision: 3, ..range("k") }).unwrap().1.count, 1);
+    assert_eq!(query(&mut m, gone).unwrap_err(), ApplyError::Compacted);
+    assert_eq!(query(&mut m, pb::RangeRequest { revision: 3, ..range("k") }).unwrap().1.count, 1);
     let unsorted = pb::RangeRequest { sort_order: 7, ..range("k") };
-    assert_eq!(ask(&mut m, unsorted).unwrap_err(), ApplyError::InvalidSortOption);
+    assert_eq!(query(&mut m, unsorted).unwrap_err(), ApplyError::InvalidSortOption);
 }
 
 /// D-9.

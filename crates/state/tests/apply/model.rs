@@ -205,7 +205,7 @@ fn check_same(m: &mut Machine, model: &Naive) {
 /// TX-4 to TX-11, KV-13 to KV-20, L-1, L-4, L-13, L-14, Q-3, D-9.
 #[test]
 fn random_logs_against_the_plain_model() {
-    let mut refused = 0;
+    let mut rejected = 0;
     let mut wrote = 0;
     for seed in 1..=60 {
         let mut r = Random::new(seed);
@@ -216,7 +216,7 @@ fn random_logs_against_the_plain_model() {
             let got = m.apply(request.clone());
             let got_changes = changes(&mut m);
             if let Some(want) = expected(&mut model, &request) {
-                refused += u64::from(want.is_err());
+                rejected += u64::from(want.is_err());
                 wrote += u64::from(!got_changes.is_empty());
                 let got = got.map(|applied| (applied.revision, applied.body.to_vec(), got_changes));
                 assert_eq!(got, want, "seed {seed} step {step}: {request:?}");
@@ -225,7 +225,7 @@ fn random_logs_against_the_plain_model() {
         }
         check_same(&mut m, &model);
     }
-    assert!(refused > 1000 && wrote > 2000, "{refused} refused, {wrote} wrote");
+    assert!(rejected > 1000 && wrote > 2000, "{rejected} refused, {wrote} wrote");
 }
 
 /// One log, in one go and with a power loss in the middle: same replies, same changes, same hash. The second machine

@@ -83,7 +83,7 @@ fn refusals() {
     for (revision, want) in [(4, ApplyError::FutureRevision), (2, ApplyError::Compacted), (-3, ApplyError::Compacted)] {
         let request = then(vec![op_range(RangeRequest { revision, ..range("k") })]);
         match read_txn(&view, &request) {
-            Err(ReadError::Refused(error)) => assert_eq!(error, want),
+            Err(ReadError::Rejected(error)) => assert_eq!(error, want),
             other => panic!("{revision}: {other:?}"),
         }
     }

@@ -329,9 +329,9 @@ fn what_nobody_waits_for_is_done_and_not_told() {
         let outcome = m.state.apply(index, 1, &entry, &mut m.events, |_| is_awaited).unwrap();
         (m.state.hash(), m.changes(), outcome.result.unwrap())
     });
-    let [(hash, changes, told), (same_hash, same_changes, untold)] = outcomes;
-    assert_eq!((hash, changes, told.revision), (same_hash, same_changes, untold.revision));
-    let tells = |applied: &cetera_state::Applied, what: &[u8]| applied.body.windows(what.len()).any(|at| at == what);
-    assert!(tells(&told, b"a value to be read") && tells(&told, b"a value to be lost"));
-    assert!(!tells(&untold, b"a value"));
+    let [(hash, changes, reported), (same_hash, same_changes, untold)] = outcomes;
+    assert_eq!((hash, changes, reported.revision), (same_hash, same_changes, untold.revision));
+    let reports = |applied: &cetera_state::Applied, what: &[u8]| applied.body.windows(what.len()).any(|at| at == what);
+    assert!(reports(&reported, b"a value to be read") && reports(&reported, b"a value to be lost"));
+    assert!(!reports(&untold, b"a value"));
 }

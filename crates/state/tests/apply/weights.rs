@@ -58,7 +58,7 @@ fn both_branches_count_and_nonsense_does_not() {
     let compaction = CompactionRequest { revision: 1, physical: false };
     let compaction = InternalRaftRequest { compaction: Some(compaction.into()), ..Default::default() };
     assert_eq!(m.state.deletions(&compaction.encode_to_vec().into()), 0);
-    for nonsense in [&b""[..], b"\x32", b"\x32\x05abc", b"\x2a\x02\x0a\x09"] {
-        assert_eq!(m.state.deletions(&Bytes::from_static(nonsense)), 0);
+    for invalid in [&b""[..], b"\x32", b"\x32\x05abc", b"\x2a\x02\x0a\x09"] {
+        assert_eq!(m.state.deletions(&Bytes::from_static(invalid)), 0);
     }
 }

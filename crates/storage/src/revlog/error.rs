@@ -11,7 +11,7 @@ pub enum LogError {
     /// offsets. A failed sync cannot; see [`LogError::Failed`].
     Io { file: String, action: &'static str, source: io::Error },
     /// A record or header failed its checksum, or a location does not point to a record.
-    Damaged { file: String, offset: u64 },
+    Corrupt { file: String, offset: u64 },
     /// A segment listed in the manifest is missing.
     Missing { file: String },
     /// A segment is shorter than the manifest says. Lengths are in bytes.
@@ -37,7 +37,7 @@ impl LogError {
     }
 
     /// Returns whether stored data is corrupt or missing. Retrying cannot help, but another member may have the data.
-    pub fn is_damage(&self) -> bool {
+    pub fn is_corruption(&self) -> bool {
         !matches!(self, LogError::Io { .. } | LogError::Failed | LogError::NotEmpty { .. })
     }
 
@@ -51,7 +51,7 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LogError::Io { file, action, source } => write!(f, "revision log: {action} {file}: {source}"),
-            LogError::Damaged { file, offset } => write!(f, "revision log: {file} is corrupt at offset {offset}"),
+            LogError::Corrupt { file, offset } => write!(f, "revision log: {file} is corrupt at offset {offset}"),
             LogError::Missing { file } => write!(f, "revision log: {file} is missing"),
             LogError::Short { file, expected, found } => {
                 write!(f, "revision log: {file} is truncated: expected {expected} bytes, found {found}")

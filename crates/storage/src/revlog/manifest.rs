@@ -162,16 +162,16 @@ mod tests {
 
     #[test]
     fn nonsense_is_refused() {
-        let refused = |change: fn(&mut LogManifest)| {
+        let rejected = |change: fn(&mut LogManifest)| {
             let mut manifest = sample();
             change(&mut manifest);
             assert!(matches!(manifest.check(), Err(LogError::BadManifest(_))), "{manifest:?}");
         };
-        refused(|m| m.segments.swap(0, 1));
-        refused(|m| m.next_id = 9);
-        refused(|m| m.segments[0].id = 3);
-        refused(|m| m.segments[1].live_bytes = 1001);
-        refused(|m| m.segments[1].bytes = 31);
-        refused(|m| m.segments[0].first = Revision::new(7, 4));
+        rejected(|m| m.segments.swap(0, 1));
+        rejected(|m| m.next_id = 9);
+        rejected(|m| m.segments[0].id = 3);
+        rejected(|m| m.segments[1].live_bytes = 1001);
+        rejected(|m| m.segments[1].bytes = 31);
+        rejected(|m| m.segments[0].first = Revision::new(7, 4));
     }
 }

@@ -62,7 +62,7 @@ pub(crate) fn open(
         unlinked: Vec::new(),
         planned: Weak::new(),
         relocating: false,
-        is_short_of_room: false,
+        is_low_on_space: false,
         removed_at_open,
     })
 }

@@ -81,7 +81,7 @@ impl LogReader {
     }
 
     /// Runs one step of a full scrub, verifying about `max_bytes` of records from revision `from` onward. Returns the
-    /// revision at which to continue, or `None` at the end. [`LogError::Damaged`] reports the file and offset of
+    /// revision at which to continue, or `None` at the end. [`LogError::Corrupt`] reports the file and offset of
     /// corruption.
     pub fn scrub(&self, from: Revision, max_bytes: u64) -> Result<Option<Revision>, LogError> {
         let mut left = max_bytes;

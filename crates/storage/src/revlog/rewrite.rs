@@ -105,9 +105,9 @@ impl RevLog {
         }
         let sealed = self.table.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
-        let size = |s: &Arc<Segment>| (!s.is_damaged()).then(|| Size { file: s.length, live: s.live() });
+        let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size { file: s.length, live: s.live() });
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
-        let share = if self.is_short_of_room { SHORT_SHARE } else { ALLOWED_SHARE };
+        let share = if self.is_low_on_space { SHORT_SHARE } else { ALLOWED_SHARE };
         let chosen = choose(&sizes, self.options.segment_bytes, max_bytes.min(REWRITE_MAX_INPUT_BYTES), share)?;
         let segments = sealed[chosen].to_vec();
         let token = Arc::new(());
@@ -123,13 +123,13 @@ impl RevLog {
     }
 
     /// Sets whether the disk is nearly full, which makes rewrites collect garbage that they would otherwise tolerate.
-    pub fn set_short_of_room(&mut self, short: bool) {
-        self.is_short_of_room = short;
+    pub fn set_low_on_space(&mut self, short: bool) {
+        self.is_low_on_space = short;
     }
 
-    /// Returns the value last passed to [`RevLog::set_short_of_room`].
-    pub fn is_short_of_room(&self) -> bool {
-        self.is_short_of_room
+    /// Returns the value last passed to [`RevLog::set_low_on_space`].
+    pub fn is_low_on_space(&self) -> bool {
+        self.is_low_on_space
     }
 
     /// Returns whether rewrites are paused because too many retired files await a checkpoint.

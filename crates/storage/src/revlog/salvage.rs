@@ -15,7 +15,7 @@ use crate::vfs::File;
 /// A corrupt record is skipped using its length field. If that is corrupt too, the rest of the file is not read:
 /// searching for the next record could mistake a client's value for one.
 pub fn scan_segment(file: &dyn File, mut each: impl FnMut(Record<'_>, u64)) -> io::Result<Option<u64>> {
-    let mut damage = None;
+    let mut corruption = None;
     file.view(0, file.len()? as usize, &mut |bytes| {
         let mut at = SEGMENT_HEADER as usize;
         while let Some(rest) = bytes.get(at..).filter(|rest| rest.iter().any(|byte| *byte != 0)) {
@@ -24,12 +24,12 @@ pub fn scan_segment(file: &dyn File, mut each: impl FnMut(Record<'_>, u64)) -> i
                 at += RECORD_HEADER + record.payload.len();
                 continue;
             }
-            damage.get_or_insert(at as u64);
+            corruption.get_or_insert(at as u64);
             let next = rest.get(..RECORD_HEADER).map(|header| at + RECORD_HEADER + record::peek(header).0);
             let is_record = |next: &usize| matches!(bytes.get(*next..).map(record::parse), Some(Parsed::Record(_)));
             let Some(next) = next.filter(is_record) else { break };
             at = next;
         }
     })?;
-    Ok(damage)
+    Ok(corruption)
 }

@@ -57,7 +57,7 @@ pub(crate) struct Segment {
     /// Total size of the unreleased records. Only the writer updates it.
     live: AtomicU64,
     /// Set when a reader finds a corrupt record.
-    damaged: AtomicBool,
+    corrupt: AtomicBool,
     tail: Mutex<Tail>,
 }
 
@@ -118,7 +118,7 @@ impl Segment {
             end: AtomicU64::new(growth.end),
             synced: AtomicU64::new(0),
             live: AtomicU64::new(growth.live),
-            damaged: AtomicBool::new(false),
+            corrupt: AtomicBool::new(false),
             tail: Mutex::new(Tail::new(growth.last, SEGMENT_HEADER, growth.sparse)),
         }
     }
@@ -169,7 +169,7 @@ impl Segment {
             // The records are durable, although the truncation of the active segment is not.
             synced: AtomicU64::new(info.bytes),
             live: AtomicU64::new(info.live_bytes),
-            damaged: AtomicBool::new(false),
+            corrupt: AtomicBool::new(false),
             tail: Mutex::new(Tail::new(info.last, info.bytes, Vec::new())),
         })
     }
@@ -224,7 +224,7 @@ impl Segment {
     #[inline]
     pub(crate) fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         if location.end() > self.end() {
-            return Err(self.damaged(u64::from(location.offset)));
+            return Err(self.corrupt(u64::from(location.offset)));
         }
         let mut f = Some(f);
         let mut result = None;
@@ -238,7 +238,7 @@ impl Segment {
                 }
             })
             .map_err(LogError::io(&self.name, "read"))?;
-        result.ok_or_else(|| self.damaged(u64::from(location.offset)))
+        result.ok_or_else(|| self.corrupt(u64::from(location.offset)))
     }
 
     pub(crate) fn read_ahead(&self, location: Location) {
@@ -262,13 +262,13 @@ impl Segment {
         let mut previous = None;
         while at < to {
             self.file.read_ahead(at, READ_AHEAD.min(to - at));
-            let room = to - at;
+            let remaining = to - at;
             let mut pos = 0;
             let mut stopped = false;
             let mut needed = None;
             let mut bad = false;
             self.file
-                .view(at, window.min(room) as usize, &mut |bytes| {
+                .view(at, window.min(remaining) as usize, &mut |bytes| {
                     while pos < bytes.len() {
                         let record = match record::parse(&bytes[pos..]) {
                             Parsed::Record(record) if previous < Some(record.revision) => record,
@@ -294,7 +294,7 @@ impl Segment {
                 .map_err(LogError::io(&self.name, "read"))?;
             at += pos as u64;
             if bad || needed.is_some_and(|needed| needed > to - at) {
-                return Err(self.damaged(at));
+                return Err(self.corrupt(at));
             }
             if stopped {
                 break;
@@ -335,7 +335,7 @@ impl Segment {
         let Some((entries, behind)) = self.walk_headers(last, at, to)? else {
             // A header is corrupt. Use the checksums to find out which one.
             let at = self.walk(SEGMENT_HEADER, to, |_, _| ControlFlow::Continue(()))?;
-            return Err(self.damaged(at));
+            return Err(self.corrupt(at));
         };
         let mut tail = self.tail();
         if tail.found_to == at {
@@ -394,13 +394,13 @@ impl Segment {
     }
 
     /// Returns whether corruption was found in this segment.
-    pub(crate) fn is_damaged(&self) -> bool {
-        self.damaged.load(Ordering::Relaxed)
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.corrupt.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn damaged(&self, offset: u64) -> LogError {
-        self.damaged.store(true, Ordering::Relaxed);
-        LogError::Damaged { file: self.name.clone(), offset }
+    pub(crate) fn corrupt(&self, offset: u64) -> LogError {
+        self.corrupt.store(true, Ordering::Relaxed);
+        LogError::Corrupt { file: self.name.clone(), offset }
     }
 
     fn tail(&self) -> MutexGuard<'_, Tail> {

@@ -318,7 +318,7 @@ fn a_location_of_nowhere_is_an_error() {
         Location { len: u32::MAX, ..here },
         Location { offset: 0, len: 5, ..here },
     ] {
-        assert!(matches!(read(&log, wrong), LogError::Damaged { .. }), "{wrong:?}");
+        assert!(matches!(read(&log, wrong), LogError::Corrupt { .. }), "{wrong:?}");
     }
     assert_eq!(log.read(here, own).unwrap().1.1, b"abc");
 }

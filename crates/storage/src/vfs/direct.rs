@@ -16,7 +16,7 @@ const DIRECT_BYTES_MAX: usize = 16 << 10;
 /// A second handle to a file, for direct I/O.
 #[derive(Default)]
 pub(super) struct Direct {
-    way: Way,
+    handle: Handle,
     /// Offset of the block in which the last write ended.
     block: u64,
     /// Number of bytes of that block that are cached at the start of the buffer.
@@ -26,7 +26,7 @@ pub(super) struct Direct {
 }
 
 #[derive(Default)]
-enum Way {
+enum Handle {
     #[default]
     Untried,
     Open(fs::File),
@@ -50,10 +50,10 @@ impl Direct {
         if len > DIRECT_BYTES_MAX || block + len as u64 > file_len {
             return Ok(false);
         }
-        if matches!(self.way, Way::Untried) {
-            self.way = open(file).map_or(Way::Closed, Way::Open);
+        if matches!(self.handle, Handle::Untried) {
+            self.handle = open(file).map_or(Handle::Closed, Handle::Open);
         }
-        let Way::Open(direct) = &self.way else { return Ok(false) };
+        let Handle::Open(direct) = &self.handle else { return Ok(false) };
         // Allocates only once, and only if direct I/O is available.
         self.buffer.resize(DIRECT_BYTES_MAX + BLOCK_BYTES, 0);
         let from = self.buffer.as_ptr().align_offset(BLOCK_BYTES);
@@ -72,7 +72,7 @@ impl Direct {
         if let Err(error) = direct.write_all_at(aligned, block) {
             match error.raw_os_error() {
                 // The file system requires a different alignment or does not support direct I/O.
-                Some(libc::EINVAL) => (self.way, self.buffer) = (Way::Closed, Vec::new()),
+                Some(libc::EINVAL) => (self.handle, self.buffer) = (Handle::Closed, Vec::new()),
                 // Fall back to a buffered write, which reports a full disk before it accepts the data.
                 Some(libc::ENOSPC) => {}
                 _ => return Err(error),

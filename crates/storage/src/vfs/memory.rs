@@ -47,7 +47,7 @@ struct Disk {
     capacity: Option<u64>,
     lying_syncs: bool,
     /// Identifies the physical disk across process restarts.
-    platter: Arc<()>,
+    disk_id: Arc<()>,
 }
 
 impl MemoryVfs {
@@ -79,7 +79,7 @@ impl MemoryVfs {
             stopped: disk.stopped,
             capacity: disk.capacity,
             lying_syncs: disk.lying_syncs,
-            platter: disk.platter.clone(),
+            disk_id: disk.disk_id.clone(),
         };
         disk.stopped = true;
         MemoryVfs { disk: Arc::new(Mutex::new(new)) }
@@ -103,7 +103,7 @@ impl MemoryVfs {
 
     /// Returns whether both handles refer to the same disk, with no power failure in between.
     pub fn is_same(&self, other: &MemoryVfs) -> bool {
-        Arc::ptr_eq(&self.disk, &other.disk) || Arc::ptr_eq(&lock(&self.disk).platter, &lock(&other.disk).platter)
+        Arc::ptr_eq(&self.disk, &other.disk) || Arc::ptr_eq(&lock(&self.disk).disk_id, &lock(&other.disk).disk_id)
     }
 
     /// Returns the number of mutating operations so far.
@@ -402,10 +402,10 @@ impl File for MemoryFile {
     fn write_at(&self, data: &[&[u8]], offset: u64) -> io::Result<()> {
         let (disk, fault) = self.vfs.begin(Op::Write, &self.path)?;
         let data = data.concat();
-        let room = largest_len(&disk, &self.node).saturating_sub(offset);
+        let available = largest_len(&disk, &self.node).saturating_sub(offset);
         let (keep, error) = match fault {
             Some(error) => (data.len() / 2, Some(error)),
-            None if room < data.len() as u64 => (room as usize, Some(FaultError::Enospc)),
+            None if available < data.len() as u64 => (available as usize, Some(FaultError::Enospc)),
             None => (data.len(), None),
         };
         lock(&self.node).write(&data[..keep], offset);

@@ -146,12 +146,12 @@ impl RealFile {
         // SAFETY: the map is read-only and outlives every slice borrowed from it. Bytes past the end of the file are
         // never accessed, because `view` checks the length first. Owners neither truncate a file nor overwrite bytes
         // while they are being viewed (see the module documentation).
-        let made = unsafe { MmapOptions::new().len(len).map(&self.file)? };
+        let mapping = unsafe { MmapOptions::new().len(len).map(&self.file)? };
         // Records are accessed randomly, so stop the kernel from reading 128 KiB around each one. Sequential readers
         // call `read_ahead`. If the kernel rejects the advice, only performance suffers.
-        let _ = made.advise(Advice::Random);
+        let _ = mapping.advise(Advice::Random);
         // If two threads race to create the map, the second map is dropped.
-        Ok(slot.get_or_init(|| GuardedMap::new(made)))
+        Ok(slot.get_or_init(|| GuardedMap::new(mapping)))
     }
 }
 

@@ -46,7 +46,7 @@ impl Wal {
             return match SegmentHeader::decode(&start) {
                 Ok(SegmentHeader { salt, metadata, .. }) => Ok(Some(WalIdentity { salt, metadata })),
                 Err(HeaderFault::Newer(format)) => Err(WalError::NewerFormat { file, format }),
-                Err(HeaderFault::Bad) => Err(WalError::Damaged { file, offset: 0, reason: "invalid segment header" }),
+                Err(HeaderFault::Bad) => Err(WalError::Corrupt { file, offset: 0, reason: "invalid segment header" }),
             };
         }
         Ok(None)

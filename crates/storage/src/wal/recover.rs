@@ -91,7 +91,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
         let file = file.map_err(WalError::io("open", &path))?;
         let len = file.len().map_err(WalError::io("read", &path))?;
         if len > MAX_SEGMENT_BYTES {
-            return Err(damaged(&path, 0, "the file exceeds the maximum segment size"));
+            return Err(corrupt(&path, 0, "the file exceeds the maximum segment size"));
         }
         data.resize(len as usize, 0);
         let read = file.read_at(&mut data, 0).map_err(WalError::io("read", &path))?;
@@ -101,8 +101,8 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path, after: u64, access: Access) -> Res
     reader.finish(dir)
 }
 
-fn damaged(file: &Path, offset: u64, reason: &'static str) -> WalError {
-    WalError::Damaged { file: file.to_owned(), offset, reason }
+fn corrupt(file: &Path, offset: u64, reason: &'static str) -> WalError {
+    WalError::Corrupt { file: file.to_owned(), offset, reason }
 }
 
 #[derive(Default)]
@@ -147,16 +147,16 @@ impl Cursor {
 impl Reader {
     fn segment(&mut self, mut found: Found, data: &[u8]) -> Result<(), WalError> {
         let header = SegmentHeader::decode(data).map_err(|fault| match fault {
-            HeaderFault::Bad => damaged(&found.path, 0, "invalid segment header"),
+            HeaderFault::Bad => corrupt(&found.path, 0, "invalid segment header"),
             HeaderFault::Newer(format) => WalError::NewerFormat { file: found.path.clone(), format },
         })?;
         if header.sequence != found.sequence {
-            return Err(damaged(&found.path, 16, "the sequence number does not match the file name"));
+            return Err(corrupt(&found.path, 16, "the sequence number does not match the file name"));
         }
         found.end = header_bytes(&header.metadata);
         let identity = (header.salt, header.metadata);
         if self.identity.get_or_insert_with(|| identity.clone()) != &identity {
-            return Err(damaged(&found.path, 24, "the segment belongs to another log"));
+            return Err(corrupt(&found.path, 24, "the segment belongs to another log"));
         }
         let salt = identity.0;
         let first = read_batch(data, found.end, found.sequence, salt);
@@ -166,7 +166,7 @@ impl Reader {
             return Ok(());
         };
         match self.link(&found, &first) {
-            Err(WalError::Damaged { .. }) if is_planted(Bug::DamageSkipped) => {
+            Err(WalError::Corrupt { .. }) if is_planted(Bug::DamageSkipped) => {
                 self.strays.push(found);
                 return Ok(());
             }
@@ -196,17 +196,17 @@ impl Reader {
             Some(cursor) if previous.sequence == cursor.at.sequence && previous.offset > cursor.at.offset => {
                 // The older segment was synced to its end, but its chain of batches stops earlier.
                 let older = self.chain.last().map_or(&found.path, |older| &older.path);
-                return Err(damaged(older, cursor.at.offset, "previously synced data is corrupt or missing"));
+                return Err(corrupt(older, cursor.at.offset, "previously synced data is corrupt or missing"));
             }
             Some(cursor) if previous.sequence <= cursor.at.sequence => {
-                return Err(damaged(&found.path, found.end, "the segment does not continue the previous one"));
+                return Err(corrupt(&found.path, found.end, "the segment does not continue the previous one"));
             }
             // Either this is the first segment, or its predecessor is gone and the older segments are leftovers from an
             // interrupted release. `finish` checks that the checkpoint covers their entries.
             _ => {}
         }
         if let Some(older) = self.strays.iter().find(|stray| stray.sequence == previous.sequence) {
-            return Err(damaged(&older.path, older.end, "previously synced data is corrupt or missing"));
+            return Err(corrupt(&older.path, older.end, "previously synced data is corrupt or missing"));
         }
         self.strays.append(&mut self.chain);
         self.map = Map::new(self.map.salt);
@@ -247,7 +247,7 @@ impl Reader {
         let leaves_out = terms.windows(2).any(|pair| pair[0].0.checked_add(1) != Some(pair[1].0));
         let state = state
             .filter(|_| before != u64::MAX && terms.iter().all(|(index, _)| possible(*index)) && !leaves_out)
-            .ok_or_else(|| damaged(&found.path, found.end, "a batch has inconsistent lengths or indexes"))?;
+            .ok_or_else(|| corrupt(&found.path, found.end, "a batch has inconsistent lengths or indexes"))?;
         if state.is_some() {
             self.state = state;
         }
@@ -303,7 +303,7 @@ impl Reader {
         };
         let (Some(cursor), Some(last)) = (self.cursor, self.chain.last()) else {
             let file = self.strays.first().expect("a segment was read, and it is not in the chain");
-            return Err(damaged(&file.path, file.end, "the first batch is corrupt or missing"));
+            return Err(corrupt(&file.path, file.end, "the first batch is corrupt or missing"));
         };
         let (sequence, offset) = self.claims.last_key_value().expect("a batch was read, and each has a claim");
         let synced = Position { sequence: *sequence, offset: *offset };
@@ -316,11 +316,11 @@ impl Reader {
                 }
                 _ => (&last.path, cursor.at.offset),
             };
-            return Err(damaged(file, offset, "previously synced data is corrupt or missing"));
+            return Err(corrupt(file, offset, "previously synced data is corrupt or missing"));
         }
         // Each open increments the epoch, so a real log never reaches the maximum.
         if self.max_epoch == u32::MAX {
-            return Err(damaged(&last.path, 0, "a batch has an out-of-range epoch"));
+            return Err(corrupt(&last.path, 0, "a batch has an out-of-range epoch"));
         }
         if self.released_index.is_some_and(|index| index > self.after)
             || self.restarted > self.after

@@ -144,7 +144,7 @@ impl Spare {
         assert!(self.name_synced, "a spare's rename must be durable before its header is overwritten");
         let path = dir.join(segment_name(header.sequence));
         let end = header_bytes(&header.metadata);
-        let made = (|| {
+        let result = (|| {
             self.file.write_at(&[&header.encode()], 0).map_err(WalError::io("write", &self.path))?;
             if let Some(first) = first {
                 self.file.write_at(&first.slices(), end).map_err(WalError::io("write", &self.path))?;
@@ -153,7 +153,7 @@ impl Spare {
             vfs.rename(&self.path, &path).map_err(WalError::io("rename", &self.path))?;
             vfs.sync_dir(dir).map_err(WalError::io("sync", dir))
         })();
-        if let Err(error) = made {
+        if let Err(error) = result {
             // Best effort, under both possible names: the next open removes any leftover file.
             let _ = vfs.remove(&self.path);
             let _ = vfs.remove(&path);

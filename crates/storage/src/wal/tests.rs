@@ -206,12 +206,12 @@ fn entries_are_read_back_by_index() {
     let terms = put(&mut wal, 417..=600, 3, 10);
     assert_eq!(reader.range(), (1, 600));
     for low in (1..=600).step_by(7) {
-        for (high, most) in [(low + 1, 1), (601.min(low + 50), 2_000), (601, 1 << 20)] {
-            let found = reader.read(low, high, most).unwrap();
+        for (high, limit) in [(low + 1, 1), (601.min(low + 50), 2_000), (601, 1 << 20)] {
+            let found = reader.read(low, high, limit).unwrap();
             let wanted: Vec<(u64, u64)> = terms.range(low..high).map(|(index, term)| (*index, *term)).collect();
             let got: Vec<(u64, u64)> = found.iter().map(|entry| (entry.index, entry.term)).collect();
             assert_eq!(got, wanted[..got.len()], "from {low}");
-            assert!(!got.is_empty() && (got.len() == wanted.len() || most < 1 << 20));
+            assert!(!got.is_empty() && (got.len() == wanted.len() || limit < 1 << 20));
         }
     }
     let runs = reader.terms();
@@ -442,7 +442,7 @@ fn damage_below_a_claim_refuses_and_names_the_place() {
             let at = rng.below(end);
             disk.flip(path, at, 1 << rng.below(8));
             match open(&disk, 0).err() {
-                Some(WalError::Damaged { file, offset, .. }) => {
+                Some(WalError::Corrupt { file, offset, .. }) => {
                     assert_eq!(&file, path);
                     assert!(offset <= at && at - offset < 4096, "flipped {at}, named {offset}");
                 }
@@ -453,11 +453,11 @@ fn damage_below_a_claim_refuses_and_names_the_place() {
         // Zero an entire sector, and then truncate the file.
         let disk = vfs.crash(0);
         disk.open(path).unwrap().write_at(&[&[0; 512]], 4608).unwrap();
-        assert!(matches!(open(&disk, 0), Err(WalError::Damaged { .. })));
+        assert!(matches!(open(&disk, 0), Err(WalError::Corrupt { .. })));
         let disk = vfs.crash(0);
         disk.open(path).unwrap().set_len(end - 1).unwrap();
         let cut = open(&disk, 0);
-        assert!(path == &wal.active().path || matches!(cut, Err(WalError::Damaged { .. })));
+        assert!(path == &wal.active().path || matches!(cut, Err(WalError::Corrupt { .. })));
     }
 }
 
@@ -503,7 +503,7 @@ fn other_logs_and_versions_are_refused() {
     assert_eq!(error.to_string(), "wal: /wal/0000000000000001.wal has format 2, which requires a newer release");
     let renamed = vfs.crash(0);
     renamed.rename(&path, &Path::new(DIR).join("0000000000000002.wal")).unwrap();
-    assert!(matches!(open(&renamed, 0), Err(WalError::Damaged { offset: 16, .. })));
+    assert!(matches!(open(&renamed, 0), Err(WalError::Corrupt { offset: 16, .. })));
     assert!(matches!(open(&MemoryVfs::new(), 0), Err(WalError::Io { .. })));
 }
 

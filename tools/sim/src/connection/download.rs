@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
-use cetera_services::seam::Status;
 use cetera_services::status::Code;
+use cetera_services::transport::Status;
 use prost::Message as _;
 
 use super::{Connections, WHOLE};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cetera_node::Published;
 use cetera_node::watch::HubOptions;
 use cetera_proto::services::MethodId;
-use cetera_services::seam::{CallId, CallMetadata, Inbound, Mail, Outbound, Services};
+use cetera_services::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services};
 use cetera_services::watch::WatchService;
 use cetera_services::{RpcServices, Settings};
 
@@ -196,7 +196,7 @@ impl Host {
                         self.front_send(number, call, message, core);
                     }
                 }
-                Outbound::Refused { .. } => {}
+                Outbound::Rejected { .. } => {}
                 Outbound::Finish { call, status } => {
                     let Some(life) = &mut self.life else { return };
                     let front = &mut life.fronts[usize::from(number)];

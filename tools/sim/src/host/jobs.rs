@@ -11,7 +11,7 @@ use cetera_node::event::{Event, Ticket};
 use cetera_node::job::{Job, JobDone, Lane};
 use cetera_node::snapshot::ReceivedSnapshot;
 use cetera_services::NodeAccess as _;
-use cetera_services::seam::Mail;
+use cetera_services::transport::Mail;
 use cetera_services::{Work, WorkKind};
 use cetera_storage::wal::{PrepareJob, Prepared};
 
@@ -153,8 +153,8 @@ impl Host {
         let Some((ticket, work)) = life.jobs.working.take() else { return };
         core.trace.note(core.now_us, Kind::Job, self.index as u64, 2, 0);
         let answer = work(&life.access.published().view);
-        life.fronts[usize::from(ticket.front)].mail.push(Mail::Work(ticket, answer));
-        self.wake_front(ticket.front, core);
+        life.fronts[usize::from(ticket.frontend)].mail.push(Mail::Work(ticket, answer));
+        self.wake_front(ticket.frontend, core);
         self.work_kick(core);
     }
 

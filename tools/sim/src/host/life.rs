@@ -57,7 +57,7 @@ impl NodeAccess for Access {
         self.0.borrow().published.clone()
     }
 
-    fn want_changes(&self, front: u16, wanted: bool) {
+    fn subscribe_changes(&self, front: u16, wanted: bool) {
         let wanting = &mut self.0.borrow_mut().wanting;
         _ = if wanted { wanting.insert(front) } else { wanting.remove(&front) };
     }
@@ -72,7 +72,7 @@ impl NodeAccess for Access {
 
     /// Simulated members have no HTTP between them: whoever asks must ask the leader.
     fn promote_at_leader(&self, ticket: Ticket, _: u64, _: Duration) {
-        self.run_job(WorkKind::Answer, ticket, Box::new(|_| Err(Error::NotLeader.into())));
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotLeader.into())));
     }
 
     /// Operators here change what they like, whoever is connected.
@@ -93,8 +93,8 @@ impl NodeAccess for Access {
     }
 
     /// All members are of this build.
-    fn ask_feature_level(&self, ticket: Ticket, _: u64) {
-        self.run_job(WorkKind::Answer, ticket, Box::new(|_| Ok((0, Vec::new()))));
+    fn check_feature_level(&self, ticket: Ticket, _: u64) {
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Ok((0, Vec::new()))));
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use cetera_node::event::{Event, WalWrite};
-use cetera_node::shell::{Appended, DiskSteps, LogRoom, LogWriter, ROOM_RETRY, put_back, write_bytes};
+use cetera_node::shell::{Appended, DISK_FULL_RETRY, DiskSteps, LogSpace, LogWriter, put_back, write_bytes};
 use cetera_plant::{Bug, is_planted};
 use cetera_storage::wal::{Prepared, Wal};
 
@@ -24,7 +24,7 @@ const ONE_STEP_PER_MILLE: u64 = 250;
 /// The write-ahead log between the node and the log thread.
 pub(super) struct Log {
     writer: LogWriter,
-    room: LogRoom,
+    space: LogSpace,
     queue: VecDeque<WalWrite>,
     /// In the server the log is locked meanwhile. No lock can be held here from one event to the next: whoever wants the
     /// log looks whether there is a write.
@@ -45,8 +45,8 @@ struct Write {
 
 impl Log {
     pub(super) fn new(wal: Wal) -> Self {
-        let (writer, room) = LogWriter::new(wal, true);
-        Self { writer, room, queue: VecDeque::new(), write: None, retrying: false }
+        let (writer, space) = LogWriter::new(wal, true);
+        Self { writer, space, queue: VecDeque::new(), write: None, retrying: false }
     }
 
     /// Whether a write failed, even if the node was not told yet.
@@ -69,25 +69,25 @@ impl Log {
         self.write.as_ref().is_some_and(|write| write.inline)
     }
 
-    pub(super) fn has_room_at_hand(&self, bytes: u64) -> bool {
-        self.room.is_at_hand(bytes)
+    pub(super) fn has_preallocated_space(&self, bytes: u64) -> bool {
+        self.space.is_preallocated(bytes)
     }
 
-    pub(super) fn has_room(&mut self, bytes: u64) -> bool {
+    pub(super) fn has_log_space(&mut self, bytes: u64) -> bool {
         let writer = if self.write.is_none() { Some(&mut self.writer) } else { None };
-        self.room.has(bytes, writer)
+        self.space.has(bytes, writer)
     }
 
     /// Lets go of what a checkpoint covers. Nobody writes.
     pub(super) fn release(&mut self, index: u64) {
         // A failure costs space only: the next checkpoint lets go of it too.
-        let _ = self.writer.release(index, &self.room);
+        let _ = self.writer.release(index, &self.space);
     }
 
     /// Takes a segment that was made ready. Nobody writes.
     pub(super) fn install(&mut self, prepared: Prepared, now_ms: u64) {
         // One that could not be made is tried again.
-        let _ = self.writer.install(prepared, &self.room, now_ms);
+        let _ = self.writer.install(prepared, &self.space, now_ms);
     }
 }
 
@@ -96,7 +96,7 @@ impl Host {
     pub(super) fn enqueue_writes(&mut self, writes: impl Into<VecDeque<WalWrite>>, core: &mut Core) {
         let Some(life) = &mut self.life else { return };
         let writes = writes.into();
-        life.log.room.queued(&writes);
+        life.log.space.queued(&writes);
         life.log.queue.extend(writes);
         self.log_kick(core);
     }
@@ -168,7 +168,7 @@ impl Host {
         let Some(appended) = appended.or_else(|| self.append(&writes, DiskSteps::One, core)) else { return };
         let Some(life) = &mut self.life else { return };
         let (count, log) = (appended.count, &mut life.log);
-        let written = log.writer.sync(appended, &mut writes, &log.room, now_ms);
+        let written = log.writer.sync(appended, &mut writes, &log.space, now_ms);
         if self.disk.has_stopped() {
             return;
         }
@@ -193,14 +193,14 @@ impl Host {
             self.node_wrote(event, core);
         } else {
             let left: u64 = writes.iter().map(write_bytes).sum();
-            log.room.done(bytes - left);
+            log.space.done(bytes - left);
             log.retrying = !writes.is_empty();
             if log.retrying {
                 put_back(writes, &mut log.queue);
             }
             let (retries, is_last) = (log.retrying, log.queue.is_empty());
             if retries {
-                self.schedule(ROOM_RETRY.as_micros() as u64, Thread::LogRetry, core);
+                self.schedule(DISK_FULL_RETRY.as_micros() as u64, Thread::LogRetry, core);
             }
             match event {
                 // What came meanwhile is written first.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cetera_node::Node;
 use cetera_node::event::{Event, Fatal};
-use cetera_node::shell::{By, Inbox, Next, Options, Stepper};
+use cetera_node::shell::{Inbox, Next, Options, SteppedBy, Stepper};
 use cetera_proto::ceterapb::PeerMessage;
 use prost::Message as _;
 
@@ -25,11 +25,11 @@ const TURN_US: (u64, u64) = (1, 100);
 #[derive(Copy, Clone, Debug)]
 enum Holder {
     /// The node thread.
-    Its,
+    NodeThread,
     /// The node thread, until the log is synced.
     ItsWrite,
     /// A thread that brought an event, and has made so many turns of so many.
-    Another { turns: usize, turns_max: usize },
+    OtherThread { turns: usize, turns_max: usize },
 }
 
 /// The node, and where its threads stand.
@@ -62,7 +62,7 @@ impl Turns {
 
     /// Whether nothing waits and nothing is left to do.
     pub(super) fn is_idle(&self) -> bool {
-        self.inbox.is_empty() && self.stepper().is_at_rest()
+        self.inbox.is_empty() && self.stepper().is_quiescent()
     }
 }
 
@@ -78,7 +78,7 @@ impl Host {
     /// A thread brings an event, and steps the node if that is short and the node at rest.
     pub(super) fn bring(&mut self, event: Event, core: &mut Core) {
         let Some(life) = &mut self.life else { return };
-        let turns_max = life.turns.inbox.bring(event);
+        let turns_max = life.turns.inbox.submit(event);
         self.see_to_it(0, turns_max, core);
     }
 
@@ -86,7 +86,7 @@ impl Host {
     pub(super) fn hear(&mut self, message: PeerMessage, core: &mut Core) {
         let Some(life) = &mut self.life else { return };
         let bytes = message.encoded_len();
-        let turns_max = life.turns.inbox.hear(vec![message], bytes);
+        let turns_max = life.turns.inbox.push_peer_messages(vec![message], bytes);
         self.see_to_it(0, turns_max, core);
     }
 
@@ -94,14 +94,16 @@ impl Host {
         let Some(life) = &mut self.life else { return };
         match life.turns.inbox.next(turns, turns_max) {
             Next::Nothing => return,
-            Next::Wakes => return self.wake_node(core),
-            Next::Steps if life.turns.holder.is_some() => return,
-            Next::Steps => {}
+            Next::Wake => return self.wake_node(core),
+            Next::Step if life.turns.holder.is_some() => return,
+            Next::Step => {}
         }
         if !life.turns.stepper().may_be_stepped_by_others() {
             return self.wake_node(core);
         }
-        let Some(until) = self.step(core, |stepper, process| stepper.turn(By::Another, process)) else { return };
+        let Some(until) = self.step(core, |stepper, process| stepper.turn(SteppedBy::OtherThread, process)) else {
+            return;
+        };
         let (now, name) = (self.now(core), self.name());
         let Some(life) = &mut self.life else { return };
         let is_half = until.is_zero();
@@ -114,7 +116,7 @@ impl Host {
         if life.turns.inbox.set_alarm(until, now) {
             self.wake_node(core);
         }
-        self.hold(Holder::Another { turns: turns + 1, turns_max }, core);
+        self.hold(Holder::OtherThread { turns: turns + 1, turns_max }, core);
     }
 
     /// A turn is made. `None`: the process has ended, or its machine has no power any more.
@@ -150,8 +152,8 @@ impl Host {
             return self.node_thread_has_node(core);
         }
         match holder {
-            Some(Holder::Another { turns, turns_max }) => self.see_to_it(turns, turns_max, core),
-            Some(Holder::Its | Holder::ItsWrite) => self.node_thread(core),
+            Some(Holder::OtherThread { turns, turns_max }) => self.see_to_it(turns, turns_max, core),
+            Some(Holder::NodeThread | Holder::ItsWrite) => self.node_thread(core),
             None => {}
         }
     }
@@ -168,7 +170,7 @@ impl Host {
     fn node_thread_wakes(&mut self, after_us: u64, core: &mut Core) {
         let Some(life) = &mut self.life else { return };
         let at_us = core.now_us + after_us;
-        let is_awake = life.turns.waits || matches!(life.turns.holder, Some(Holder::Its | Holder::ItsWrite));
+        let is_awake = life.turns.waits || matches!(life.turns.holder, Some(Holder::NodeThread | Holder::ItsWrite));
         if !is_awake && life.turns.wakes_us.is_none_or(|wakes_us| at_us < wakes_us) {
             life.turns.wakes_us = Some(at_us);
             self.schedule(after_us, Thread::Node, core);
@@ -217,7 +219,7 @@ impl Host {
         let now = self.now(core);
         let Some(life) = &mut self.life else { return };
         life.turns.inbox.rest(until, now);
-        let holder = if life.log.holds_up_node() { Holder::ItsWrite } else { Holder::Its };
+        let holder = if life.log.holds_up_node() { Holder::ItsWrite } else { Holder::NodeThread };
         core.trace
             .say(core.now_us, &format!("m{}", self.index), || format!("the node thread steps the node: {holder:?}"));
         self.hold(holder, core);

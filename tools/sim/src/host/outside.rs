@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use cetera_node::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
-use cetera_node::shell::{DiskLook, Outside};
+use cetera_node::shell::{DiskSpace, Environment};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::NodeAccess as _;
-use cetera_services::seam::Mail;
-use cetera_services::seam::OWN_FRONT;
+use cetera_services::transport::INTERNAL_FRONTEND;
+use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
 
 use super::Host;
@@ -37,7 +37,7 @@ impl Process<'_> {
     }
 }
 
-impl Outside for Process<'_> {
+impl Environment for Process<'_> {
     fn now(&self) -> Duration {
         self.host.now(self.core)
     }
@@ -56,16 +56,16 @@ impl Outside for Process<'_> {
         self.life().turns.inbox.is_empty()
     }
 
-    fn has_room_at_hand(&self, bytes: u64) -> bool {
-        self.life().log.has_room_at_hand(bytes)
+    fn has_preallocated_space(&self, bytes: u64) -> bool {
+        self.life().log.has_preallocated_space(bytes)
     }
 
-    fn has_room(&mut self, bytes: u64) -> bool {
-        self.powered().is_some_and(|life| life.log.has_room(bytes))
+    fn has_log_space(&mut self, bytes: u64) -> bool {
+        self.powered().is_some_and(|life| life.log.has_log_space(bytes))
     }
 
-    fn look_at_disk(&self) -> DiskLook {
-        DiskLook::at(self.life().vfs.as_ref(), &self.life().checkpoints)
+    fn check_disk_space(&self) -> DiskSpace {
+        DiskSpace::at(self.life().vfs.as_ref(), &self.life().checkpoints)
     }
 
     fn disk_low(&mut self, low: bool, _reserve_bytes: u64) {
@@ -141,16 +141,16 @@ impl Outside for Process<'_> {
         }
     }
 
-    fn answer(&mut self, replies: Vec<(Ticket, Reply)>) {
+    fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {
         for (ticket, reply) in replies {
             let Some(life) = self.powered() else { return };
-            if ticket.front == OWN_FRONT && ticket.slot > OPERATOR_SLOTS {
+            if ticket.frontend == INTERNAL_FRONTEND && ticket.slot > OPERATOR_SLOTS {
                 self.core.told_operator.push((ticket.slot, outcome(&reply)));
-            } else if ticket.front == OWN_FRONT {
+            } else if ticket.frontend == INTERNAL_FRONTEND {
                 self.host.published_reply(ticket.slot, &reply, self.core);
             } else {
-                life.fronts[usize::from(ticket.front)].mail.push(Mail::Reply(ticket, reply));
-                self.host.wake_front(ticket.front, self.core);
+                life.fronts[usize::from(ticket.frontend)].mail.push(Mail::Reply(ticket, reply));
+                self.host.wake_front(ticket.frontend, self.core);
             }
         }
     }

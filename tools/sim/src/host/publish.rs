@@ -4,7 +4,7 @@
 use cetera_node::event::{Event, Proposal, Reply, Ticket};
 use cetera_proto::{etcdserverpb as pb, membershippb};
 use cetera_services::NodeAccess as _;
-use cetera_services::seam::OWN_FRONT;
+use cetera_services::transport::INTERNAL_FRONTEND;
 use prost::Message as _;
 
 use super::Host;
@@ -80,7 +80,7 @@ impl Host {
             let version = membershippb::ClusterVersionSetRequest { ver: CLUSTER_VERSION.to_owned() };
             request.cluster_version_set = Some(version.into());
         }
-        let ticket = Ticket { front: OWN_FRONT, slot: publish.tries };
+        let ticket = Ticket { frontend: INTERNAL_FRONTEND, slot: publish.tries };
         let proposal = Proposal { ticket, id, request: request.encode_to_vec().into() };
         self.send(Event::Propose(vec![proposal]), core);
     }

@@ -138,7 +138,7 @@ impl Host {
             }
             Wire::End => self.finish_snapshot(line, ends, core),
         }
-        self.look_at_disk(core);
+        self.check_disk_space(core);
     }
 
     fn send_chunk(&mut self, line: Line, at: SnapshotPosition, ends: Ends, core: &mut Core) {

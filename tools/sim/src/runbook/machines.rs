@@ -44,7 +44,8 @@ impl Restore {
     /// The cluster that these machines form once they are restored.
     pub(super) fn cluster(&self, machines: &[usize]) -> Cluster {
         let present: Vec<u64> = machines.iter().map(|machine| founder_id(&self.flags, *machine)).collect();
-        let absent = self.flags.founders.iter().map(|member| member.id).filter(|id| !present.contains(id)).collect();
+        let absent =
+            self.flags.initial_members.iter().map(|member| member.id).filter(|id| !present.contains(id)).collect();
         let mut model: Model = self.snapshot.model.clone();
         if self.bump > 0 {
             model.revision += self.bump as i64;
@@ -61,8 +62,8 @@ impl Restore {
         let database = Database::open(file)?;
         let tables = Tables::read(&database)?;
         let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
-        recovery::make(&vfs, Path::new(DATA_DIR), start, |log| {
-            Ok(import::read(log, &database, tables, start.founders.clone(), self.bump)?)
+        recovery::create_restored(&vfs, Path::new(DATA_DIR), start, |log| {
+            Ok(import::read(log, &database, tables, start.initial_members.clone(), self.bump)?)
         })
     }
 }
@@ -73,14 +74,14 @@ pub(super) fn founding(machines: &[usize], token: &str) -> Flags {
         let peer_urls = peer_urls(*machine);
         Member { id: id::member_id(&peer_urls, token, None), peer_urls, ..Member::default() }
     };
-    let mut founders: Vec<Member> = machines.iter().map(founder).collect();
-    founders.sort_by_key(|member| member.id);
-    let ids: Vec<u64> = founders.iter().map(|member| member.id).collect();
-    Flags { founders, cluster_id: id::cluster_id(&ids) }
+    let mut initial_members: Vec<Member> = machines.iter().map(founder).collect();
+    initial_members.sort_by_key(|member| member.id);
+    let ids: Vec<u64> = initial_members.iter().map(|member| member.id).collect();
+    Flags { initial_members, cluster_id: id::cluster_id(&ids) }
 }
 
 pub(super) fn founder_id(flags: &Flags, machine: usize) -> u64 {
-    let founder = flags.founders.iter().find(|member| member.peer_urls == peer_urls(machine));
+    let founder = flags.initial_members.iter().find(|member| member.peer_urls == peer_urls(machine));
     founder.expect("the machine is a founder").id
 }
 
@@ -149,7 +150,7 @@ impl Runbook {
     pub(super) fn install(&mut self, machine: usize, id: u64, flags: Flags, history: usize) {
         self.release(&[machine]);
         let World { core, hosts, .. } = &mut self.script.world;
-        hosts[machine].seat = if flags.founders.is_empty() { Seat::Joins } else { Seat::Founder };
+        hosts[machine].seat = if flags.initial_members.is_empty() { Seat::Joins } else { Seat::Founder };
         hosts[machine].flags = Some(flags);
         core.ids[machine] = id;
         core.checks.enter(machine, id, history, Mirror::default());
@@ -165,17 +166,17 @@ impl Runbook {
     /// Stops the members on these machines and replaces their data directories, as `etcdutl snapshot restore` does.
     pub(super) fn restore(&mut self, restore: &Restore, machines: &[usize]) -> Step {
         let Model { revision, compacted, auth_enabled, .. } = restore.snapshot.model;
-        let (founders, bump) = (restore.flags.founders.len(), restore.bump);
+        let (initial_members, bump) = (restore.flags.initial_members.len(), restore.bump);
         let detail = format_args!(
-            "{machines:?} of {founders}: revision {revision}+{bump}, compacted {compacted}, auth {auth_enabled}"
+            "{machines:?} of {initial_members}: revision {revision}+{bump}, compacted {compacted}, auth {auth_enabled}"
         );
         self.note("restore", detail);
         for &machine in machines {
             let id = founder_id(&restore.flags, machine);
             self.install(machine, id, restore.flags.clone(), restore.history);
-            let Flags { founders, cluster_id } = restore.flags.clone();
+            let Flags { initial_members, cluster_id } = restore.flags.clone();
             let start = start_of(&self.script.world.core.options, Seat::Joins, id, self.dice.bits(), 0);
-            let written = restore.write(&self.host(machine).disk, &Start { founders, cluster_id, ..start });
+            let written = restore.write(&self.host(machine).disk, &Start { initial_members, cluster_id, ..start });
             written.map_err(|error| Stuck(format!("the restore on m{machine} failed: {error}")))?;
         }
         Ok(())

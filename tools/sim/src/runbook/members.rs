@@ -63,7 +63,7 @@ impl Runbook {
         self.script.world.core.unique += 1;
         let (id, learner) = (member_id(machine, self.script.world.core.unique), self.dice.chance(500));
         self.change(Task::Add { machine, id, learner }, |state| state.members.iter().any(|member| member.id == id))?;
-        let flags = Flags { founders: Vec::new(), ..self.flags(writer) };
+        let flags = Flags { initial_members: Vec::new(), ..self.flags(writer) };
         let history = self.script.world.core.checks.history_of(writer);
         self.install(machine, id, flags, history);
         self.start(&[machine]);

@@ -83,8 +83,9 @@ impl Runbook {
         let victims = self.victims(size);
         self.note("wipe", &victims);
         self.detach(&victims);
-        let founders = victims.iter().map(|machine| self.flags(*machine).founders.len()).max().unwrap_or(0);
-        let history = self.script.world.core.checks.begin_history(founders as u64);
+        let initial_members =
+            victims.iter().map(|machine| self.flags(*machine).initial_members.len()).max().unwrap_or(0);
+        let history = self.script.world.core.checks.begin_history(initial_members as u64);
         for &machine in &victims {
             let (id, flags) = (self.script.id(machine), self.flags(machine));
             self.install(machine, id, flags, history);

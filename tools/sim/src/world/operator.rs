@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetera_node::event::{Change, Event, Ticket};
 use cetera_proto::raftpb::{ConfChange, ConfChangeType};
-use cetera_services::seam::OWN_FRONT;
+use cetera_services::transport::INTERNAL_FRONTEND;
 use cetera_state::id;
 use cetera_state::member::{Member, write_member, write_promotion};
 
@@ -344,7 +344,7 @@ impl World {
     pub(crate) fn ask_member(&mut self, at: usize, task: Task) -> u64 {
         self.operator.slots += 1;
         let slot = self.operator.slots;
-        let ticket = Ticket { front: OWN_FRONT, slot };
+        let ticket = Ticket { frontend: INTERNAL_FRONTEND, slot };
         self.core.trace.say(self.core.now_us, "OPERATOR", || format!("asks m{at}: {task:?}"));
         let (kind, node_id, context) = match task {
             Task::Transfer(to) => {

@@ -204,7 +204,7 @@ impl Model {
                     self.transaction();
                 }
             }
-            40..60 => self.tell(),
+            40..60 => self.notify(),
             60..75 => self.world.hub.turn(&mut self.world.received),
             75..78 => self.create(),
             78..81 => self.cancel(),
@@ -236,7 +236,7 @@ impl Model {
                 self.transaction();
                 self.world.waiting.clear();
                 self.transaction();
-                self.tell();
+                self.notify();
             }
         }
         self.check();
@@ -261,11 +261,11 @@ impl Model {
         assert_eq!(hub.stats().slow, slow);
     }
 
-    fn tell(&mut self) {
+    fn notify(&mut self) {
         if self.world.waiting.is_empty() {
             return self.world.publish();
         }
-        self.world.tell();
+        self.world.notify();
     }
 
     /// Closes all streams, makes changes that the hub never receives, and opens new streams. Batches that were in
@@ -390,7 +390,7 @@ impl Model {
         for stream in self.streams.clone() {
             self.world.hub.drained(stream);
         }
-        self.tell();
+        self.notify();
         self.world.settle();
         self.check();
     }

@@ -54,7 +54,7 @@ fn w2_a_view_ahead_of_the_hub_is_the_present() {
     world.publish();
     world.create(stream, on("a"));
     world.create(stream, Create { start_revision: 2, ..on("a") });
-    world.tell();
+    world.notify();
     world.put("a", "2");
     assert_eq!(said(&mut world, stream), ["0@2 created", "1@2 created", "1@2 a=1:2", "0@3 a=2:3", "1@3 a=2:3"]);
 }
@@ -209,7 +209,7 @@ fn w6_a_slow_stream_is_canceled_when_neither_ring_nor_history_has_its_place() {
 #[test]
 fn w7_a_refusal_carries_its_reason() {
     let (mut world, stream) = world();
-    world.hub.refuse(stream, "rpc error: no", &mut world.received);
+    world.hub.reject(stream, "rpc error: no", &mut world.received);
     assert_eq!(said(&mut world, stream), ["-1@1 created canceled rpc error: no"]);
 }
 
@@ -231,7 +231,7 @@ fn w8_filters() {
         txn.delete_range(b"a", b"", &mut |_, _| {});
         txn.put(b"c", b"3", 0);
     });
-    world.tell();
+    world.notify();
     assert_eq!(said(&mut world, stream), ["0@5 -a:5", "1@5 a=2:4 b=2:4 c=3:5"]);
 }
 
@@ -267,7 +267,7 @@ fn w10_large_responses_come_in_parts() {
             txn.put(key.as_bytes(), value.as_bytes(), 0);
         }
     });
-    world.tell();
+    world.notify();
     let responses = world.take(stream);
     let shape = |id| -> Vec<_> {
         responses
@@ -326,7 +326,7 @@ fn w12_a_revision_is_never_split_over_responses() {
             txn.put(b"a", b"1", 0);
         });
     }
-    world.tell();
+    world.notify();
     assert_eq!(said(&mut world, stream), ["0@1 created", "0@2 b=1:2 a=1:2", "0@3 b=1:3 a=1:3"]);
     world.create(stream, Create { start_revision: 2, ..over("a", "z") });
     world.settle();
@@ -385,7 +385,7 @@ fn w15_progress_waits_for_events_under_way() {
     world.publish();
     world.hub.progress(stream, &mut world.received);
     assert_eq!(said(&mut world, stream), ["0@1 created"]);
-    world.tell();
+    world.notify();
     assert_eq!(said(&mut world, stream), ["0@2 a=1:2", "-1@2"]);
     // The request gets only one response.
     world.put("b", "1");
@@ -597,8 +597,8 @@ fn what_waited_while_its_state_was_replaced_is_not_told() {
     world.applied_index += 1;
     world.hub.begin_turn(&replacement, world.applied_index, ORIGIN);
     world.deliver(&ahead);
-    let told = EventBatch { events: vec![], revision: replacement.revision(), applied_index: world.applied_index };
-    world.deliver(&Arc::new(told));
+    let received = EventBatch { events: vec![], revision: replacement.revision(), applied_index: world.applied_index };
+    world.deliver(&Arc::new(received));
     assert_eq!(said(&mut world, stream), ["0@2 created"]);
     assert_eq!(world.hub.head(), 3);
 }
@@ -646,14 +646,17 @@ fn who_is_nearly_there_waits_for_nobody_who_reads_history() {
     }
     world.create(late, Create { start_revision: 11_999, ..on("a") });
     // Read one change per turn.
-    let told: Vec<String> = (0..3)
+    let received: Vec<String> = (0..3)
         .flat_map(|_| {
             world.publish();
             world.hub.turn(&mut world.received);
             said(&mut world, late)
         })
         .collect();
-    assert_eq!(told, ["0@12001 created", "0@12001 a=11997:11999", "0@12001 a=11998:12000", "0@12001 a=11999:12001"]);
+    assert_eq!(
+        received,
+        ["0@12001 created", "0@12001 a=11997:11999", "0@12001 a=11998:12000", "0@12001 a=11999:12001"]
+    );
     assert!(world.hub.stats().slow > 8);
 }
 

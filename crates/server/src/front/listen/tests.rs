@@ -18,8 +18,8 @@ use super::super::{
 };
 use super::*;
 use crate::requests::RequestObserver;
-use crate::seam::{Inbound, Mail, Outbound, Services, Status};
 use crate::tls;
+use crate::transport::{Inbound, Mail, Outbound, Services, Status};
 
 /// Responds with the request path.
 struct Pages;
@@ -49,7 +49,7 @@ impl Services for Echo {
 
     fn tick(&mut self, _: u64, _: &mut Vec<Outbound>) {}
 
-    fn full(&mut self, _: crate::seam::CallId) {}
+    fn full(&mut self, _: crate::transport::CallId) {}
 }
 
 fn serve(bound: Vec<Bound>) -> Frontends {

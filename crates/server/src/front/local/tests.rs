@@ -103,7 +103,7 @@ async fn rejections(frontend: &Rc<Frontend>) {
     let no_text = CallMetadata { client_api_version: Some(Bytes::from_static(b"\xff")), ..Default::default() };
     let rejected = frontend.call_local(MethodId::Range.method(), no_text.clone(), range.clone(), TIMEOUT_MS).await;
     assert_eq!(rejected.expect_err("refused").message, "etcdserver: invalid client api version");
-    let own = CallMetadata { is_own: true, ..no_text };
+    let own = CallMetadata { is_internal: true, ..no_text };
     assert!(frontend.call_local(MethodId::Range.method(), own, range, TIMEOUT_MS).await.is_ok());
     let long = vec![0; frontend.max_message_bytes + 1].into();
     let rejected = frontend.call_local(MethodId::Put.method(), CallMetadata::default(), long, TIMEOUT_MS).await;
@@ -127,7 +127,7 @@ fn set_version(handle: &NodeHandle) {
 fn local_calls_are_calls_like_those_of_clients() {
     let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
     let founder = Member { id: 7, peer_urls: vec!["http://localhost:2380".into()], ..Default::default() };
-    let start = Start { founders: vec![founder], member_id: 7, cluster_id: 9, nonce: 1, ..Start::default() };
+    let start = Start { initial_members: vec![founder], member_id: 7, cluster_id: 9, nonce: 1, ..Start::default() };
     let start = Start { tick_ms: 10, election_ms: 100, now_ms: clock::now_ms(), ..start };
     let mut opened = recovery::open(&vfs, Path::new("/data"), start).expect("an empty disk");
     opened.node.campaign();

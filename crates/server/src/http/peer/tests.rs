@@ -49,7 +49,7 @@ impl TestMember {
             ..Member::default()
         };
         let start = Start {
-            founders: vec![founder],
+            initial_members: vec![founder],
             member_id: MEMBER,
             cluster_id: CLUSTER,
             tick_ms: 10,

@@ -119,7 +119,7 @@ impl Group {
         let usual = WalOptions { segment_bytes: 1 << 20, salt: self.lives, ..WalOptions::default() };
         let small = WalOptions { segment_bytes: 32 << 10, ..usual.clone() };
         let start = Start {
-            founders: (0..self.addresses.len()).map(founder).collect(),
+            initial_members: (0..self.addresses.len()).map(founder).collect(),
             member_id: id,
             cluster_id: CLUSTER_ID,
             tick_ms,

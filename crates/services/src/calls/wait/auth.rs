@@ -11,13 +11,13 @@ use crate::calls::Call;
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a query.
-    Read(Box<Asked>),
+    Read(Box<AuthCall>),
     /// Confirmation that all members support auth changes.
-    Known(Box<Asked>),
+    FeatureCheck(Box<AuthCall>),
     /// The log entry that raises the feature level.
-    Raised(Box<Asked>),
+    FeatureRaise(Box<AuthCall>),
     /// The hash of a new password. Dropping `_awaited` cancels the job.
-    Hash { asked: Box<Asked>, _awaited: Arc<()> },
+    Hash { pending: Box<AuthCall>, _awaited: Arc<()> },
     /// A login's read confirmation, and later its log entry.
     LogIn(Box<LogIn>),
     /// A login's password comparison. Dropping `_awaited` cancels the job.
@@ -25,15 +25,15 @@ pub(crate) enum Wait {
 }
 
 /// An RPC and its encoded request.
-pub(crate) struct Asked {
+pub(crate) struct AuthCall {
     pub(crate) call: Call,
     pub(crate) body: Bytes,
 }
 
 /// Omits the request, which may contain a password, because the output may be logged.
-impl std::fmt::Debug for Asked {
+impl std::fmt::Debug for AuthCall {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Asked({})", self.call.method.path)
+        write!(f, "AuthCall({})", self.call.method.path)
     }
 }
 

@@ -9,13 +9,13 @@ use crate::caller::Caller;
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a Range.
-    Range(Box<Asked<RangeRequest>>),
+    Range(Box<PendingRead<RangeRequest>>),
     /// A turn with enough budget left to serve a Range that is ready.
     Turn,
     /// The read confirmation for a RangeStream.
-    RangeStream(Box<Asked<RangeRequest>>),
+    RangeStream(Box<PendingRead<RangeRequest>>),
     /// The read confirmation for a read-only transaction.
-    Txn(Box<Asked<TxnRequest>>),
+    Txn(Box<PendingRead<TxnRequest>>),
     /// The log entry of a physical compaction, which responds only after space is reclaimed (KV-18).
     Compaction,
     /// The background work of an applied physical compaction. Holds the response.
@@ -24,7 +24,7 @@ pub(crate) enum Wait {
 
 /// A read request and its caller.
 #[derive(Debug)]
-pub(crate) struct Asked<R> {
+pub(crate) struct PendingRead<R> {
     pub(crate) caller: Caller,
     pub(crate) request: R,
 }

@@ -8,7 +8,7 @@ pub(crate) enum Wait {
     /// The remaining TTL of this lease.
     TimeToLive(i64, Caller),
     /// The check that the caller may list leases.
-    MayList,
+    ListPermission,
     /// The list of all leases.
     Leases,
 }

@@ -14,8 +14,8 @@ use cetera_state::version::Version;
 use prost::Message as _;
 
 use crate::maintenance::CLUSTER_VERSION_MIN;
-use crate::seam::Status;
 use crate::status::{Code, other};
+use crate::transport::Status;
 
 /// Bytes of the revision log scanned per piece in the first pass.
 const PLANNED_BYTES: u64 = 16 << 20;
@@ -57,7 +57,7 @@ impl SnapshotFile {
         let mut messages = Vec::new();
         self.stage = match std::mem::replace(&mut self.stage, Stage::End) {
             Stage::Begin(state) => {
-                let planner = Planner::new(snapshot_tables(&state)).map_err(not_written)?;
+                let planner = Planner::new(snapshot_tables(&state)).map_err(write_error)?;
                 Stage::Plan(Box::new(planner), KeptRecords::new(state.view))
             }
             Stage::Plan(mut planner, mut records) => {
@@ -67,9 +67,9 @@ impl SnapshotFile {
                 if more {
                     Stage::Plan(planner, records)
                 } else {
-                    let plan = planner.finish().map_err(not_written)?;
+                    let plan = planner.finish().map_err(write_error)?;
                     self.left = plan.bytes() - SUM_BYTES as u64;
-                    Stage::Write(Box::new(plan.writer(Vec::new()).map_err(not_written)?), records)
+                    Stage::Write(Box::new(plan.writer(Vec::new()).map_err(write_error)?), records)
                 }
             }
             Stage::Write(mut writer, mut records) => {
@@ -78,7 +78,7 @@ impl SnapshotFile {
                     writer.out_mut().extend_from_slice(&rest);
                     Stage::Write(writer, records)
                 } else {
-                    let written = writer.finish().map_err(not_written)?;
+                    let written = writer.finish().map_err(write_error)?;
                     self.send(written, 1, &mut messages);
                     Stage::End
                 }
@@ -116,11 +116,11 @@ fn step(
         taken = take(record);
         if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
-    taken.map_err(not_written)?;
+    taken.map_err(write_error)?;
     more.map_err(|error| MvccError::Log(error).into())
 }
 
-fn not_written(error: WriteError) -> Status {
+fn write_error(error: WriteError) -> Status {
     other(Code::Internal, format!("snapshot: {error}"))
 }
 

@@ -11,9 +11,9 @@ fn small_log() -> (MemoryVfs, RevLog, History) {
     (vfs, log, history)
 }
 
-fn damage(error: LogError) -> (String, u64) {
+fn corruption(error: LogError) -> (String, u64) {
     match error {
-        LogError::Damaged { file, offset } => (file, offset),
+        LogError::Corrupt { file, offset } => (file, offset),
         other => panic!("{other}"),
     }
 }
@@ -27,18 +27,18 @@ fn every_flipped_byte_is_found_by_read_scan_verify_scrub_and_rewrite() {
         for at in u64::from(location.offset)..location.end() {
             vfs.flip(&dir().join(&name), at, 1 << (at % 8));
             let expected = (name.clone(), u64::from(location.offset));
-            assert_eq!(damage(log.read(*location, |_| ()).unwrap_err()), expected);
+            assert_eq!(corruption(log.read(*location, |_| ()).unwrap_err()), expected);
             // A newly opened log has no sparse entries, so it first reaches the record by walking the headers.
             let log = RevLog::open(Arc::new(vfs.clone()), &dir(), options(1 << 10), &manifest).unwrap();
             let reader = log.reader();
             let whole = reader.scan(Revision::default(), &mut |_, _| ControlFlow::Continue(()));
-            assert_eq!(damage(whole.unwrap_err()), expected);
-            assert_eq!(damage(reader.verify(u64::MAX).unwrap_err()), expected);
+            assert_eq!(corruption(whole.unwrap_err()), expected);
+            assert_eq!(corruption(reader.verify(u64::MAX).unwrap_err()), expected);
             let mut next = Some(Revision::default());
             let found = loop {
                 match reader.scrub(next.expect("the damage is met before the end"), 100) {
                     Ok(position) => next = position,
-                    Err(error) => break damage(error),
+                    Err(error) => break corruption(error),
                 }
             };
             // A scrub step starts at a sparse entry, and the checksum then identifies a corrupt header.
@@ -60,11 +60,11 @@ fn a_whole_record_in_a_place_it_does_not_belong_is_found_by_a_scan() {
     file.read_at(&mut record, locations[0].offset.into()).unwrap();
     file.write_at(&[&record], locations[1].offset.into()).unwrap();
     let expected = (segment::file_name(0), u64::from(locations[1].offset));
-    assert_eq!(damage(log.reader().verify(u64::MAX).unwrap_err()), expected);
+    assert_eq!(corruption(log.reader().verify(u64::MAX).unwrap_err()), expected);
     let manifest = log.manifest();
     let log = RevLog::open(Arc::new(vfs), &dir(), options(1 << 10), &manifest).unwrap();
     let scan = log.reader().scan(Revision::new(3, 0), &mut |_, _| ControlFlow::Continue(()));
-    assert_eq!(damage(scan.unwrap_err()), expected);
+    assert_eq!(corruption(scan.unwrap_err()), expected);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_rewrite_stops_at_damage_and_leaves_no_files() {
     let plan = log.plan_rewrite(u64::MAX).unwrap();
     assert_eq!(plan.segments(), [0]);
     let error = plan.run(&mut |_, _, _, _| true).err().unwrap();
-    assert_eq!(damage(error), (segment::file_name(0), u64::from(victim.offset)));
+    assert_eq!(corruption(error), (segment::file_name(0), u64::from(victim.offset)));
     assert_eq!(vfs.list(&dir()).unwrap(), before);
     // The corrupt segment stays, but does not block garbage collection in other segments.
     assert!(log.plan_rewrite(u64::MAX).is_none());

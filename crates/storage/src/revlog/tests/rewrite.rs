@@ -192,7 +192,7 @@ fn churn(keys: u64, writes: u64, segment_bytes: u64, skewed: bool) -> (u64, u64,
     let mut rng = Rng::new(15);
     let mut index: BTreeMap<u64, Revision> = BTreeMap::new();
     let mut live = History::new();
-    let (mut most, mut appended, mut copied) = (0, 0, 0);
+    let (mut limit, mut appended, mut copied) = (0, 0, 0);
     for at in 0..writes {
         let key = if skewed && rng.below(10) > 0 { rng.below(keys.div_ceil(10)) } else { rng.below(keys) };
         fill(&mut log, &mut rng, &mut live, 1, 120);
@@ -216,12 +216,12 @@ fn churn(keys: u64, writes: u64, segment_bytes: u64, skewed: bool) -> (u64, u64,
         }
         if at > keys {
             let allowed = log.live_bytes() / 2 * 3;
-            most = most.max(log.disk_bytes().saturating_sub(allowed));
+            limit = limit.max(log.disk_bytes().saturating_sub(allowed));
             assert!(log.manifest().segments.len() as u64 <= 2 * log.disk_bytes().div_ceil(segment_bytes) + 9);
         }
     }
     check_reads(&live, |location| log.read(location, own));
-    (most, log.live_bytes(), copied as f64 / appended as f64)
+    (limit, log.live_bytes(), copied as f64 / appended as f64)
 }
 
 #[test]

@@ -44,10 +44,10 @@ impl DirState {
     /// Returns a recursive copy of the directory as a power failure could leave it.
     pub(super) fn crashed(&self, rng: &mut Rng, done: &mut CrashedFiles) -> DirState {
         let mut names = self.durable.clone();
-        let mood = rng.below(4);
+        let bias = rng.below(4);
         let mut lost = BTreeSet::new();
         for change in &self.pending {
-            let coin = match mood {
+            let coin = match bias {
                 0 => false,
                 1 => true,
                 _ => rng.coin(),

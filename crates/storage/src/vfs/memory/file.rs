@@ -125,11 +125,11 @@ impl FileState {
         if self.pending.is_empty() {
             return image;
         }
-        let mood = rng.below(4);
+        let bias = rng.below(4);
         // Maps each sector to the last change that reached the disk.
         let mut reached = BTreeMap::new();
         for (i, change) in self.pending.iter().enumerate() {
-            let fate = match mood {
+            let fate = match bias {
                 0 => Fate::Lost,
                 1 => Fate::Kept,
                 _ => [Fate::Lost, Fate::Kept, Fate::Torn][rng.below(3) as usize],
@@ -147,16 +147,16 @@ impl FileState {
                 }
             }
         }
-        image.set_len(self.crashed_len(mood, rng));
+        image.set_len(self.crashed_len(bias, rng));
         image
     }
 
-    fn crashed_len(&self, mood: u64, rng: &mut Rng) -> u64 {
+    fn crashed_len(&self, bias: u64, rng: &mut Rng) -> u64 {
         let mut lens = vec![self.durable.len()];
         for change in &self.pending {
             lens.push(change.len_after(lens[lens.len() - 1]));
         }
-        let choice = match mood {
+        let choice = match bias {
             0 => 0,
             1 => lens.len() - 1,
             _ => rng.below(lens.len() as u64) as usize,

@@ -37,7 +37,7 @@ pub struct CallMetadata {
     pub peer: Option<Arc<PeerIdentity>>,
     /// Whether the process makes this RPC for itself, which skips admission. An in-process RPC made on behalf of a
     /// client sets this to false and is admitted as that client's RPC.
-    pub is_own: bool,
+    pub is_internal: bool,
 }
 
 /// The remote end of a connection. All RPCs on the connection share one value.
@@ -104,7 +104,7 @@ pub enum Outbound {
         messages: Framed,
     },
     /// Reports a rejected watcher for auditing. The client is notified separately, and the stream stays open.
-    Refused {
+    Rejected {
         /// The RPC.
         call: CallId,
         /// The key to watch, as sent.
@@ -129,7 +129,7 @@ impl Outbound {
         match self {
             Outbound::Message { call, .. }
             | Outbound::Messages { call, .. }
-            | Outbound::Refused { call, .. }
+            | Outbound::Rejected { call, .. }
             | Outbound::Finish { call, .. } => *call,
         }
     }
@@ -149,7 +149,7 @@ pub struct Status {
 pub const STREAM_BUDGET_BYTES: usize = 1 << 20;
 
 /// The frontend index for RPCs that this process makes for itself.
-pub const OWN_FRONT: u16 = u16::MAX;
+pub const INTERNAL_FRONTEND: u16 = u16::MAX;
 
 /// A message to a frontend thread from the node or a background job.
 #[derive(Debug)]
@@ -159,11 +159,11 @@ pub enum Mail {
     /// New changes for the watch hub.
     Events(Arc<EventBatch>),
     /// The result of a background job that a service requested, such as a hash of the store.
-    Work(Ticket, Result<Made, Status>),
+    Work(Ticket, Result<JobOutput, Status>),
 }
 
 /// The revision for a response's header, and the response without that header.
-pub type Made = (i64, Vec<Bytes>);
+pub type JobOutput = (i64, Vec<Bytes>);
 
 /// The services of one frontend thread. They are single-threaded, never block, and work in batches.
 pub trait Services {

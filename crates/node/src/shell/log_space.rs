@@ -11,11 +11,11 @@ use crate::event::{Event, WalWrite};
 const RECORD_OVERHEAD_BYTES: usize = 128;
 const BATCH_OVERHEAD_BYTES: usize = 4096;
 /// Free space below which the next segment is urgent, so preallocation stops pausing.
-const HURRY_BELOW_BYTES: u64 = 4 << 20;
+const URGENT_BELOW_BYTES: u64 = 4 << 20;
 
 /// The log's free space, readable without its lock. Updated by [`LogWriter`] and the owner of the write queue.
 #[derive(Debug)]
-pub struct LogRoom {
+pub struct LogSpace {
     /// The log has reached its size limit or the disk is full. Proposals that do not fit in existing segments are
     /// rejected.
     is_full: AtomicBool,
@@ -26,13 +26,13 @@ pub struct LogRoom {
     next: AtomicU64,
 }
 
-impl LogRoom {
+impl LogSpace {
     pub(super) fn new(wal: &Wal) -> Self {
         Self {
             is_full: AtomicBool::new(wal.is_at_bound()),
             queued: AtomicU64::new(0),
-            segment: AtomicU64::new(wal.room()),
-            next: AtomicU64::new(wal.room_ahead()),
+            segment: AtomicU64::new(wal.remaining_bytes()),
+            next: AtomicU64::new(wal.next_segment_capacity()),
         }
     }
 
@@ -47,7 +47,7 @@ impl LogRoom {
     }
 
     /// Returns whether the current or the preallocated segment can hold the queued writes plus `bytes` of proposals.
-    pub fn is_at_hand(&self, bytes: u64) -> bool {
+    pub fn is_preallocated(&self, bytes: u64) -> bool {
         let needed = bytes + self.queued.load(Ordering::Acquire);
         bytes == 0 || needed <= self.segment.load(Ordering::Acquire) || needed <= self.next.load(Ordering::Acquire)
     }
@@ -59,21 +59,21 @@ impl LogRoom {
     pub fn has(&self, bytes: u64, log: Option<&mut LogWriter>) -> bool {
         let Some(log) = log else { return !self.is_full.load(Ordering::Acquire) };
         let reserved = log.wal.reserve(bytes + self.queued.load(Ordering::Acquire));
-        let has_room = !matches!(reserved, Err(WalError::NoSpace));
-        self.note(&log.wal, has_room);
-        has_room
+        let has_log_space = !matches!(reserved, Err(WalError::NoSpace));
+        self.note(&log.wal, has_log_space);
+        has_log_space
     }
 
     /// Returns whether the next segment is needed soon.
     pub fn is_short(&self) -> bool {
-        self.segment.load(Ordering::Acquire) < HURRY_BELOW_BYTES
+        self.segment.load(Ordering::Acquire) < URGENT_BELOW_BYTES
     }
 
     /// Updates the counters. `disk` says whether the last write or reservation had enough disk space.
     pub(super) fn note(&self, wal: &Wal, disk: bool) {
         self.is_full.store(!disk || wal.is_at_bound(), Ordering::Release);
-        self.segment.store(wal.room(), Ordering::Release);
-        self.next.store(wal.room_ahead(), Ordering::Release);
+        self.segment.store(wal.remaining_bytes(), Ordering::Release);
+        self.next.store(wal.next_segment_capacity(), Ordering::Release);
     }
 }
 

@@ -10,8 +10,8 @@ use cetera_proto::etcdserverpb::{
 };
 use prost::Message;
 
-use crate::seam::Status;
 use crate::status::{Code, other};
+use crate::transport::Status;
 
 /// Returns the key prefix of the queue for `name`.
 pub(crate) fn prefix_of(name: &[u8]) -> Bytes {
@@ -22,7 +22,7 @@ pub(crate) fn prefix_of(name: &[u8]) -> Bytes {
 pub(crate) fn oldest(prefix: &Bytes) -> RangeRequest {
     RangeRequest {
         key: prefix.clone(),
-        range_end: end_of(prefix),
+        range_end: range_end_of(prefix),
         limit: 1,
         sort_order: SortOrder::Ascend as i32,
         sort_target: SortTarget::Create as i32,
@@ -32,7 +32,7 @@ pub(crate) fn oldest(prefix: &Bytes) -> RangeRequest {
 }
 
 /// Returns the range end for `prefix`, which must end with a slash.
-pub(crate) fn end_of(prefix: &Bytes) -> Bytes {
+pub(crate) fn range_end_of(prefix: &Bytes) -> Bytes {
     prefix_end(prefix).expect("a prefix that ends with a slash has a range end").into()
 }
 
@@ -67,8 +67,8 @@ pub(crate) fn compare(key: &Bytes, result: CompareResult, number: TargetUnion) -
     }
 }
 
-pub(super) fn ranged(answer: Option<ResponseOp>) -> RangeResponse {
-    match answer.and_then(|op| op.response) {
+pub(super) fn range_response(op_response: Option<ResponseOp>) -> RangeResponse {
+    match op_response.and_then(|op| op.response) {
         Some(response_op::Response::ResponseRange(range)) => range,
         _ => RangeResponse::default(),
     }

@@ -1,3 +1,3 @@
 //! Re-exports the interface between frontends and services from `cetera-services`.
 
-pub use cetera_services::seam::*;
+pub use cetera_services::transport::*;

@@ -12,17 +12,17 @@ use super::Context;
 use crate::access::NodeAccess;
 use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
-use crate::seam::{CallId, Outbound, Status};
+use crate::transport::{CallId, Outbound, Status};
 
 /// The first ID of internal RPCs. Client RPC IDs and renewal slots are lower.
-pub(crate) const INNER_CALLS: u64 = 3 << 62;
+pub(crate) const FIRST_INTERNAL_CALL: u64 = 3 << 62;
 
 /// The internal RPCs of one frontend thread.
 #[derive(Default)]
-pub(crate) struct InnerCalls {
-    made: u64,
+pub(crate) struct InternalCalls {
+    started: u64,
     /// The calling service of each open RPC.
-    askers: IdMap<ServiceId>,
+    owners: IdMap<ServiceId>,
     steps: Vec<Step>,
 }
 
@@ -40,24 +40,24 @@ pub(crate) enum Step {
 
 /// The output of an internal RPC.
 #[derive(Debug)]
-pub(crate) enum Heard {
+pub(crate) enum CallOutput {
     /// A response message. For a unary RPC, the `End` that follows can be ignored.
     Message(Bytes),
     /// The final status.
     End(Status),
 }
 
-impl Heard {
+impl CallOutput {
     /// Returns the response of a unary RPC, or its error.
     pub(crate) fn message(self) -> Result<Bytes, Status> {
         match self {
-            Heard::Message(body) => Ok(body),
-            Heard::End(status) => Err(status.without_code()),
+            CallOutput::Message(body) => Ok(body),
+            CallOutput::End(status) => Err(status.without_code()),
         }
     }
 }
 
-impl InnerCalls {
+impl InternalCalls {
     /// Takes the actions queued since the last call.
     pub(crate) fn take_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
@@ -65,60 +65,60 @@ impl InnerCalls {
 
     /// Returns whether no internal RPC is open.
     pub(crate) fn is_idle(&self) -> bool {
-        self.askers.is_empty()
+        self.owners.is_empty()
     }
 }
 
 impl<N: NodeAccess> Context<N> {
-    /// Queues an internal RPC on behalf of `caller`. Its responses go to `Service::heard` of `asker`.
-    pub(crate) fn ask(
+    /// Queues an internal RPC on behalf of `caller`. Its responses go to `Service::on_internal_output` of `owner`.
+    pub(crate) fn call_internal(
         &mut self,
-        asker: ServiceId,
+        owner: ServiceId,
         method: MethodId,
         caller: &Caller,
         messages: impl IntoIterator<Item = Bytes>,
     ) -> CallId {
-        let id = CallId(INNER_CALLS + self.inner.made);
-        self.inner.made += 1;
-        self.inner.askers.insert(id, asker);
+        let id = CallId(FIRST_INTERNAL_CALL + self.internal.started);
+        self.internal.started += 1;
+        self.internal.owners.insert(id, owner);
         let call = Call { id, method: method.method(), caller: caller.clone() };
-        self.inner.steps.push(Step::Begin(call, messages.into_iter().collect()));
+        self.internal.steps.push(Step::Begin(call, messages.into_iter().collect()));
         id
     }
 
     /// Cancels an internal RPC and discards its further output.
-    pub(crate) fn hang_up(&mut self, call: CallId) {
-        self.inner.askers.remove(&call);
-        self.inner.steps.push(Step::Cancel(call));
+    pub(crate) fn cancel_internal(&mut self, call: CallId) {
+        self.internal.owners.remove(&call);
+        self.internal.steps.push(Step::Cancel(call));
     }
 
     /// Pauses or resumes the responses of an internal RPC.
-    pub(crate) fn hold(&mut self, call: CallId, is_full: bool) {
-        self.inner.steps.push(if is_full { Step::Full(call) } else { Step::Drained(call) });
+    pub(crate) fn set_backpressure(&mut self, call: CallId, is_full: bool) {
+        self.internal.steps.push(if is_full { Step::Full(call) } else { Step::Drained(call) });
     }
 
     /// Extracts the output of internal RPCs from the batch's output for the frontend.
-    pub(crate) fn take_heard(&mut self) -> Vec<(ServiceId, CallId, Heard)> {
-        let mut heard = Vec::new();
-        for outbound in self.out.extract_if(.., |outbound| outbound.call().0 >= INNER_CALLS) {
+    pub(crate) fn take_internal_outputs(&mut self) -> Vec<(ServiceId, CallId, CallOutput)> {
+        let mut outputs = Vec::new();
+        for outbound in self.out.extract_if(.., |outbound| outbound.call().0 >= FIRST_INTERNAL_CALL) {
             let call = outbound.call();
-            let Some(&asker) = self.inner.askers.get(&call) else { continue };
+            let Some(&owner) = self.internal.owners.get(&call) else { continue };
             match outbound {
                 Outbound::Message { mut slices, .. } => {
                     let message = if slices.len() == 1 { slices.remove(0) } else { slices.concat().into() };
-                    heard.push((asker, call, Heard::Message(message)));
+                    outputs.push((owner, call, CallOutput::Message(message)));
                 }
                 Outbound::Messages { messages, .. } => {
-                    let messages = messages.into_messages().into_iter().map(Heard::Message);
-                    heard.extend(messages.map(|message| (asker, call, message)));
+                    let messages = messages.into_messages().into_iter().map(CallOutput::Message);
+                    outputs.extend(messages.map(|message| (owner, call, message)));
                 }
-                Outbound::Refused { .. } => {}
+                Outbound::Rejected { .. } => {}
                 Outbound::Finish { status, .. } => {
-                    self.inner.askers.remove(&call);
-                    heard.push((asker, call, Heard::End(status)));
+                    self.internal.owners.remove(&call);
+                    outputs.push((owner, call, CallOutput::End(status)));
                 }
             }
         }
-        heard
+        outputs
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cetera_proto::etcdserverpb::TxnRequest;
 use cetera_proto::services::{Method, MethodId};
-use cetera_state::auth::{Identity, Need, ROOT, tokens};
+use cetera_state::auth::{Identity, ROOT, Requirement, tokens};
 use cetera_state::lease::LeaseTable;
 
 use crate::access::NodeAccess;
@@ -18,7 +18,7 @@ use crate::status::Error;
 
 /// Returns the permission to check before the request is decoded, or `None` if there is none at this
 /// stage. Permissions that depend on the request, mainly on its keys, are checked when it is served or applied.
-pub(crate) fn needed_by(method: &Method) -> Option<Need<'static>> {
+pub(crate) fn required_permission(method: &Method) -> Option<Requirement<'static>> {
     use MethodId as M;
     match method.id {
         M::Compact
@@ -42,8 +42,8 @@ pub(crate) fn needed_by(method: &Method) -> Option<Need<'static>> {
         | M::RoleAdd
         | M::RoleDelete
         | M::RoleGrantPermission
-        | M::RoleRevokePermission => Some(Need::Root),
-        M::Status | M::LeaseTimeToLive | M::LeaseLeases | M::Numbers => Some(Need::Login),
+        | M::RoleRevokePermission => Some(Requirement::Root),
+        M::Status | M::LeaseTimeToLive | M::LeaseLeases | M::Numbers => Some(Requirement::Login),
         // Checked by key: reads and watchers individually, and writes, grants and revocations when they are applied.
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Txn | M::Watch => None,
         M::LeaseGrant | M::LeaseRevoke | M::LeaseKeepAlive => None,
@@ -71,13 +71,13 @@ impl<N: NodeAccess> Context<N> {
         let just_now = |name: &str| User { name: Arc::from(name), auth_revision: None };
         Ok(match caller.common_name() {
             Some(name) if self.logins.certificates && !name.is_empty() => just_now(name),
-            _ if caller.is_own => just_now(ROOT),
-            _ => User { name: Arc::default(), auth_revision: Some(Identity::NOBODY.revision) },
+            _ if caller.is_internal => just_now(ROOT),
+            _ => User { name: Arc::default(), auth_revision: Some(Identity::ANONYMOUS.revision) },
         })
     }
 
     /// Checks a permission against the state that this batch is served from.
-    pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<(), Error> {
+    pub(crate) fn check(&self, caller: &Caller, need: Requirement<'_>) -> Result<(), Error> {
         let auth = &self.published.auth;
         if auth.is_enabled() {
             auth.check(self.identify(caller)?.identity(auth), need)?;

@@ -23,7 +23,7 @@ use cetera_state::State;
 use cetera_state::auth::TokenEffect;
 
 use super::{Mode, Node, fatal};
-use crate::event::{Effects, Fatal, Refusal};
+use crate::event::{Effects, Fatal, Rejection};
 use crate::history::History;
 use crate::job::{CatchUp, Job};
 
@@ -36,7 +36,7 @@ impl Node {
     }
 
     /// Installs the snapshot that the group has accepted.
-    pub(super) fn take_over(
+    pub(super) fn install_snapshot(
         &mut self,
         metadata: &raftpb::SnapshotMetadata,
         effects: &mut Effects,
@@ -51,41 +51,46 @@ impl Node {
 
     /// Catches up and installs the replacement state, if this member is fenced and has received one.
     pub(super) fn take_replacement(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        let Some(mut given) = self.incoming.replacement.take() else { return Ok(()) };
+        let Some(mut replacement) = self.incoming.replacement.take() else { return Ok(()) };
         // The write-ahead log must continue from the replacement, also after a restart.
-        let follows = self.retention.wal.range().0 <= given.index() + 1 && self.checkpoints.index() <= given.index();
-        if self.mode != Mode::Running || !self.health.is_fenced() || given.log() <= self.checkpoints.log() || !follows {
+        let follows =
+            self.retention.wal.range().0 <= replacement.index() + 1 && self.checkpoints.index() <= replacement.index();
+        if self.mode != Mode::Running
+            || !self.health.is_fenced()
+            || replacement.log() <= self.checkpoints.log()
+            || !follows
+        {
             return Ok(());
         }
-        let (next, applied) = (given.state().applied_index() + 1, self.state.applied_index());
+        let (next, applied) = (replacement.state().applied_index() + 1, self.state.applied_index());
         if next > applied + 1 || self.leads() || self.quarantine.is_pending() {
-            self.incoming.replacement = Some(given);
+            self.incoming.replacement = Some(replacement);
             return Ok(());
         }
         let through = self.group.dropped();
         if next <= through {
-            effects.jobs.push(Job::CatchUp(CatchUp { given, wal: self.retention.wal.clone(), through }));
+            effects.jobs.push(Job::CatchUp(CatchUp { replacement, wal: self.retention.wal.clone(), through }));
             return Ok(());
         }
         for index in next..=applied {
             let entry = self.group.entry(index).expect("entries after the dropped index are in memory");
-            if given.apply(&entry).is_err() {
+            if replacement.apply(&entry).is_err() {
                 // The replacement is bad too. The next report tells the leader that this member is still fenced.
                 return Ok(());
             }
         }
-        if !self.may_repair(given.state().store().compacted(), self.state.store().compacted()) {
+        if !self.may_repair(replacement.state().store().compacted(), self.state.store().compacted()) {
             return Ok(());
         }
-        let index = given.index();
-        self.peers.state_replaced(History::of(given.history()));
-        let (state, log) = given.commit().map_err(fatal)?;
+        let index = replacement.index();
+        self.peers.state_replaced(History::of(replacement.history()));
+        let (state, log) = replacement.commit().map_err(fatal)?;
         if !is_same(&state.conf_state(), &self.group.conf_state()) {
             return Err(Fatal("the repaired state has a different membership; restart this member".into()));
         }
         self.replace_state(state, (index, log), effects);
         // A checkpoint releases the write-ahead log entries that were retained for the repair.
-        self.checkpoints.hurry(&self.published.view);
+        self.checkpoints.expedite(&self.published.view);
         Ok(())
     }
 
@@ -100,16 +105,16 @@ impl Node {
         self.dirty = true;
         // Jobs in flight belong to the old state, so their results must be discarded.
         if self.checkpoints.state_replaced(index, log) {
-            self.outgoing.made(None, self.now_ms);
+            self.outgoing.on_created(None, self.now_ms);
         }
         self.compaction.state_replaced();
-        self.outgoing.drop_made();
+        self.outgoing.drop_current();
         self.retention.holds = false;
         self.demote_lessor(effects);
         self.events.clear();
         // This member did not see the logins and revocations in the skipped entries, so it revokes all simple tokens.
         effects.token_effects.push(TokenEffect::AllRevoked);
-        self.proposals.refuse_proposed(Refusal::Timeout, &mut effects.replies);
+        self.proposals.reject_proposed(Rejection::Timeout, &mut effects.replies);
         effects.jobs.push(Job::RemoveOlder { index, log, evidence: self.health.is_fenced() });
         self.health.state_replaced(self.now_ms);
         self.group.bar(false);

@@ -3,21 +3,21 @@
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 
 use super::{Mode, Node};
-use crate::room::db_bytes;
+use crate::nospace::db_bytes;
 
 const NO_SPACE: i32 = AlarmType::Nospace as i32;
 
 impl Node {
     /// Proposes to clear the alarms that this member is responsible for, if space has been free for long enough.
     /// Returns whether the proposal was accepted.
-    pub(super) fn end_alarms(&mut self) -> bool {
+    pub(super) fn clear_alarms(&mut self) -> bool {
         let may_propose = self.mode == Mode::Running && !self.health.is_fenced() && self.group.takes_proposals();
         let members = if may_propose && self.state.no_space() { self.alarmed() } else { Vec::new() };
         if members.is_empty() {
-            self.room.forget();
+            self.space_monitor.forget();
             return false;
         }
-        if !self.room.has_lasted(db_bytes(&self.state), self.now_ms) {
+        if !self.space_monitor.has_stayed_below(db_bytes(&self.state), self.now_ms) {
             return false;
         }
         let end = |member_id| {
@@ -30,9 +30,13 @@ impl Node {
 
     /// Returns the members whose alarm this member must clear: itself and, if it leads, any inactive members.
     fn alarmed(&self) -> Vec<u64> {
-        let is_there = |id| self.progress.iter().any(|progress| progress.member == id && progress.is_active);
-        let sees_to = |id| id == self.config.member_id || (self.leads() && !is_there(id));
+        let is_running = |id| self.progress.iter().any(|progress| progress.member == id && progress.is_active);
+        let is_responsible_for = |id| id == self.config.member_id || (self.leads() && !is_running(id));
         let alarms = self.state.alarms();
-        alarms.iter().filter(|it| it.alarm == NO_SPACE && sees_to(it.member_id)).map(|it| it.member_id).collect()
+        alarms
+            .iter()
+            .filter(|it| it.alarm == NO_SPACE && is_responsible_for(it.member_id))
+            .map(|it| it.member_id)
+            .collect()
     }
 }
