@@ -136,7 +136,9 @@ fn without(fields: &[&str], answer: &str) -> String {
 
 /// Unpacks directories. The lock keeps their addresses to one test at a time on this machine, until both are dropped.
 fn unpack(name: &str) -> (File, tempfile::TempDir) {
-    let lock = File::create(std::env::temp_dir().join("cetera-released.lock")).expect("a file for the lock");
+    // Another user may own the file, and locking needs only read access.
+    let path = std::env::temp_dir().join("cetera-released.lock");
+    let lock = File::open(&path).or_else(|_| File::create(&path)).expect("a file for the lock");
     lock.lock().expect("a lock");
     let folder = tempfile::tempdir().expect("a folder");
     let packed = format!("{}/tests/released/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));

@@ -33,7 +33,7 @@ use crate::flags::{Note, Origin, Stop, Values};
 
 pub use self::discovery::Discovery;
 pub use self::found::Founding;
-pub use self::metrics::Told;
+pub use self::metrics::MetricsConfig;
 pub use self::retention::Retention;
 
 /// The etcd release that Cetera is compatible with, and reports as its version.
@@ -94,7 +94,7 @@ pub struct Config {
     /// `--nospace-alarm-clears`.
     pub nospace_alarm_clears: bool,
     /// `--metrics` and `--feature-gates`.
-    pub told: Told,
+    pub metrics_options: MetricsConfig,
     /// `--audit-log` and `--audit-log-reads`.
     pub audit_log: Option<(PathBuf, bool)>,
     /// `--warning-apply-duration` and `--warning-unary-request-duration`.
@@ -226,7 +226,7 @@ impl Config {
             join_existing: values.text("initial-cluster-state") == "existing",
             initial_cluster_token: discovery.token().unwrap_or(values.text("initial-cluster-token")).to_string(),
             discovery,
-            told: Told::new(&values),
+            metrics_options: MetricsConfig::new(&values),
             audit_log: match values.text("audit-log") {
                 "" => None,
                 path => Some((path.into(), values.bool("audit-log-reads"))),

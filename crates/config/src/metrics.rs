@@ -4,16 +4,16 @@ use crate::flags::{Values, gates};
 
 /// The metrics settings.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
+pub struct MetricsConfig {
     /// `--metrics=extensive`, which adds latency histograms by method.
     pub extensive: bool,
     /// The name, stage and state of each feature gate.
     pub features: Vec<(&'static str, &'static str, bool)>,
 }
 
-impl Told {
-    pub(super) fn new(values: &Values) -> Told {
+impl MetricsConfig {
+    pub(super) fn new(values: &Values) -> MetricsConfig {
         let extensive = values.text("metrics") == "extensive";
-        Told { extensive, features: gates::states(values.text("feature-gates")) }
+        MetricsConfig { extensive, features: gates::states(values.text("feature-gates")) }
     }
 }

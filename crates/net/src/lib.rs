@@ -9,6 +9,6 @@ pub mod faults;
 pub mod grpc;
 pub mod histogram;
 pub mod open_files;
-pub mod patience;
 pub mod socket;
+pub mod timeout;
 pub mod tls;

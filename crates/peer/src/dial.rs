@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cetera_config::{Url, VERSION};
-use cetera_net::patience::within;
+use cetera_net::timeout::within;
 use cetera_node::history::History;
 use cetera_tls::Tls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 
-use cetera_net::patience::within;
+use cetera_net::timeout::within;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::frame::Splitter;

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cetera_log as log;
-use cetera_net::patience::within;
+use cetera_net::timeout::within;
 use cetera_node::event::Event;
 use cetera_node::snapshot::{ReceivedSnapshot, SnapshotReceiver, SnapshotSend};
 use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition};

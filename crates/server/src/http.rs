@@ -22,7 +22,7 @@ use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 
 use self::gateway::websocket;
-use crate::config::Told;
+use crate::config::MetricsConfig;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, HttpFuture, HttpService, Serving, full};
 use crate::log::quote;
@@ -37,7 +37,7 @@ pub(crate) struct Endpoints {
     pub(crate) published: Source,
     pub(crate) quota_bytes: Option<u64>,
     /// Configuration that the metrics report.
-    pub(crate) told: Arc<Told>,
+    pub(crate) metrics_options: Arc<MetricsConfig>,
     /// G-13.
     pub(crate) request_timeout_ms: u64,
     /// Shown at `/debug/vars`.
@@ -172,7 +172,7 @@ impl Endpoints {
             }
             Route::Version => version(&published()),
             Route::Metrics => {
-                let text = metrics::render(&published(), self.quota_bytes, &self.told);
+                let text = metrics::render(&published(), self.quota_bytes, &self.metrics_options);
                 Page::new(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
             }
             Route::Vars => vars(&published(), &self.command_line),

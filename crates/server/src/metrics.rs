@@ -29,7 +29,7 @@ pub use front::FrontendCounters;
 pub(crate) use front::code_name;
 
 use crate::clock;
-use crate::config::Told;
+use crate::config::MetricsConfig;
 
 /// The metrics of this process.
 pub static METRICS: Metrics = Metrics::new();
@@ -216,7 +216,7 @@ fn labelled(out: &mut String, kind: &str, name: &str, help: &str, labels: &str, 
 }
 
 /// Renders all metrics.
-pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> String {
+pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {
     let mut out = String::with_capacity(TEXT_BYTES);
     let metrics = &METRICS;
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -261,14 +261,14 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, told: &Told) -> S
     metrics.watches.render(out);
     metrics.leases.render(out);
     metrics.applies.render(out);
-    let features = told.features.iter();
+    let features = metrics_options.features.iter();
     let features = features.map(|(name, stage, on)| (format!("name=\"{name}\",stage=\"{stage}\""), u64::from(*on)));
     let help = "Whether or not a feature is enabled. 1 is enabled, 0 is not.";
     family(out, "gauge", "etcd_server_feature_enabled", help, features);
     metrics.probes.render(out);
     cetera_peer::metrics::PEERS.render(published, out);
     metrics.clients.render(out);
-    front::render(out, told.extensive);
+    front::render(out, metrics_options.extensive);
     process::render(out);
     std::mem::take(out)
 }

@@ -152,6 +152,7 @@ async fn every_call_by_everybody() {
 
 /// signed tokens say for which revision of users and roles they are.
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn signed_tokens_grow_old() {
     let keys = tempfile::tempdir().expect("a scratch directory");
     let key = keys.path().join("secret");

@@ -377,6 +377,7 @@ async fn a_member_serves_each_route_only_where_and_to_whom_it_is_declared() {
 }
 
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn separate_grpc_and_http_listeners_serve_only_their_own_routes() {
     let (deployment, listeners) = member(&[
         ("--listen-client-urls", &[Group::Grpc]),
@@ -387,6 +388,7 @@ async fn separate_grpc_and_http_listeners_serve_only_their_own_routes() {
 }
 
 #[tokio::test]
+#[ignore = "slow: run ./scripts/test --all"]
 async fn proxies_serve_each_route_only_where_and_to_whom_it_is_declared() {
     let (mut deployment, endpoints) = member(&[("--listen-client-urls", EVERYTHING)]).await;
     let mut listeners = Vec::new();

@@ -153,7 +153,7 @@ pub(super) fn start_frontends(
     };
     let handle = running.handle.clone();
     let quota_bytes = config.quota_bytes;
-    let told = Arc::new(config.told.clone());
+    let metrics_options = Arc::new(config.metrics_options.clone());
     let request_timeout_ms = settings.request_timeout_ms();
     let (access, gateway, console) = (Arc::new(config.access.clone()), config.gateway, config.console);
     let client_cert_auth = config.client_tls.client_cert_auth;
@@ -175,7 +175,7 @@ pub(super) fn start_frontends(
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes,
-                told: Arc::clone(&told),
+                metrics_options: Arc::clone(&metrics_options),
                 request_timeout_ms,
                 command_line: Arc::clone(&command_line),
                 access: Arc::clone(&access),
