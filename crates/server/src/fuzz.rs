@@ -39,10 +39,10 @@ struct Io(Arc<Mutex<Client>>);
 impl AsyncRead for Io {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let client = &mut *self.0.lock().expect("no panic before");
-        if let Some(frontend) = client.input.front_mut() {
-            let piece = frontend.split_to(frontend.len().min(buf.remaining()));
+        if let Some(first) = client.input.front_mut() {
+            let piece = first.split_to(first.len().min(buf.remaining()));
             buf.put_slice(&piece);
-            if frontend.is_empty() {
+            if first.is_empty() {
                 client.input.pop_front();
             }
             return Poll::Ready(Ok(()));

@@ -93,8 +93,8 @@ pub(crate) fn may_exit(known_for: Duration, acknowledged: bool, election_timeout
         >= if acknowledged { REMOVED_DELAY } else { REMOVED_WAIT_MIN.max(election_timeout * REMOVED_WAIT_ELECTIONS) }
 }
 
-/// Logs that this member was removed, in etcd's words. After a removal `by_force`, its directory may hold the only copy of
-/// recent writes, so the advice to delete it is replaced.
+/// Logs this member's removal as etcd does. After a removal `by_force`, its directory may hold the only copy of recent
+/// writes, so the message does not advise deleting it.
 pub(crate) fn log_removed(by_force: bool) {
     log::warning!("server error", "error" = "the member has been permanently removed from the cluster");
     if by_force {
@@ -117,11 +117,11 @@ mod tests {
     fn a_removed_member_waits_for_the_others_but_not_for_ever() {
         let ms = Duration::from_millis;
         let may_exit = |known_for, acknowledged| may_exit(ms(known_for), acknowledged, ms(1_000));
-        assert!(!may_exit(0, true) && !may_exit(999, true), "who asked for it gets the answer");
+        assert!(!may_exit(0, true) && !may_exit(999, true), "the requester gets its response");
         assert!(may_exit(1_000, true));
         assert!(!may_exit(9_999, false));
         assert!(may_exit(10_000, false));
-        assert!(!super::may_exit(ms(199_999), false, ms(50_000)), "whoever stands next may take that long");
+        assert!(!super::may_exit(ms(199_999), false, ms(50_000)), "an election may take that long");
         assert!(super::may_exit(ms(200_000), false, ms(50_000)));
     }
 }

@@ -254,7 +254,7 @@ impl Call {
     /// Sends queued output as flow control allows. Returns `Ready` once the queue is empty.
     pub(crate) fn poll_queue(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Sink::Http2 { stream: Some(stream), .. } = &mut self.sink else { return Poll::Ready(Sent::Open) };
-        while let Some(piece) = self.queue.pieces.frontend() {
+        while let Some(piece) = self.queue.pieces.front() {
             if !has_capacity(stream, 1) {
                 match stream.poll_capacity(cx) {
                     Poll::Pending => return Poll::Pending,

@@ -60,10 +60,7 @@ mod tests {
         }
         for percent in [50, 99] {
             let (reported, actual) = (took.percentile_us(percent), percent * 10);
-            assert!(
-                reported.abs_diff(actual) <= actual / 20,
-                "{percent} of 100 took {actual} us, and {reported} is told"
-            );
+            assert!(reported.abs_diff(actual) <= actual / 20, "p{percent} is {actual} us, but {reported} was reported");
         }
         assert_eq!((Latencies::default().percentile_us(50), took.slow()), (0, 0));
         let before = took;
