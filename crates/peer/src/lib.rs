@@ -79,10 +79,10 @@ const LAST_WORDS: Duration = Duration::from_millis(200);
 pub trait PeerNode: Send + Sync {
     /// Queues an event.
     fn send(&self, event: Event);
-    /// Delivers messages from a peer. If this returns `false`, wait for [`PeerNode::room`] before delivering more.
-    fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool;
+    /// Delivers messages from a peer. If this returns `false`, wait for [`PeerNode::wait_for_capacity`] before delivering more.
+    fn deliver(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool;
     /// Waits until the node can accept more messages.
-    fn room(&self) -> Pin<Box<dyn Future<Output = ()> + '_>>;
+    fn wait_for_capacity(&self) -> Pin<Box<dyn Future<Output = ()> + '_>>;
     /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
 }
@@ -198,8 +198,8 @@ impl PeersHandle {
                 return;
             }
         }
-        let room = OUTBOX_MESSAGES_MAX - outbox.messages.len();
-        messages.truncate(room);
+        let capacity = OUTBOX_MESSAGES_MAX - outbox.messages.len();
+        messages.truncate(capacity);
         if outbox.messages.is_empty() {
             std::mem::swap(&mut outbox.messages, messages);
         } else {

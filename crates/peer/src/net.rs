@@ -154,15 +154,15 @@ impl Net {
                 }
             };
             match answer {
-                Ok(Ok(heard)) if heard.enough => break,
+                Ok(Ok(result)) if result.enough => break,
                 Ok(Err(why)) => {
                     lock(&self.shared.0.facts).refused = Some(why);
                     return false;
                 }
                 // Members start one at a time, so do not warn at first.
                 _ if begun.elapsed() < EARLY => tokio::time::sleep(INQUIRY_PAUSE).await,
-                heard => {
-                    for (address, error) in heard.into_iter().flatten().flat_map(|heard| heard.silent) {
+                result => {
+                    for (address, error) in result.into_iter().flatten().flat_map(|result| result.silent) {
                         if told.insert((address.clone(), error.clone())) {
                             log::warning!(
                                 "no response from an initial member; waiting for a quorum",
@@ -244,8 +244,8 @@ impl Net {
             let (link, encoder) = (&peer.links[kind as usize], &mut peer.encoders[kind as usize]);
             for message in split(message) {
                 let queued = link.queue.bytes() + encoder.bytes();
-                let room = !link.has_overflowed() && queued < kind.queue_bytes_max();
-                if !(room && encoder.push(message)) {
+                let has_capacity = !link.has_overflowed() && queued < kind.queue_bytes_max();
+                if !(has_capacity && encoder.push(message)) {
                     peer.counters.sent_failures.fetch_add(1, Ordering::Relaxed);
                     match kind {
                         Kind::Append if queued > 0 => link.overflow(),
@@ -381,9 +381,9 @@ impl Net {
     }
 
     /// Delivers messages to the node and waits until it can accept more.
-    pub(super) async fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) {
-        if !self.node.hear(messages, bytes) {
-            self.node.room().await;
+    pub(super) async fn deliver(&self, messages: Vec<PeerMessage>, bytes: usize) {
+        if !self.node.deliver(messages, bytes) {
+            self.node.wait_for_capacity().await;
         }
     }
 

@@ -33,7 +33,7 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<
             }
         };
         if !messages.is_empty() {
-            net.hear(messages, before - splitter.len()).await;
+            net.deliver(messages, before - splitter.len()).await;
         }
         if let Some(end) = end {
             return end;

@@ -268,21 +268,21 @@ mod tests {
         let (mut sender, mut receiver) = (Line::new(sender), Line::new(receiver));
         let (enough, until) = mpsc::channel();
         let work = tokio::task::spawn_blocking(move || until.recv().map_err(io::Error::other).and(verified));
-        let heard = Cell::new(0);
+        let received = Cell::new(0);
         let receive = async move {
             with_signs_of_life(work, OFTEN, &mut receiver).await?;
             receiver.write(&SnapshotPosition { file: FILES as u32, offset: 0 }).await
         };
-        let heard = &heard;
+        let received = &received;
         let is_cancelled = move || {
-            heard.set(heard.get() + 1);
-            if heard.get() == signs {
+            received.set(received.get() + 1);
+            if received.get() == signs {
                 enough.send(()).expect("it waits");
             }
             !is_wanted
         };
         let (_, end) = tokio::join!(receive, await_end(&mut sender, FILES, is_cancelled));
-        assert!(heard.get() >= signs || !is_wanted);
+        assert!(received.get() >= signs || !is_wanted);
         end
     }
 

@@ -29,7 +29,7 @@ pub mod versions;
 pub use cetera_config::{self as config, flags};
 pub use cetera_log as log;
 pub use cetera_net::{clock, open_files, tls};
-use cetera_net::{patience, socket};
+use cetera_net::{socket, timeout};
 pub use cetera_peer::inquiry;
 use cetera_peer::remote;
 

@@ -20,7 +20,7 @@ use super::message::{Assembler, code, is_grpc, timeout_ms};
 use super::pings::{GOAWAY, Guard, Load};
 use super::{Frontend, deadline_passed};
 use crate::clock;
-use crate::grace::within;
+use crate::timeout::within;
 use crate::transport::{CallId, CallMetadata, PeerIdentity, Status};
 
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;

@@ -26,9 +26,9 @@ use super::{Frontend, http1, http2};
 use crate::clock;
 use crate::metrics::{FrontendCounters, hour};
 use crate::node_thread::MailBox;
-use crate::patience::within;
 use crate::requests::RequestObserver;
 use crate::socket::Either;
+use crate::timeout::within;
 use crate::transport::{Inbound, Mail, Outbound, Services};
 
 /// Interval between service ticks and deadline checks.

@@ -279,7 +279,7 @@ impl PeerNode for NodeHandle {
     }
 
     /// Like [`NodeHandle::send_and_step`]. Returns whether the inbox can take more peer messages.
-    fn hear(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
+    fn deliver(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool {
         let mut input = lock(&self.0.input);
         let turns_max = input.inbox.push_peer_messages(messages, bytes);
         let has_capacity = input.inbox.has_peer_capacity();
@@ -288,7 +288,7 @@ impl PeerNode for NodeHandle {
         has_capacity
     }
 
-    fn room(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
+    fn wait_for_capacity(&self) -> Pin<Box<dyn Future<Output = ()> + '_>> {
         Box::pin(async {
             loop {
                 let taken = self.0.peer_capacity.notified();

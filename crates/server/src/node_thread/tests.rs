@@ -528,7 +528,7 @@ fn health_is_told_after_the_log_failed() {
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes: None,
-                told: Arc::default(),
+                metrics_options: Arc::default(),
                 request_timeout_ms: 7_000,
                 command_line: Arc::default(),
                 access: Arc::default(),
