@@ -40,8 +40,6 @@ mod stm;
 mod wait;
 mod waiter;
 
-#[allow(deprecated)]
-pub use crate::deprecated::Inside;
 pub use barrier::Barrier;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Election, Leadership};
@@ -53,3 +51,7 @@ pub use queue::Queue;
 pub use rw_lock::RwLock;
 pub use session::Session;
 pub use stm::{Attempt, Committed, Isolation, Stm};
+
+/// The former name of [`BarrierGuard`].
+#[deprecated(note = "renamed to `BarrierGuard`")]
+pub type Inside = BarrierGuard;

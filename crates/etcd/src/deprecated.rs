@@ -1,7 +1,6 @@
 //! Keeps the names from older releases working.
 
 use crate::Error;
-use crate::concurrency::BarrierGuard;
 use crate::raw::{Namespace, Progress, RawStream, Status};
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::TxnRequest;
@@ -10,10 +9,6 @@ use prost::Message;
 /// The former name of [`ResponseFuture`](crate::ResponseFuture).
 #[deprecated(note = "renamed to `ResponseFuture`")]
 pub type Answer<T> = crate::ResponseFuture<T>;
-
-/// The former name of [`BarrierGuard`].
-#[deprecated(note = "renamed to `BarrierGuard`")]
-pub type Inside = BarrierGuard;
 
 impl Progress {
     /// The former name of [`Progress::request`].

@@ -36,11 +36,12 @@ use tokio::task::spawn_local;
 
 use super::dial::{HISTORY_HEADER, KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
 use super::http::{BODY_BYTES_MAX, json, text};
-use super::link::{End, Kind};
+use super::kind::Kind;
 use super::net::Net;
+use super::net::link::End;
+use super::net::snapshot;
 use super::one_way::OneWay;
 use super::receive::receive;
-use super::snapshot;
 
 /// The paths that the transport serves itself.
 pub const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];

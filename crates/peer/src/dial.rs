@@ -14,7 +14,7 @@ use cetera_node::history::History;
 use cetera_tls::Tls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::link::Kind;
+use super::kind::Kind;
 use super::stream::{PeerStream, look_up};
 
 /// The path of the upgrade request.

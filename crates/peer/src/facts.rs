@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::link::Kind;
+use super::kind::Kind;
 
 #[derive(Debug, Default)]
 pub(super) struct Facts {

@@ -3,6 +3,9 @@
 //! Invariant: a slow or dead peer uses a bounded amount of memory and does not delay other peers. Messages that do not
 //! fit in its queue are dropped.
 
+pub(crate) mod link;
+pub(crate) mod snapshot;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,12 +28,13 @@ use prost::Message as _;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinHandle, spawn_local};
 
+use self::link::{End, Link};
+use self::snapshot::Receiver;
 use super::dial::{self, DialError, Hello};
 use super::frame::Encoder;
 use super::http::{PeerHttp, REQUESTS_MAX};
-use super::link::{self, End, Kind, Link};
+use super::kind::Kind;
 use super::queue::Queue;
-use super::snapshot::{self, Receiver};
 use super::stream::PeerStream;
 use super::{LAST_WORDS, PeerNode, PeerOptions, PeersHandle, Roster, lock, probe};
 use crate::inquiry::already_bootstrapped;

@@ -7,8 +7,8 @@ use cetera_net::timeout::within;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::frame::Splitter;
-use super::link::End;
 use super::net::Net;
+use super::net::link::End;
 use crate::metrics::PEERS;
 
 /// Reads until the connection ends, pausing while the node applies backpressure.

@@ -25,10 +25,10 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
 
-use super::frame::{Splitter, whole};
+use super::Net;
 use super::link::End;
-use super::lock;
-use super::net::Net;
+use crate::frame::{Splitter, whole};
+use crate::lock;
 use crate::metrics::PEERS;
 use crate::metrics::Side;
 
@@ -43,10 +43,10 @@ const KEPT_FOR: Duration = Duration::from_secs(10 * 60);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Shared by all snapshot connections; only one transfer is active at a time.
-pub(super) type Receiver = Arc<Mutex<SnapshotReceiver>>;
+pub(crate) type Receiver = Arc<Mutex<SnapshotReceiver>>;
 
 /// Sends a snapshot and reports the result to the node.
-pub(super) async fn send(net: Rc<Net>, snapshot: SnapshotSend) {
+pub(crate) async fn send(net: Rc<Net>, snapshot: SnapshotSend) {
     let (to, id, bytes) = (snapshot.to(), snapshot.id(), snapshot.bytes());
     log::info!("sending database snapshot", "remote-peer-id" = log::Hex(to), "bytes" = bytes);
     let started = Instant::now();
@@ -112,7 +112,7 @@ fn behind(chunk: &SnapshotChunk) -> SnapshotPosition {
 }
 
 /// Receives a snapshot and passes it to the node.
-pub(super) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>) -> End {
+pub(crate) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>) -> End {
     let under_way = PEERS.of(from).snapshot_begins(Side::Received);
     match take(io, from, net).await {
         Ok(()) => {
@@ -124,7 +124,7 @@ pub(super) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, 
 }
 
 /// Deletes an interrupted transfer after [`KEPT_FOR`] unless it resumes, because it can be as large as the store.
-pub(super) async fn forget(receiver: Receiver) {
+pub(crate) async fn forget(receiver: Receiver) {
     let of_look = Arc::clone(&receiver);
     if let Ok(Some(stood)) = blocking(move || Ok(lock(&of_look).position())).await {
         tokio::time::sleep(KEPT_FOR).await;

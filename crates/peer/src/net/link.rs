@@ -22,11 +22,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
 
-use super::dial::{self, DialError, Hello};
-use super::frame::{ALIVE, Parcel};
-use super::net::Net;
-use super::queue::{Queue, SLICES_MAX, skip};
-use super::stream::PeerStream;
+use super::Net;
+use crate::dial::{self, DialError, Hello};
+use crate::frame::{ALIVE, Parcel};
+use crate::kind::Kind;
+use crate::queue::{Queue, SLICES_MAX, skip};
+use crate::stream::PeerStream;
 
 /// The initial redial delay. It doubles after each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -34,69 +35,30 @@ const BACKOFF_MAX: Duration = Duration::from_millis(200);
 /// The delay after a rejection that is likely to persist, such as an unknown member or a different cluster.
 const BACKOFF_REJECTED: Duration = Duration::from_millis(500);
 /// The most distinct dial errors logged between successful connections.
-const TOLD_MAX: usize = 16;
+const LOGGED_ERRORS_MAX: usize = 16;
 /// A connection that closes sooner counts as a failed dial.
 const SETTLED: Duration = Duration::from_secs(1);
 
-/// What a connection carries.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum Kind {
-    /// Log entries and forwarded proposals.
-    Append,
-    /// Small, latency-sensitive messages.
-    Other,
-    /// One snapshot.
-    Snapshot,
-}
-
-impl Kind {
-    /// The kinds that have a permanent connection.
-    pub const LINKS: [Kind; 2] = [Kind::Append, Kind::Other];
-
-    /// Returns the value of the `X-Cetera-Stream` header.
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::Append => "append",
-            Kind::Other => "other",
-            Kind::Snapshot => "snapshot",
-        }
-    }
-
-    pub(super) fn parse(name: &[u8]) -> Option<Kind> {
-        [Kind::Append, Kind::Other, Kind::Snapshot].into_iter().find(|kind| kind.name().as_bytes() == name)
-    }
-
-    /// Returns the queue limit in bytes. An empty queue also accepts a larger message.
-    pub fn queue_bytes_max(self) -> usize {
-        match self {
-            Kind::Append => 64 << 20,
-            Kind::Other => 4 << 20,
-            // Snapshots are sent chunk by chunk, without a queue.
-            Kind::Snapshot => 0,
-        }
-    }
-}
-
 /// An outbound connection and its queue.
-pub(super) struct Link {
-    pub(super) queue: Arc<Queue>,
+pub(crate) struct Link {
+    pub(crate) queue: Arc<Queue>,
     connected: Cell<bool>,
     overflowed: Cell<bool>,
     hurry: Notify,
 }
 
 impl Link {
-    pub(super) fn new(queue: Arc<Queue>) -> Link {
+    pub(crate) fn new(queue: Arc<Queue>) -> Link {
         Link { queue, connected: Cell::default(), overflowed: Cell::default(), hurry: Notify::new() }
     }
 
     /// Records a dropped message, which makes later ones useless to the peer. The node is notified only once the queue
     /// drains; otherwise it would resend entries that are still queued.
-    pub(super) fn overflow(&self) {
+    pub(crate) fn overflow(&self) {
         self.overflowed.set(true);
     }
 
-    pub(super) fn has_overflowed(&self) -> bool {
+    pub(crate) fn has_overflowed(&self) -> bool {
         self.overflowed.get()
     }
 
@@ -105,12 +67,12 @@ impl Link {
         self.queue.clear() | self.overflowed.take()
     }
 
-    pub(super) fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         self.connected.get() && self.queue.bytes() > 0
     }
 
     /// Skips the redial delay, because the peer is known to be up.
-    pub(super) fn hurry(&self) {
+    pub(crate) fn hurry(&self) {
         self.hurry.notify_one();
     }
 }
@@ -137,7 +99,7 @@ impl Drop for Connected<'_> {
 }
 
 /// Keeps `link` connected until the task is aborted.
-pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hello, net: Rc<Net>) {
+pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hello, net: Rc<Net>) {
     let (peer, kind) = (hello.to, hello.kind);
     let mut backoff = Duration::ZERO;
     let mut at = 0;
@@ -172,7 +134,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
             }
             Err(error) => {
                 at += 1;
-                if told.len() < TOLD_MAX && told.insert(error.to_string()) {
+                if told.len() < LOGGED_ERRORS_MAX && told.insert(error.to_string()) {
                     log::warning!(
                         "failed to dial peer",
                         "remote-peer-id" = log::Hex(peer),
@@ -197,7 +159,7 @@ pub(super) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
 
 /// How a connection ended.
 #[derive(Debug)]
-pub(super) enum End {
+pub(crate) enum End {
     /// The peer closed the connection or exited.
     Closed,
     Broken(io::Error),
@@ -211,7 +173,7 @@ pub(super) enum End {
 
 impl End {
     /// Returns whether the peer's process appears to have exited. A timeout is no evidence of that.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         match self {
             End::Closed => true,
             End::Broken(error) => {
