@@ -54,12 +54,12 @@ pub(crate) fn server() -> Result<String> {
 fn build(target_dir: &Path, flags: &[String]) -> Result<PathBuf> {
     let target = host()?;
     let args =
-        ["build", "--profile=dist", "--locked", "--quiet", "-p", "cetera", "--bin", "cetera", "--target", &target];
+        ["build", "--profile=lto", "--locked", "--quiet", "-p", "cetera", "--bin", "cetera", "--target", &target];
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(shell::root()).args(args).arg("--target-dir").arg(target_dir);
     cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     shell::run(&mut cargo)?;
-    Ok(target_dir.join(target).join("dist/cetera"))
+    Ok(target_dir.join(target).join("lto/cetera"))
 }
 
 /// Runs the training workloads and merges their counters into `profile/merged`.

@@ -105,6 +105,7 @@ fn build(deep: bool) -> Result<PathBuf> {
     }
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root()).args(["build", "--locked", "--quiet", "--bin", "fuzz"]);
+    cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1").env("CARGO_PROFILE_DEV_DEBUG", "line-tables-only");
     if deep {
         let dir = target_dir().join("fuzz-deep");
         // An explicit `--target` keeps the flags away from build scripts.
@@ -115,8 +116,7 @@ fn build(deep: bool) -> Result<PathBuf> {
         return Ok(dir.join(host).join("debug/fuzz"));
     }
     let wrapper = std::env::current_exe().map_err(|error| error.to_string())?;
-    // Build the whole workspace, so that dependencies have the same features as in the test build.
-    cargo.args(["--workspace", "--features", "cetera-fuzz/libfuzzer"]);
+    cargo.args(["-p", "cetera-fuzz", "--features", "libfuzzer"]);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env(AS_RUSTC, "1");
     shell::run(&mut cargo)?;
     Ok(target_dir().join("debug/fuzz"))

@@ -134,4 +134,5 @@ async fn a_snapshot_is_never_in_memory() {
     let (member_limit, restore_limit) = if mib <= 192 { (64, 96) } else { (256, 256) };
     assert!(cost.member_mib < member_limit && cost.restore_mib < restore_limit, "{cost:?}");
     assert!(cost.puts > 2, "{cost:?}");
+    assert!(mib <= 192 || cost.longest_put < Duration::from_secs(1), "{cost:?}");
 }

@@ -36,6 +36,10 @@ pub use self::found::Founding;
 pub use self::metrics::MetricsConfig;
 pub use self::retention::Retention;
 
+/// The former name of [`MetricsConfig`].
+#[deprecated(note = "renamed to `MetricsConfig`")]
+pub type Told = MetricsConfig;
+
 /// The etcd release that Cetera is compatible with, and reports as its version.
 pub const VERSION: &str = "3.7.4";
 /// The storage version reported by Status and `/version`.

@@ -1,6 +1,6 @@
 //! Re-exports the argument parser, and tests it against etcdctl's commands.
 
-pub(crate) use cetera_cli::*;
+pub use cetera_cli::*;
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,8 @@
 
 #![forbid(unsafe_code)]
 
-mod cli;
+#[doc(hidden)]
+pub mod cli;
 mod command;
 mod connect;
 #[cfg(feature = "fuzz")]
@@ -12,9 +13,14 @@ mod printer;
 mod prompt;
 
 pub use cetera_etcd::raw::redact_keys;
+// Older releases defined these here.
+#[doc(hidden)]
+pub use {
+    cetera_cli::{API_VERSION, VERSION, bytes_text, completion_script, exit, main as run, table_text},
+    cetera_go::json_string,
+    cetera_log::tool as log,
+};
 
-use cetera_cli::exit;
-use cetera_log::tool as log;
 use std::ffi::OsString;
 
 /// Runs the command in `args`, which excludes the program name, and returns the process's exit code.

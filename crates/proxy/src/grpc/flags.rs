@@ -228,7 +228,7 @@ fn client(flags: &Values, endpoints: Vec<String>) -> Result<Client, String> {
             tls = tls.identity_files(certificate, key);
         }
         if unverified {
-            say!(Warn, "--insecure-skip-tls-verify is set: member certificates are not verified");
+            say!(Warn, "--insecure-skip-tls-verify was given: member certificates are not verified");
             tls = tls.danger_accept_any_certificate();
         }
         builder = builder.tls(tls);
