@@ -36,14 +36,6 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 
 pub use self::message::{Assembler, percent_encode, timeout_ms};
-
-/// The former name of [`Frontends`].
-#[deprecated(note = "renamed to `Frontends`")]
-pub type Fronts = Frontends;
-
-/// The former name of [`FrontendOptions`].
-#[deprecated(note = "renamed to `FrontendOptions`")]
-pub type FrontOptions = FrontendOptions;
 pub(crate) use cetera_net::grpc as message;
 pub use cetera_services::memory;
 
