@@ -52,7 +52,6 @@ pub fn read<S: ReadAt>(
     Ok(import.finish(facts, StateLimits::default())?)
 }
 
-/// An error from importing a snapshot.
 #[derive(Debug)]
 pub enum Error {
     /// The snapshot could not be read or stored.

@@ -33,5 +33,4 @@ pub use cetera_proto::{
 pub use cetera_state::member::Member;
 pub use cetera_storage::revlog::Record;
 
-/// The name of the bucket that holds all revisions.
 pub const KEY: &str = "key";

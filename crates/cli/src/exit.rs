@@ -4,47 +4,38 @@ use std::error::Error;
 use std::fmt::Display;
 use std::io;
 
-/// An exit code and an error message.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Exit {
-    /// The process's exit code.
     pub code: i32,
     /// The text printed after `Error: `, or `None` to print nothing.
     pub text: Option<String>,
 }
 
-/// A general error.
 pub const ERROR: i32 = 1;
 /// The cluster is unreachable.
 pub const BAD_CONNECTION: i32 = 2;
-/// Invalid input to `txn` or `watch`.
 pub const INVALID_INPUT: i32 = 3;
 /// A valid flag with an unsupported value.
 pub const BAD_FEATURE: i32 = 4;
 /// A lost connection or a signal interrupted the command.
 pub const INTERRUPTED: i32 = 5;
-/// Invalid arguments.
 pub const BAD_ARGS: i32 = 128;
 /// The code that a shell reports for SIGPIPE.
 pub const READER_GONE: i32 = 141;
 
 impl Exit {
-    /// Exits with `code` and a message.
     pub fn new(code: i32, text: impl Display) -> Exit {
         Exit { code, text: Some(text.to_string()) }
     }
 
-    /// Exits with [`ERROR`].
     pub fn error(text: impl Display) -> Exit {
         Exit::new(ERROR, text)
     }
 
-    /// Exits with [`BAD_ARGS`].
     pub fn bad_args(text: impl Display) -> Exit {
         Exit::new(BAD_ARGS, text)
     }
 
-    /// Exits without a message.
     pub fn silent(code: i32) -> Exit {
         Exit { code, text: None }
     }

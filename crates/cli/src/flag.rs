@@ -7,16 +7,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// A flag's value type.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
     /// No value, `=true` or `=false`.
     Bool,
-    /// A signed integer.
     Int,
-    /// An unsigned integer.
     Uint,
-    /// A string.
     Text,
     /// A comma-separated list. The flag may be repeated.
     Texts,
@@ -24,20 +20,17 @@ pub enum Kind {
     Duration,
 }
 
-/// A flag's declaration.
 #[derive(Copy, Clone, Debug)]
 pub struct Flag {
     /// The long name, without dashes.
     pub name: &'static str,
     /// The short form.
     pub letter: Option<char>,
-    /// The value type.
     pub kind: Kind,
     /// The default, in command-line syntax.
     pub default: &'static str,
     /// The help text.
     pub usage: &'static str,
-    /// Whether help omits the flag.
     pub hidden: bool,
 }
 
@@ -46,49 +39,40 @@ impl Flag {
         Flag { name, letter: None, kind, default, usage, hidden: false }
     }
 
-    /// Declares a boolean flag.
     pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Bool, "false", usage)
     }
 
-    /// Declares a signed integer flag.
     pub const fn int(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Int, default, usage)
     }
 
-    /// Declares an unsigned integer flag.
     pub const fn uint(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Uint, default, usage)
     }
 
-    /// Declares a string flag.
     pub const fn text(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Text, default, usage)
     }
 
-    /// Declares a list flag.
     pub const fn texts(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Texts, default, usage)
     }
 
-    /// Declares a duration flag.
     pub const fn duration(name: &'static str, default: &'static str, usage: &'static str) -> Flag {
         Flag::new(name, Kind::Duration, default, usage)
     }
 
-    /// Sets the default.
     pub const fn default(mut self, default: &'static str) -> Flag {
         self.default = default;
         self
     }
 
-    /// Sets the short form.
     pub const fn letter(mut self, letter: char) -> Flag {
         self.letter = Some(letter);
         self
     }
 
-    /// Hides the flag from help.
     pub const fn hidden(mut self) -> Flag {
         self.hidden = true;
         self
@@ -154,12 +138,10 @@ impl Values {
         self.values.values().map(|value| &value.flag)
     }
 
-    /// Finds a flag by name.
     pub fn find(&self, name: &str) -> Option<&Flag> {
         self.values.get(name).map(|v| &v.flag)
     }
 
-    /// Finds a flag by its short form.
     pub fn find_letter(&self, letter: char) -> Option<&Flag> {
         self.values.values().map(|v| &v.flag).find(|f| f.letter == Some(letter))
     }
@@ -169,7 +151,6 @@ impl Values {
         self.values.get(name).is_some_and(|v| v.changed)
     }
 
-    /// Returns a value as text.
     pub fn text(&self, name: &str) -> &str {
         &self.values.get(name).unwrap_or_else(|| panic!("flag {name} is declared")).text
     }
@@ -180,27 +161,22 @@ impl Values {
         OsStr::from_bytes(raw.unwrap_or_else(|| self.text(name).as_bytes())).into()
     }
 
-    /// Returns a boolean value.
     pub fn bool(&self, name: &str) -> bool {
         go::parse_bool(self.text(name)).expect("checked when set")
     }
 
-    /// Returns a signed integer value.
     pub fn int(&self, name: &str) -> i64 {
         go::parse_int(self.text(name), 0).expect("checked when set")
     }
 
-    /// Returns an unsigned integer value.
     pub fn uint(&self, name: &str) -> u64 {
         go::parse_uint(self.text(name), 0).expect("checked when set")
     }
 
-    /// Returns a duration value.
     pub fn duration(&self, name: &str) -> Duration {
         go::parse_duration(self.text(name)).expect("checked when set")
     }
 
-    /// Returns a list value.
     pub fn texts(&self, name: &str) -> Vec<String> {
         let text = self.text(name);
         if text.is_empty() { Vec::new() } else { text.split(',').map(str::to_string).collect() }

@@ -29,16 +29,13 @@ pub const VERSION: &str = "3.7.4";
 /// The API version of that release.
 pub const API_VERSION: &str = "3.7";
 
-/// A command's handler.
 pub type Run = fn(&Invocation) -> Result<(), Exit>;
 
 /// A node in the command tree.
 pub struct Command {
     /// The name and arguments, such as `get [options] <key> [range_end]`.
     pub usage: &'static str,
-    /// A one-line description.
     pub short: &'static str,
-    /// An optional longer description.
     pub long: &'static str,
     /// Optional examples, one per line.
     pub example: &'static str,

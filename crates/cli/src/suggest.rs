@@ -3,7 +3,6 @@
 use super::Command;
 use cetera_go as go;
 
-/// The maximum edit distance of a suggestion.
 const DISTANCE: usize = 2;
 
 pub(super) fn unknown_command(root: &Command, typed: &str) -> String {

@@ -16,7 +16,6 @@ use std::fmt::Write as _;
 use cetera_etcd::raw::redact_keys;
 pub use cetera_go::{format_duration as go_duration, parse_unsigned_duration as parse_duration};
 
-/// The type of a flag's value.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
     /// Any string.
@@ -52,16 +51,13 @@ pub enum Effect {
     Ignored,
 }
 
-/// The definition of a flag.
 #[derive(Debug)]
 pub struct Flag {
     /// The name, without leading dashes.
     pub name: &'static str,
-    /// The value's type.
     pub kind: Kind,
     /// The default, in canonical form.
     pub default: &'static str,
-    /// How Cetera treats the flag.
     pub effect: Effect,
     /// A one-line description for `--help-all`.
     pub help: &'static str,
@@ -111,24 +107,17 @@ struct Value {
 /// The source of a value.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Origin {
-    /// The flag was not set.
     Default,
-    /// The command line.
     CommandLine,
-    /// An `ETCD_*` variable.
     Environment,
-    /// The configuration file.
     File,
 }
 
 /// A reason to exit instead of starting the server.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Stop {
-    /// `--help`.
     Help,
-    /// `--help-all`.
     HelpAll,
-    /// `--version`.
     Version,
     /// An unknown flag or malformed value. The program prints this line and the usage, and exits with 2.
     Usage(String),
@@ -162,7 +151,6 @@ pub enum Note {
 }
 
 impl Values {
-    /// Returns the default of every flag.
     pub fn defaults() -> Values {
         let all = table::SECTIONS.iter().flat_map(|section| section.flags).chain(table::LEGACY);
         Values {
@@ -213,12 +201,10 @@ impl Values {
         self.origin(name) != Origin::Default
     }
 
-    /// Returns the source of a flag's value.
     pub fn origin(&self, name: &str) -> Origin {
         self.value(name).origin
     }
 
-    /// Returns the value of a boolean flag.
     pub fn bool(&self, name: &str) -> bool {
         self.text(name) == "true"
     }
@@ -228,12 +214,10 @@ impl Values {
         self.text(name).parse().ok()
     }
 
-    /// Returns the value of a duration flag.
     pub fn duration(&self, name: &str) -> std::time::Duration {
         parse_duration(self.text(name)).unwrap_or_default()
     }
 
-    /// Returns the items of a list flag.
     pub fn list(&self, name: &str) -> Vec<String> {
         let text = self.text(name);
         if text.is_empty() { Vec::new() } else { text.split(',').map(str::to_string).collect() }
@@ -284,7 +268,6 @@ pub const USAGE: &str = "Usage:
     Show the version.
 ";
 
-/// Returns the list of all flags, with their defaults and descriptions.
 pub fn help() -> String {
     let mut out = String::new();
     for section in table::SECTIONS {

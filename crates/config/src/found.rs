@@ -15,9 +15,7 @@ use crate::{Config, Url};
 pub struct Founding {
     /// The initial members, sorted by ID.
     pub members: Vec<Member>,
-    /// The local member's ID.
     pub member_id: u64,
-    /// The cluster ID.
     pub cluster_id: u64,
 }
 
@@ -59,7 +57,6 @@ pub fn own_urls<'a>(name: &str, map: &'a UrlsMap) -> Result<&'a [String], String
         .ok_or_else(|| format!("couldn't find local name {name:?} in the initial cluster configuration"))
 }
 
-/// Checks that no peer URL appears twice.
 pub fn no_duplicates(map: &UrlsMap) -> Result<(), String> {
     match urls::has_duplicates(map) {
         true => Err(format!("initial cluster {} has duplicate url", urls::show_map(map))),

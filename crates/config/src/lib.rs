@@ -167,7 +167,6 @@ pub struct Config {
     pub log_outputs: Vec<String>,
     /// `--enable-log-rotation` and `--log-rotation-config-json`.
     pub log_rotation: Option<Rotation>,
-    /// The values of all flags.
     pub flags: Values,
 }
 
@@ -395,7 +394,6 @@ impl Config {
     }
 }
 
-/// Logs one note.
 pub fn log_note(note: &Note) {
     match note {
         Note::Used(name, value) => {

@@ -2,7 +2,6 @@
 
 use crate::flags::{Values, gates};
 
-/// The metrics settings.
 #[derive(Clone, Debug, Default)]
 pub struct MetricsConfig {
     /// `--metrics=extensive`, which adds latency histograms by method.

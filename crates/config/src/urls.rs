@@ -36,7 +36,6 @@ pub fn show_map(map: &UrlsMap) -> String {
     pairs.join(",")
 }
 
-/// Returns whether any URL appears twice.
 pub fn has_duplicates(map: &UrlsMap) -> bool {
     let mut all: Vec<&String> = map.iter().flat_map(|(_, urls)| urls).collect();
     all.sort();

@@ -19,12 +19,10 @@ pub enum Mode {
     ReadWrite,
 }
 
-/// An embedded console file.
 #[derive(Debug)]
 pub struct File {
     /// The path relative to `/ui/`.
     pub name: &'static str,
-    /// The `Content-Type` header.
     pub content_type: &'static str,
     /// The gzip-compressed content. Every browser accepts gzip.
     pub gzip: &'static [u8],

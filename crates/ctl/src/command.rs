@@ -38,7 +38,6 @@ const CONCURRENCY: &str = "Concurrency commands";
 const AUTHENTICATION: &str = "Authentication commands";
 const UTILITY: &str = "Utility commands";
 
-/// The root command.
 pub(crate) static ROOT: Command = Command {
     usage: "etcdctl",
     short: "A simple command line client for etcd3.",

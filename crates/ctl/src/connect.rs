@@ -217,7 +217,6 @@ impl Session {
         Ok(members.members.into_iter().flat_map(|m| m.client_urls).collect())
     }
 
-    /// Returns a client for a single endpoint, with the session's settings.
     pub(crate) fn endpoint_client(&self, endpoint: &str) -> Result<Client, Exit> {
         self.config.client(endpoint)
     }
@@ -247,7 +246,6 @@ impl Session {
     }
 }
 
-/// Prints output in the given format.
 pub(crate) fn show(format: Format, output: &Output<'_>) -> Result<(), Exit> {
     let Text { out, err } = format.text(output)?;
     std::io::stderr().write_all(&err)?;

@@ -15,9 +15,6 @@ pub fn txn_line(line: &[u8]) -> (Option<Compare>, Option<Op>) {
 }
 
 /// Splits a line into arguments.
-///
-/// # Errors
-/// Fails on an invalid escape.
 pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     crate::go::argify(line)
 }
@@ -36,9 +33,6 @@ pub fn quote(bytes: &[u8]) -> String {
 }
 
 /// Decodes a response of the type that `kind` selects, and returns it in every output format.
-///
-/// # Errors
-/// Fails if the bytes cannot be decoded.
 pub fn show(kind: u8, bytes: &[u8]) -> Result<Vec<Vec<u8>>, DecodeError> {
     Ok(match kind % 11 {
         0 => all(&Answer::Get(&RangeResponse::decode(bytes)?)),

@@ -19,7 +19,6 @@ use cetera_proto::etcdserverpb::{
     PutResponse, RangeResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
 };
 
-/// The result of a command, ready to be formatted.
 pub(crate) enum Output<'a> {
     Get(&'a RangeResponse),
     /// `get --print-value-only`.
@@ -61,7 +60,6 @@ pub(crate) enum Output<'a> {
     Downgrade(&'static str, &'a DowngradeResponse),
 }
 
-/// The result of a health check on one endpoint.
 pub(crate) struct Health {
     pub(crate) endpoint: String,
     pub(crate) healthy: bool,
@@ -71,7 +69,6 @@ pub(crate) struct Health {
     pub(crate) error: String,
 }
 
-/// An output format.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Format {
     Simple { hex: bool },
@@ -124,7 +121,6 @@ impl Format {
     }
 }
 
-/// Returns the column titles and rows of a member list.
 fn member_rows(list: &MemberListResponse) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let rows = list.members.iter().map(|m| {
         vec![

@@ -5,7 +5,6 @@ use rustix::process::{Signal, getpid, kill_process, kill_process_group};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 use std::io::{self, BufRead, Read, Write, stderr, stdin};
 
-/// The exit code that a shell reports for a program killed by SIGINT.
 const SIGINT_EXIT_CODE: i32 = 130;
 
 /// Prompts for a password with terminal echo off. If standard input is not a terminal, reads one line from it.

@@ -9,7 +9,6 @@ use hickory_resolver::proto::op::{Message, ResponseCode};
 use hickory_resolver::proto::rr::rdata::SRV;
 use hickory_resolver::proto::rr::{Name, RData, Record as Answer};
 
-/// One SRV record.
 #[derive(Copy, Clone, Debug)]
 pub struct Record {
     /// The record name, such as `_service._tcp.domain.`.
@@ -18,7 +17,6 @@ pub struct Record {
     pub priority: u16,
     /// The target host, with a trailing dot.
     pub host: &'static str,
-    /// The target port.
     pub port: u16,
 }
 
@@ -51,7 +49,6 @@ impl NameServer {
         NameServer { address, ends, thread: Some(thread) }
     }
 
-    /// Returns the listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -17,15 +17,12 @@ pub const VARIABLE: &str = "CETERA_TEST_NAME_SERVER";
 /// A member's address, from an SRV record.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Target {
-    /// The host name or IP address.
     pub host: String,
-    /// The port.
     pub port: u16,
     /// Lower values are tried first.
     pub priority: u16,
     /// The relative share of clients among targets of equal priority; 0 means round-robin.
     pub weight: u16,
-    /// Whether the target uses TLS.
     pub is_secure: bool,
 }
 
@@ -71,9 +68,6 @@ impl Names {
     }
 
     /// Creates a resolver that uses only `server`.
-    ///
-    /// # Errors
-    /// Fails if the resolver cannot be built.
     pub fn at(server: SocketAddr) -> Result<Names, String> {
         let connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
             connection.port = server.port();

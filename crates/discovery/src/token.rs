@@ -20,15 +20,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(16);
 /// Connection settings for the registry.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// The registry's endpoints.
     pub endpoints: Vec<String>,
-    /// The token of the cluster to bootstrap.
     pub token: String,
-    /// The connection timeout.
     pub dial_timeout: Duration,
-    /// The timeout for each request.
     pub request_timeout: Duration,
-    /// The keepalive interval and timeout.
     pub keepalive: (Duration, Duration),
     /// The client certificate and key files.
     pub identity: Option<(String, String)>,
@@ -80,19 +75,9 @@ impl Options {
 #[derive(Debug)]
 pub enum Notice<'a> {
     /// A request failed and will be retried.
-    Failed {
-        /// The error message.
-        error: &'a str,
-        /// The delay before the retry.
-        pause: Duration,
-    },
+    Failed { error: &'a str, pause: Duration },
     /// A registry entry is malformed and was ignored.
-    Odd {
-        /// The entry's key.
-        key: &'a str,
-        /// The entry's value.
-        value: &'a str,
-    },
+    Odd { key: &'a str, value: &'a str },
     /// Some initial members have not registered yet.
     Waits {
         /// The expected number of members.

@@ -19,12 +19,10 @@ impl std::fmt::Debug for Call {
 }
 
 impl Call {
-    /// Returns the HTTP path.
     pub fn path(self) -> &'static str {
         self.path.path
     }
 
-    /// Returns the gRPC method.
     pub fn method(self) -> &'static Method {
         self.path.method
     }

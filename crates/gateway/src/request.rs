@@ -229,7 +229,6 @@ struct Length {
 
 /// An unfinished message.
 struct Begun {
-    /// The offset of its tag.
     at: usize,
     length: usize,
     taken: usize,

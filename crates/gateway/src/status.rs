@@ -2,12 +2,10 @@
 
 use crate::text::put_string;
 
-/// A gRPC error.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Status {
     /// The nonzero gRPC status code.
     pub code: u32,
-    /// The error message.
     pub message: String,
 }
 
@@ -27,7 +25,6 @@ const UNAVAILABLE: u32 = 14;
 const UNAUTHENTICATED: u32 = 16;
 
 impl Status {
-    /// Creates a status.
     pub fn new(code: u32, message: impl Into<String>) -> Status {
         Status { code, message: message.into() }
     }
@@ -36,7 +33,6 @@ impl Status {
         Status::new(INVALID_ARGUMENT, message)
     }
 
-    /// Returns the status for an expired timeout.
     pub fn deadline_exceeded() -> Status {
         Status::new(DEADLINE_EXCEEDED, "context deadline exceeded")
     }

@@ -25,18 +25,12 @@ use jiff::{Timestamp, ZonedDateTime};
 
 pub use self::rotation::{RotatingFile, Rotation};
 
-/// The severity of a log line.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Level {
-    /// Details for developers.
     Debug,
-    /// Normal operation.
     Info,
-    /// A condition that may need attention.
     Warn,
-    /// A failed operation.
     Error,
-    /// An error that terminates the process.
     Fatal,
 }
 
@@ -64,10 +58,8 @@ impl Level {
     }
 }
 
-/// The layout of a log line.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Format {
-    /// One JSON object.
     Json,
     /// Tab-separated: time, level, caller, message, fields as JSON.
     Console,
@@ -82,7 +74,6 @@ enum Output {
     Other(Box<dyn FnMut(&str) + Send>),
 }
 
-/// A log file, with or without rotation.
 pub enum LogFile {
     /// A file without a size limit.
     Growing(File),
@@ -125,9 +116,6 @@ fn logger() -> &'static Mutex<Logger> {
 ///
 /// An output is `default`, `stderr`, `stdout`, `systemd/journal` (stderr, which the journal collects) or a file to
 /// append to.
-///
-/// # Errors
-/// Fails if a file cannot be opened.
 pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Option<&Rotation>) -> io::Result<()> {
     let mut opened = Vec::new();
     for output in outputs {

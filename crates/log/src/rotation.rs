@@ -19,7 +19,6 @@ const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 const TIME_BYTES: usize = 23;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The settings in `--log-rotation-config-json`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Rotation {
     max_bytes: u64,
@@ -62,7 +61,6 @@ impl Rotation {
     }
 }
 
-/// A log file that rotates itself.
 pub struct RotatingFile {
     path: PathBuf,
     file: File,

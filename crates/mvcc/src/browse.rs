@@ -28,7 +28,6 @@ pub struct Child {
 /// One page of search results.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Found {
-    /// The matching keys, in order.
     pub keys: Vec<Vec<u8>>,
     /// The key at which to resume, or `None` if the search is complete.
     pub rest: Option<Vec<u8>>,

@@ -56,7 +56,6 @@ const FLAG_NEXT: u64 = 2;
 const FLAG_RECOUNT: u64 = 4;
 const ALL_FLAGS: u64 = FLAG_PASS | FLAG_NEXT | FLAG_RECOUNT;
 
-/// A destination for a checkpoint's chunks.
 pub trait ChunkSink {
     /// Writes one chunk. Chunks must be read back in the order in which they were written.
     fn chunk(&mut self, kind: u8, data: &[u8]) -> io::Result<()>;
@@ -68,16 +67,12 @@ impl<F: FnMut(u8, &[u8]) -> io::Result<()>> ChunkSink for F {
     }
 }
 
-/// An error from writing a checkpoint.
 #[derive(Debug)]
 pub enum WriteError {
-    /// The log could not be synced.
     Log(LogError),
-    /// The sink failed.
     Sink(io::Error),
 }
 
-/// An error from restoring a store.
 #[derive(Debug)]
 pub enum RestoreError {
     /// The log could not be opened.
@@ -152,7 +147,6 @@ impl StoreCheckpoint {
         &self.manifest
     }
 
-    /// Returns the store's revision in this checkpoint.
     pub fn revision(&self) -> i64 {
         self.current
     }
@@ -284,7 +278,6 @@ struct Scalars {
 }
 
 impl StoreRestore {
-    /// Creates a restore with no chunks.
     pub fn new() -> Self {
         Self::default()
     }

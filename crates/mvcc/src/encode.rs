@@ -30,25 +30,20 @@ fn put_bytes_field(out: &mut BytesMut, tag: u8, value: &[u8]) {
     }
 }
 
-/// A key-value pair that borrows its key and value.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct KeyValueRef<'a> {
-    /// The key.
     pub key: &'a [u8],
     /// The revision at which the key was most recently created.
     pub create_revision: i64,
-    /// Revision of this change.
     pub mod_revision: i64,
     /// Number of puts since the key was created, starting at 1.
     pub version: i64,
-    /// The value.
     pub value: &'a [u8],
     /// The attached lease, 0 for none.
     pub lease: i64,
 }
 
 impl<'a> KeyValueRef<'a> {
-    /// Returns the length of the encoding.
     pub(crate) fn encoded_len(&self) -> usize {
         bytes_field_len(self.key.len())
             + int_field_len(self.create_revision as u64)
@@ -58,7 +53,6 @@ impl<'a> KeyValueRef<'a> {
             + int_field_len(self.lease as u64)
     }
 
-    /// Appends the encoding.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         put_bytes_field(out, KEY, self.key);
         put_int_field(out, CREATE_REVISION, self.create_revision as u64);

@@ -4,14 +4,12 @@ use std::fmt;
 
 use cetera_storage::revlog::LogError;
 
-/// An error from a read or a compaction.
 #[derive(Debug)]
 pub enum MvccError {
     /// The revision is below the compaction watermark (etcd `mvcc.ErrCompacted`).
     Compacted,
     /// The revision is above the current revision (etcd `mvcc.ErrFutureRev`).
     FutureRevision,
-    /// The revision log could not be read.
     Log(LogError),
 }
 

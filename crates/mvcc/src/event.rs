@@ -13,13 +13,9 @@ const KV: u8 = bytes_key(2);
 /// A change to one key, as delivered to the watch hub or read from history.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct EventRec {
-    /// The revision of the change.
     pub revision: Revision,
-    /// Whether the key was deleted.
     pub tombstone: bool,
-    /// Whether this change created the key (etcd `IsCreateEvent`).
     pub creates: bool,
-    /// The key.
     pub key: Bytes,
     /// The encoded `mvccpb.Event`, without `prev_kv`. A put omits its type (0) and carries the full KeyValue. A delete
     /// has type 1 and a KeyValue with only the key and `mod_revision`.

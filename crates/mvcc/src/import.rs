@@ -21,18 +21,10 @@ const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 const SUB_MAX: i64 = i32::MAX as i64;
 const MAIN_MAX: i64 = i64::MAX / 2;
 
-/// An error from importing records.
 #[derive(Debug)]
 pub enum ImportError {
-    /// The revision log failed.
     Log(LogError),
-    /// A record is invalid.
-    Record {
-        /// The record's revision.
-        revision: Revision,
-        /// The reason why it is invalid.
-        reason: &'static str,
-    },
+    Record { revision: Revision, reason: &'static str },
 }
 
 impl fmt::Display for ImportError {

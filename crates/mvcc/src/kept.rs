@@ -29,7 +29,6 @@ pub struct KeptRecords {
 }
 
 impl KeptRecords {
-    /// Creates a traversal of the records in `view`.
     pub fn new(view: View) -> Self {
         let View { index, log, compacted, .. } = view;
         Self { log, compacted, index: Some(index), stays: Bits::default(), next: Revision::default(), passed: 0 }

@@ -15,18 +15,15 @@ use cetera_storage::revlog::Location;
 /// The state of a key at one revision.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct KeyRevision {
-    /// The revision of the change.
     pub modified: Revision,
     /// Main revision of the put that most recently created the key, or 0 for a tombstone.
     pub created: i64,
     /// Number of puts since the key was created, including this one, or 0 for a tombstone.
     pub version: i64,
-    /// The record's location in the revision log.
     pub location: Location,
 }
 
 impl KeyRevision {
-    /// Returns whether this revision deleted the key.
     pub fn is_tombstone(&self) -> bool {
         self.version == 0
     }
@@ -40,7 +37,6 @@ pub struct Past {
     version: i64,
     sub: u32,
     location: Location,
-    /// Number of older revisions.
     depth: u32,
     /// Total payload size of the list. Saturates at 4 GiB, because only 32 bits fit without enlarging the node.
     bytes: u32,
@@ -80,7 +76,6 @@ impl Past {
         })
     }
 
-    /// Returns the newest revision in the list.
     pub fn newest(&self) -> KeyRevision {
         KeyRevision { modified: self.revision(), created: self.created, version: self.version, location: self.location }
     }
@@ -90,7 +85,6 @@ impl Past {
         self.prev.as_ref()
     }
 
-    /// Returns the number of revisions in the list.
     pub fn count(&self) -> usize {
         self.depth as usize + 1
     }

@@ -2,31 +2,22 @@
 
 use crate::tree::KeyEnd;
 
-/// The sort order of the results (etcd `RangeRequest.SortOrder`).
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum SortOrder {
     /// Key order, or ascending order if the sort target is not the key (KV-6).
     #[default]
     None,
-    /// Lowest first.
     Ascend,
-    /// Highest first.
     Descend,
 }
 
-/// The field to sort the results by (etcd `RangeRequest.SortTarget`).
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum SortTarget {
-    /// The key's bytes.
     #[default]
     Key,
-    /// Version.
     Version,
-    /// Create revision.
     Create,
-    /// Mod revision.
     Mod,
-    /// The value's bytes.
     Value,
 }
 
@@ -73,13 +64,10 @@ pub struct RangeQuery<'a> {
     pub revision: i64,
     /// Maximum number of pairs to return, or no limit if 0 or less.
     pub limit: i64,
-    /// The sort order.
     pub sort_order: SortOrder,
-    /// The field to sort by.
     pub sort_target: SortTarget,
     /// Omits values, and also leases unless sorting by value (KV-5).
     pub keys_only: bool,
-    /// Returns only the count.
     pub count_only: bool,
     /// Excludes pairs modified before this revision. For all four filters, 0 disables the filter.
     pub min_mod_revision: i64,
@@ -99,7 +87,6 @@ impl<'a> RangeQuery<'a> {
             || (self.sort_target == SortTarget::Key && self.sort_order == SortOrder::Ascend)
     }
 
-    /// Returns whether any revision filter is set (etcd `txn.HasRevisionFilters`).
     pub fn has_revision_filters(&self) -> bool {
         self.min_mod_revision != 0
             || self.max_mod_revision != 0

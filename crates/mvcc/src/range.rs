@@ -25,7 +25,6 @@ const KVS: u8 = bytes_key(2);
 const MORE: u8 = int_key(3);
 /// `RangeResponse.count`.
 const COUNT: u8 = int_key(4);
-/// Number of pairs to prefetch.
 const LOOKAHEAD: usize = 16;
 /// Maximum number of bytes to preallocate for a response whose size is known from the index.
 const RESERVE_BYTES: u64 = 64 << 20;
@@ -33,7 +32,6 @@ const RESERVE_BYTES: u64 = 64 << 20;
 /// the response.
 pub const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// A summary of a range response.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct RangeTotals {
     /// Number of keys in the range, ignoring the limit and filters.

@@ -51,7 +51,6 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Creates an empty tree.
     pub fn new() -> Self {
         Tree { root: Arc::new(Node::Leaf(Leaf::new())), sums: Sums::default(), len: 0 }
     }

@@ -58,7 +58,6 @@ impl WriteTxn<'_> {
         self.begin + i64::from(self.written > 0)
     }
 
-    /// Returns the number of operations written so far.
     pub fn written(&self) -> i64 {
         self.written
     }

@@ -37,7 +37,6 @@ pub struct View {
 pub struct HashKv {
     /// CRC32C.
     pub hash: u32,
-    /// The highest revision included in the hash.
     pub hash_revision: i64,
     /// The compaction watermark, or -1 if the store was never compacted.
     pub compact_revision: i64,

@@ -19,7 +19,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-/// The environment variable that names the file.
 pub const VARIABLE: &str = "CETERA_TEST_FAULTS";
 const LOOK_EVERY: Duration = Duration::from_millis(3);
 
@@ -66,7 +65,6 @@ impl Faults {
     }
 }
 
-/// Returns the current settings.
 pub fn faults() -> &'static Faults {
     static FAULTS: OnceLock<&'static Faults> = OnceLock::new();
     FAULTS.get_or_init(|| {

@@ -9,7 +9,6 @@ pub use cetera_services::transport::{PREFIX_BYTES, prefix};
 use flate2::read::MultiGzDecoder;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// gRPC status codes.
 pub mod code {
     pub const CANCELED: u32 = 1;
     pub const INVALID_ARGUMENT: u32 = 3;
@@ -26,7 +25,6 @@ pub struct Assembler {
     /// The incomplete message, including its prefix.
     partial: BytesMut,
     max_message_bytes: usize,
-    /// The RPC's `grpc-encoding`.
     encoding: Option<Box<str>>,
 }
 

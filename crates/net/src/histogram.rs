@@ -25,7 +25,6 @@ impl<const BUCKETS: usize> Histogram<BUCKETS> {
         }
     }
 
-    /// Records one duration.
     pub fn observe(&self, took: Duration) {
         self.observe_each(took, 1);
     }
@@ -37,7 +36,6 @@ impl<const BUCKETS: usize> Histogram<BUCKETS> {
         self.sum_nanos.fetch_add(took.as_nanos() as u64 * count, Ordering::Relaxed);
     }
 
-    /// Returns the number of observations.
     pub fn count(&self) -> u64 {
         self.counts.iter().chain([&self.longer]).map(|count| count.load(Ordering::Relaxed)).sum()
     }

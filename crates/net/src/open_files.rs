@@ -12,9 +12,6 @@ pub const RESERVED: u64 = 150;
 const KEPT_MAX: u64 = 4_096;
 
 /// Raises the soft limit to the hard limit and returns the resulting limit. `u64::MAX` means unlimited.
-///
-/// # Errors
-/// Fails if the limit is too low to serve clients.
 pub fn raise() -> Result<u64, String> {
     let before = getrlimit(Resource::Nofile);
     // macOS reports an unlimited hard limit, but may reject a soft limit above its `OPEN_MAX`.

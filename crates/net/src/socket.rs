@@ -40,9 +40,6 @@ impl Drop for Removed {
 
 impl Listener {
     /// Binds `url`, preferring IPv4 as Go does. Replaces a leftover Unix socket, but no other kind of file.
-    ///
-    /// # Errors
-    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url) -> io::Result<Listener> {
         if url.is_unix() {
             let path = Path::new(&url.host);
@@ -89,7 +86,6 @@ pub enum Accepting {
 }
 
 impl Accepting {
-    /// Accepts the next connection.
     pub async fn accept(&self) -> io::Result<Socket> {
         match self {
             Accepting::Tcp(listener) => Ok(Either::Left(listener.accept().await?.0)),
@@ -119,7 +115,6 @@ impl Socket {
         })
     }
 
-    /// Returns the remote address, if any.
     pub fn peer_address(&self) -> Option<SocketAddr> {
         match self {
             Either::Left(tcp) => tcp.peer_addr().ok(),
@@ -199,7 +194,6 @@ impl Loose {
         })
     }
 
-    /// Sets the read timeout.
     pub fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
         match self {
             Loose::Tcp(stream) => stream.set_read_timeout(Some(timeout)),
@@ -207,7 +201,6 @@ impl Loose {
         }
     }
 
-    /// Sets the write timeout.
     pub fn set_write_timeout(&self, timeout: Duration) -> io::Result<()> {
         match self {
             Loose::Tcp(stream) => stream.set_write_timeout(Some(timeout)),

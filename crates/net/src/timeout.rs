@@ -13,9 +13,6 @@ use tokio::time::timeout;
 const PARTS: u32 = 4;
 
 /// Waits for `awaited` for up to `at_most`, discounting process pauses.
-///
-/// # Errors
-/// Returns `Elapsed` on timeout.
 pub async fn within<F: Future>(at_most: Duration, awaited: F) -> Result<F::Output, Elapsed> {
     let mut awaited = pin!(awaited);
     for _ in 1..PARTS {

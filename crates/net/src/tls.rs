@@ -6,9 +6,6 @@ use cetera_log as log;
 use cetera_tls::{Notice, Settings, Tls};
 
 /// Loads the TLS settings of one port.
-///
-/// # Errors
-/// See [`Tls::load`].
 pub fn load(settings: Settings) -> Result<Tls, String> {
     Tls::load(settings, Arc::new(say))
 }

@@ -18,7 +18,6 @@ use crate::limits;
 /// Estimated checkpoint bytes per key. Used only for scheduling.
 const INDEX_BYTES_PER_KEY: u64 = 32;
 
-/// The scheduling state of checkpoints and rewrites.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     /// A fixed number of write-ahead log bytes between checkpoints. If `None`, it follows the index size.
@@ -37,21 +36,17 @@ pub(crate) struct Checkpoints {
     pause_until_ms: u64,
 }
 
-/// The phase of the checkpoint in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum CheckpointPhase {
     Idle,
-    /// A job is syncing the revision log.
     Syncing,
     /// The revision log is synced, and the state must be written next.
     Synced,
-    /// A job is writing the state.
     Writing,
     /// The state was replaced while a job was running, so its result will be discarded.
     Stale,
 }
 
-/// The phase of the rewrite in progress.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 enum Rewrite {
     Idle,
@@ -90,12 +85,10 @@ impl Checkpoints {
         self.log_bytes += bytes;
     }
 
-    /// Returns the write-ahead log bytes applied since the last checkpoint started.
     pub(crate) fn log_bytes(&self) -> u64 {
         self.log_bytes
     }
 
-    /// Returns whether a checkpoint is in progress.
     pub(crate) fn is_in_progress(&self) -> bool {
         self.phase != CheckpointPhase::Idle
     }
@@ -130,7 +123,6 @@ impl Checkpoints {
         index_bytes.max(self.last_bytes).clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX)
     }
 
-    /// Records that the revision log sync for a checkpoint has started.
     pub(crate) fn begun(&mut self) {
         self.phase = CheckpointPhase::Syncing;
         self.log_bytes = 0;
@@ -144,12 +136,10 @@ impl Checkpoints {
         counts
     }
 
-    /// Returns whether the state should be written now.
     pub(crate) fn should_write(&self) -> bool {
         self.phase == CheckpointPhase::Synced
     }
 
-    /// Records that the state is being written.
     pub(crate) fn writing(&mut self) {
         self.phase = CheckpointPhase::Writing;
         self.log_bytes = 0;
@@ -172,12 +162,10 @@ impl Checkpoints {
         self.pause(now_ms);
     }
 
-    /// Returns whether a rewrite may be planned.
     pub(crate) fn may_rewrite(&self, now_ms: u64) -> bool {
         self.rewrite == Rewrite::Idle && now_ms >= self.pause_until_ms
     }
 
-    /// Records that a rewrite has started.
     pub(crate) fn rewriting(&mut self) {
         self.rewrite = Rewrite::Copying;
     }
@@ -187,7 +175,6 @@ impl Checkpoints {
         std::mem::replace(&mut self.rewrite, Rewrite::Idle) != Rewrite::Stale
     }
 
-    /// Records a failed rewrite.
     pub(crate) fn rewrite_failed(&mut self, now_ms: u64) {
         self.rewrite = Rewrite::Idle;
         self.pause(now_ms);

@@ -6,7 +6,6 @@ use crate::event::{Rejection, Reply, Ticket};
 use crate::limits;
 use crate::replies::{Replies, reject_all};
 
-/// The state of background compaction.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
     waiting: Vec<Ticket>,
@@ -52,7 +51,6 @@ impl Compaction {
         reject_all(self.waiting.drain(..), rejection, replies);
     }
 
-    /// Records that a hash job has started.
     pub(crate) fn hashing(&mut self) {
         self.hashing += 1;
     }

@@ -22,7 +22,6 @@ use crate::tally::Tally;
 /// Identifies a waiting request by its frontend thread and slot. Opaque to the node.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket {
-    /// Index of the frontend thread.
     pub frontend: u16,
     /// The frontend's ID for the waiting request.
     pub slot: u64,
@@ -31,7 +30,6 @@ pub struct Ticket {
 /// A write to be proposed.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// The request that waits for the result.
     pub ticket: Ticket,
     /// `InternalRaftRequest.header.ID`, unique across members and restarts (ID-5).
     pub id: u64,
@@ -42,7 +40,6 @@ pub struct Proposal {
 /// A membership change to be proposed (C-1 to C-6).
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// The request that waits for the result.
     pub ticket: Ticket,
     /// The change. Its `id` identifies the waiter and comes from the same sequence as proposal IDs.
     pub change: raftpb::ConfChange,
@@ -54,9 +51,7 @@ pub struct Change {
 /// A lease keep-alive (L-5).
 #[derive(Copy, Clone, Debug)]
 pub struct Renewal {
-    /// The request that waits for the result.
     pub ticket: Ticket,
-    /// The lease ID.
     pub lease: i64,
 }
 
@@ -64,12 +59,7 @@ pub struct Renewal {
 #[derive(Copy, Clone, Debug)]
 pub enum LeaseQuery {
     /// The remaining TTL of a lease (L-9).
-    TimeToLive {
-        /// The lease ID.
-        lease: i64,
-        /// Whether to return the attached keys.
-        keys: bool,
-    },
+    TimeToLive { lease: i64, keys: bool },
     /// All leases, ordered by expiry (L-10).
     Leases,
 }
@@ -77,13 +67,10 @@ pub enum LeaseQuery {
 /// A permission check for a lease operation, based on the attached keys.
 #[derive(Clone, Debug)]
 pub struct LeaseCheck {
-    /// The request that waits for the result.
     pub ticket: Ticket,
-    /// The user's name.
     pub user: Arc<str>,
     /// The auth revision at which the user was authenticated, or `None` for the current one.
     pub auth_revision: Option<u64>,
-    /// The requested operation.
     pub access: LeaseAccess,
 }
 
@@ -153,7 +140,6 @@ pub enum Event {
     Persisted(u64),
     /// The write-ahead log failed permanently. The member stops acknowledging entries and voting.
     LogFailed,
-    /// A background job finished.
     Job(JobDone),
     /// The shell is shutting down. The node rejects new requests and fails the waiting ones.
     Stop,
@@ -201,7 +187,6 @@ pub enum Reply {
     Applied(Result<Applied, ApplyError>),
     /// The membership change was applied here; the inner result is the same on every member.
     Changed {
-        /// The result of the change.
         result: Result<MemberChange, ApplyError>,
         /// The members after the change.
         members: Arc<Vec<Member>>,
@@ -210,7 +195,6 @@ pub enum Reply {
     Transferred(u64),
     /// A linearizable read may be served from any view published from now on.
     Read,
-    /// Compaction has finished.
     Settled,
     /// The state at the last applied index.
     Exported(Box<StateExport>),
@@ -228,7 +212,6 @@ pub enum Reply {
         /// The attached keys, if requested.
         keys: Vec<Bytes>,
     },
-    /// The result of a [`LeaseCheck`].
     Checked(Result<(), AuthError>),
     /// Lease IDs, ordered by expiry.
     Leases(Vec<i64>),
@@ -252,9 +235,7 @@ pub struct EventBatch {
 /// A batch for the write-ahead log. The shell confirms it with [`Event::Persisted`].
 #[derive(Debug)]
 pub struct WalWrite {
-    /// Sequence number.
     pub number: u64,
-    /// The data to append.
     pub batch: WalBatch,
     /// False if only the commit index advanced, which needs no fsync (WAL-5).
     pub must_sync: bool,

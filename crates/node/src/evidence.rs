@@ -19,7 +19,6 @@ use cetera_storage::{checkpoint, datadir};
 pub const DIRECTORY: &str = "wrong-state";
 /// Completes a quarantine directory. Holds the applied index in decimal, or nothing if that is unknown.
 pub(crate) const APPLIED_FILE: &str = "applied-index";
-/// Delay before a failed attempt is retried.
 const RETRY_MS: u64 = 1_000;
 
 /// Tracks whether the state of a fenced member still has to be saved.
@@ -93,9 +92,6 @@ impl SaveState {
 }
 
 /// Durably marks the state with revision log `log` as bad. `member` is the directory that contains the logs.
-///
-/// # Errors
-/// Returns any file system error.
 pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     match vfs.create(&member.join(mark_name(log))) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -104,18 +100,12 @@ pub fn mark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
 }
 
 /// Returns the numbers of the revision logs that are marked as bad.
-///
-/// # Errors
-/// Returns any file system error.
 pub fn marked(vfs: &dyn Vfs, member: &Path) -> io::Result<Vec<u32>> {
     let number = |name: &String| u32::from_str_radix(name.strip_prefix(DIRECTORY)?.strip_prefix('.')?, 16).ok();
     Ok(vfs.list(member)?.iter().filter_map(number).collect())
 }
 
 /// Removes the marker of `log`, which is trusted again or has been replaced.
-///
-/// # Errors
-/// Returns any file system error.
 pub fn unmark(vfs: &dyn Vfs, member: &Path, log: u32) -> io::Result<()> {
     vfs.remove(&member.join(mark_name(log)))?;
     vfs.sync_dir(member)

@@ -14,10 +14,8 @@ pub(crate) struct Failover {
     rng: Rng,
 }
 
-/// An early election in progress.
 #[derive(Copy, Clone, Debug)]
 struct Election {
-    /// When to campaign next.
     at_ms: u64,
     /// Time allowed for the next round. It doubles after each failed round, because disks may be slow.
     round_ms: u64,

@@ -29,7 +29,6 @@ use crate::limits;
 /// How far a member trusts its own state.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Trust {
-    /// No problem is known.
     #[default]
     Healthy,
     /// The state differs from the majority's, or contains corrupt data.
@@ -72,7 +71,6 @@ impl Health {
         }
     }
 
-    /// Returns whether this member is fenced.
     pub(crate) fn is_fenced(&self) -> bool {
         self.trust != Trust::Healthy
     }
@@ -82,12 +80,10 @@ impl Health {
         self.trust == Trust::Broken
     }
 
-    /// Returns whether corruption is blocking background work.
     pub(crate) fn has_hit_corruption(&self) -> bool {
         self.hit_corruption
     }
 
-    /// Records that background work hit a corrupt record.
     pub(crate) fn record_corruption(&mut self) {
         self.hit_corruption = true;
     }
@@ -110,12 +106,10 @@ impl Health {
         self.reports.note(state);
     }
 
-    /// Returns whether a report is due.
     pub(crate) fn is_report_due(&self, now_ms: u64) -> bool {
         self.reports.is_due(now_ms)
     }
 
-    /// Builds the report for the other members.
     pub(crate) fn report(&mut self, state: &State, now_ms: u64) -> StateReport {
         let mut states = self.reports.take(state, now_ms);
         if self.is_broken() {
@@ -125,12 +119,10 @@ impl Health {
         StateReport { states, fenced: self.is_fenced() }
     }
 
-    /// Stores a report from another member.
     pub(crate) fn record_report(&mut self, member: u64, report: StateReport) {
         self.reports.record_report(member, report);
     }
 
-    /// Returns whether a report has arrived since the last call.
     pub(crate) fn take_has_new_report(&mut self) -> bool {
         self.reports.take_has_new_report()
     }
@@ -179,7 +171,6 @@ impl Health {
         self.verified.overdue()
     }
 
-    /// Returns whether `member` was fenced in its last report.
     pub(crate) fn is_known_fenced(&self, member: u64) -> bool {
         self.reports.fenced().contains(&member)
     }
@@ -194,7 +185,6 @@ impl Health {
         Some((self.reports.fenced().clone(), needs_repair))
     }
 
-    /// Discards the reports of former members.
     pub(crate) fn retain_members(&mut self, is_member: impl Fn(u64) -> bool) {
         self.reports.retain(is_member);
     }

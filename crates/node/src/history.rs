@@ -67,7 +67,6 @@ impl History {
         History { branch: parent.branch.wrapping_add(1 + random % (1 << 40)), ..parent }
     }
 
-    /// Returns whether the history has an ID.
     pub fn is_decided(self) -> bool {
         self.id != 0
     }
@@ -178,7 +177,6 @@ impl fmt::Display for Conflict {
 /// What a member publishes about its history.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct HistoryStatus {
-    /// The member's own history.
     pub history: History,
     /// Running members that belong to another history, by ID.
     pub conflicts: Vec<(u64, Conflict)>,

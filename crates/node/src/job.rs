@@ -29,7 +29,6 @@ use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 /// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.
 const SCRUB_BYTES: u64 = 8 << 20;
 
-/// A background job.
 pub enum Job {
     /// Syncs the revision log, so that the following checkpoint has little left to sync.
     SyncLog(SyncJob),
@@ -39,7 +38,6 @@ pub enum Job {
         index: u64,
         /// Directory number of its revision log.
         log: u32,
-        /// The state.
         state: Box<StateCheckpoint>,
         /// The rest of the snapshot, if this checkpoint is to be sent to another member.
         snapshot: Option<NewSnapshot>,
@@ -48,9 +46,7 @@ pub enum Job {
     Rewrite(Box<StoreRewrite>),
     /// Computes the hash of a compaction (D-4).
     CompactionHash(Box<CompactionHash>),
-    /// Reads entries back from the write-ahead log.
     FetchEntries(FetchEntries),
-    /// Applies entries from the write-ahead log to a replacement state.
     CatchUp(CatchUp),
     /// Scrubs the next part of the revision log, starting at this revision. The log itself records any corruption
     /// found.
@@ -126,24 +122,16 @@ impl fmt::Debug for Job {
 /// The kind of job that failed.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Work {
-    /// Syncing the revision log for a checkpoint, or writing the checkpoint file.
     Checkpoint,
-    /// A rewrite of the revision log.
     Rewrite,
-    /// Computing the hash of a compaction.
     CompactionHash,
-    /// Bringing a replacement state up to date.
     CatchUp,
-    /// Scrubbing the revision log.
     Scrub,
-    /// Marking a bad state, or moving its files aside.
     KeepEvidence,
-    /// Saving the state of a fenced member.
     Quarantine,
 }
 
 impl Work {
-    /// Returns a description for log messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Checkpoint => "checkpoint",
@@ -157,15 +145,12 @@ impl Work {
     }
 }
 
-/// The result of a job.
 pub enum JobDone {
     /// The revision log is synced up to its end at the time the job was created.
     LogSynced,
     /// The checkpoint at this index is durable.
     Checkpoint {
-        /// Its applied index.
         index: u64,
-        /// Its size in bytes.
         bytes: u64,
         /// The revision log segments that it references. Other retired segments may be removed.
         manifest: LogManifest,
@@ -178,7 +163,6 @@ pub enum JobDone {
     CompactionHash(HashKv),
     /// Entries read from the write-ahead log.
     Fetched {
-        /// The first index.
         low: u64,
         /// The entries, or `None` if they are no longer available.
         entries: Option<Vec<Entry>>,
@@ -196,12 +180,7 @@ pub enum JobDone {
     /// A scrub job finished. Holds the position to resume from, or `None` at the end of the log.
     Scrubbed(Option<(LogReader, Revision)>),
     /// The job failed and changed nothing. A failed checkpoint or rewrite is retried later.
-    Failed {
-        /// The kind of job.
-        what: Work,
-        /// The error message.
-        error: String,
-    },
+    Failed { what: Work, error: String },
 }
 
 impl fmt::Debug for JobDone {
@@ -224,7 +203,6 @@ impl fmt::Debug for JobDone {
 }
 
 impl Job {
-    /// Returns the lane in which the job runs.
     pub fn lane(&self) -> Lane {
         match self {
             Self::FetchEntries(_) | Self::Scrub(..) => Lane::Reads,
@@ -293,7 +271,6 @@ impl Job {
     }
 }
 
-/// Writes state chunks to a checkpoint file.
 pub(crate) struct Sink(pub(crate) CheckpointWriter);
 
 impl ChunkSink for Sink {

@@ -34,7 +34,6 @@ use crate::limits;
 use crate::read::{LeaseRequest, Requester};
 use crate::replies::{Replies, reject_all};
 
-/// This member's lease state.
 pub(crate) struct Leases {
     lessor: Lessor,
     records: Records,
@@ -46,9 +45,7 @@ pub(crate) struct Leases {
     forwarder: Forwarder,
     /// Responses to forwarded requests, by member. Sent at the end of the step.
     responses: BTreeMap<u64, Vec<LeaseReply>>,
-    /// The request timeout.
     timeout_ms: u64,
-    /// Renewals not yet reported to the metrics.
     renewed: u32,
 }
 
@@ -206,7 +203,6 @@ impl Leases {
         self.reply(requester, reply, replies);
     }
 
-    /// Fails the keep-alives that timed out waiting for the Raft log.
     pub(crate) fn expire_delayed(&mut self, now_ms: u64, replies: &mut Replies) {
         let mut over = Vec::new();
         self.delayed.retain(|_, delayed| {
@@ -218,7 +214,6 @@ impl Leases {
         }
     }
 
-    /// Rejects all keep-alives that are waiting for the Raft log.
     pub(crate) fn reject_delayed(&mut self, rejection: Rejection, replies: &mut Replies) {
         for Delayed { requester, .. } in std::mem::take(&mut self.delayed).into_values().flatten() {
             self.reject(requester, rejection, replies);
@@ -247,7 +242,6 @@ impl Leases {
     }
 }
 
-/// Forwarding of lease requests to the leader.
 impl Leases {
     pub(crate) fn forward(&mut self, ticket: Ticket, request: LeaseRequest, now_ms: u64, replies: &mut Replies) {
         if self.forwarder.len() >= limits::WAITING_READS_MAX {
@@ -266,7 +260,6 @@ impl Leases {
         reject_all(self.forwarder.take().map(|(ticket, ..)| ticket), rejection, replies);
     }
 
-    /// Fails the forwarded requests that have timed out.
     pub(crate) fn expire_forwarded(&mut self, now_ms: u64, rejection: Rejection, replies: &mut Replies) {
         reject_all(self.forwarder.expire(now_ms), rejection, replies);
     }
@@ -282,7 +275,6 @@ impl Leases {
         (!questions.is_empty()).then_some(LeaseAsk { questions })
     }
 
-    /// Processes the leader's responses.
     pub(crate) fn on_response(&mut self, response: LeaseAnswer, now_ms: u64, replies: &mut Replies) {
         for LeaseReply { number, reply } in response.replies {
             replies.extend(self.forwarder.on_response(number, reply, now_ms));

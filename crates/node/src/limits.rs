@@ -81,7 +81,6 @@ pub const REPORT_DISTANCES: [u64; 4] = [8, 64, 1 << 10, 1 << 14];
 pub const REPORT_HASHES_KEPT: usize = 64;
 /// Hashes sent per interval.
 pub const REPORT_HASHES_SENT: usize = 8;
-/// Interval between state reports.
 pub const REPORT_EVERY_MS: u64 = 2_000;
 /// Time without a message after which a member is considered down.
 pub const REPORT_STALE_MS: u64 = 3 * REPORT_EVERY_MS;
@@ -106,7 +105,6 @@ pub const SNAPSHOT_SEND_MS_MAX: u64 = 60 * 60 * 1_000;
 /// Delay before a snapshot is offered again to a member that received it but has not resumed from it. A member that is
 /// still installing it responds that it has all the data.
 pub const SNAPSHOT_INSTALL_MS_MAX: u64 = 10_000;
-/// Delay before a failed snapshot transfer to a member is retried.
 pub const SNAPSHOT_RETRY_MS: u64 = 1_000;
 /// Consecutive failed snapshots to one member after which the leader scrubs its revision log for corruption.
 pub const SNAPSHOT_FAILURES: u32 = 3;

@@ -10,7 +10,6 @@ use prost::Message as _;
 
 use crate::event::{Reply, WalWrite};
 
-/// The log writes in flight.
 #[derive(Debug)]
 pub(crate) struct LogWrites {
     hard_state: raftpb::HardState,

@@ -87,7 +87,6 @@ pub struct Node {
     /// This leader was paused for so long that another may have been elected. Writes are held until leadership is
     /// confirmed, because a deposed leader would lose them.
     leadership_unconfirmed: bool,
-    /// When each member was last heard from.
     last_contact_ms: BTreeMap<u64, u64>,
     transfers: Transfers,
     /// A pending `MsgTimeoutNow`, with which the leader transfers leadership to this member.
@@ -147,9 +146,6 @@ enum Mode {
 
 impl Node {
     /// Creates a node from its recovered state. `state` and `group` must have the same applied index.
-    ///
-    /// # Errors
-    /// The revision log failed.
     pub(crate) fn new(
         config: NodeConfig,
         mut group: Group,
@@ -214,7 +210,6 @@ impl Node {
         })
     }
 
-    /// Returns the last published state.
     pub fn published(&self) -> Arc<Published> {
         self.published.clone()
     }
@@ -386,7 +381,6 @@ impl Node {
         Ok(())
     }
 
-    /// Handles a change of role, term or leader.
     fn check_leadership_change(&mut self, effects: &mut Effects) {
         let now = Leadership::of(&self.group);
         if now == self.leadership {
@@ -470,7 +464,6 @@ pub const FRONTEND_REQUEST_BIT: u64 = 1 << 47;
 /// Approximate size of an entry in the log, excluding its data.
 const ENTRY_LOG_OVERHEAD_BYTES: u64 = 32;
 
-/// Returns the approximate size of an entry in the log.
 pub(crate) fn log_bytes(entry: &Entry) -> u64 {
     entry.data.len() as u64 + ENTRY_LOG_OVERHEAD_BYTES
 }

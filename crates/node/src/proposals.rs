@@ -24,14 +24,12 @@ use self::waiters::Waiters;
 use crate::event::{Change, Proposal, Rejection, Reply, Ticket};
 use crate::replies::{Replies, reject_all};
 
-/// The pending proposals of this member.
 pub(crate) struct Proposals {
     /// Proposals that arrived in this step.
     arrived: Vec<Proposal>,
     arrived_changes: Vec<Change>,
     /// Proposals that wait for a leader.
     held: Held,
-    /// Proposals that wait for their result.
     waiters: Waiters,
     /// The ID prefix and counter for the node's own requests.
     own_prefix: u64,
@@ -91,7 +89,6 @@ impl Proposals {
         self.held.forward_later(message, deadline_ms);
     }
 
-    /// Takes the held proposals of other members.
     pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = raftpb::Message> + use<> {
         self.held.take_forwarded().into_iter().map(|(_, message)| message)
     }
@@ -106,7 +103,6 @@ impl Proposals {
         std::mem::take(&mut self.held.changes)
     }
 
-    /// Registers `ticket` as the waiter for request `id`, which was proposed in `term`.
     pub(crate) fn proposed(&mut self, id: u64, ticket: Ticket, bytes: usize, deadline_ms: u64, term: u64) {
         self.waiters.insert(id, ticket, bytes, deadline_ms, term);
     }
@@ -116,7 +112,6 @@ impl Proposals {
         self.waiters.contains(id)
     }
 
-    /// Takes the waiter for request `id`.
     pub(crate) fn take_waiter(&mut self, id: u64) -> Option<Ticket> {
         self.waiters.take(id)
     }
@@ -126,7 +121,6 @@ impl Proposals {
         self.waiters.expedite(term, deadline_ms);
     }
 
-    /// Fails the proposals that have timed out.
     pub(crate) fn expire(&mut self, now_ms: u64, replies: &mut Replies) {
         let expired = self.waiters.expire(now_ms).into_iter();
         replies.extend(expired.map(|(ticket, rejection)| (ticket, Reply::Rejected(rejection))));

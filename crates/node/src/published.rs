@@ -15,15 +15,12 @@ use crate::history::HistoryStatus;
 /// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct MemberProgress {
-    /// The member's ID.
     pub member: u64,
     /// The member's log is durable and matches the leader's through this index.
     pub matched: u64,
     /// Whether the member was heard from within an election timeout.
     pub is_active: bool,
-    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// Whether the member is waiting for a snapshot.
     pub in_snapshot: bool,
 }
 
@@ -32,25 +29,19 @@ pub struct MemberProgress {
 pub struct Published {
     /// Keys and history.
     pub view: View,
-    /// Last applied log index.
     pub applied_index: u64,
     /// Hash of the whole state at `applied_index`, which members compare.
     pub state_hash: StateHash,
-    /// This member's commit index.
     pub committed_index: u64,
-    /// This member's term.
     pub term: u64,
     /// The leader's member ID, or 0 if no leader is known.
     pub leader: u64,
-    /// This member's ID.
     pub member_id: u64,
-    /// The cluster ID.
     pub cluster_id: u64,
     /// When `leader` last changed, in milliseconds on the node's clock (G-13).
     pub leader_since_ms: u64,
     /// When the last leader was lost (G-6). `None` while there is a leader.
     pub no_leader_since_ms: Option<u64>,
-    /// Whether this member is a learner.
     pub is_learner: bool,
     /// Whether this member has applied its own removal from the cluster.
     pub removed: bool,
@@ -71,7 +62,6 @@ pub struct Published {
     pub removed_members: Arc<BTreeSet<u64>>,
     /// The users and roles that control access to `view`.
     pub auth: Arc<AuthStore>,
-    /// Active alarms.
     pub alarms: Arc<Vec<AlarmMember>>,
     /// Decided cluster version such as `3.7.0`; empty until decided (V-1).
     pub cluster_version: Arc<str>,

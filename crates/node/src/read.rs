@@ -19,7 +19,6 @@ use crate::limits::READ_RETRY_MS;
 /// A request that waits for a confirmation round.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Waiting {
-    /// A read.
     Read(Ticket),
     /// A lease request. The round confirms leadership after its arrival, and ensures that any grant acknowledged by
     /// another member is applied here.
@@ -28,27 +27,16 @@ pub(crate) enum Waiting {
     Leadership,
 }
 
-/// A request for the lessor.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum LeaseRequest {
-    /// A keep-alive.
     Renew(i64),
-    /// A query.
     Query(LeaseQuery),
 }
 
-/// The source of a lease request.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Requester {
-    /// A client of this member.
     Client(Ticket),
-    /// Another member.
-    Member {
-        /// The member's ID.
-        member: u64,
-        /// The member's number for the request.
-        number: u64,
-    },
+    Member { member: u64, number: u64 },
 }
 
 struct Round {
@@ -57,7 +45,6 @@ struct Round {
     waiting: Vec<(u64, Waiting)>,
 }
 
-/// A member's read queue.
 pub(crate) struct Reads {
     /// Requests that are not in a round yet, with their deadlines.
     queued: Vec<(u64, Waiting)>,
@@ -79,7 +66,6 @@ impl Reads {
         self.queued.push((deadline_ms, waiting));
     }
 
-    /// Returns the number of waiting requests in all stages.
     pub(crate) fn len(&self) -> usize {
         let in_round = self.round.as_ref().map_or(0, |round| round.waiting.len());
         self.queued.len() + in_round + self.confirmed.iter().map(|(_, waiting)| waiting.len()).sum::<usize>()
@@ -157,7 +143,6 @@ impl Reads {
         free
     }
 
-    /// Takes the requests that have timed out.
     pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<Waiting> {
         let mut due = Vec::new();
         let mut take = |list: &mut Vec<(u64, Waiting)>| {

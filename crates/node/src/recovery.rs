@@ -58,15 +58,12 @@ use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{decode, each_logged, replay_entry};
 use crate::snapshot::SnapshotReceiver;
 
-/// Startup parameters.
 #[derive(Clone, Debug)]
 pub struct Start {
     /// The initial members of a new cluster sorted by ID, including this one. Empty when joining an existing cluster.
     /// Like the two IDs, this is ignored if the directory already has a log (F-9).
     pub initial_members: Vec<Member>,
-    /// This member's ID.
     pub member_id: u64,
-    /// The cluster ID.
     pub cluster_id: u64,
     /// Limits that apply enforces.
     pub limits: StateLimits,
@@ -82,7 +79,6 @@ pub struct Start {
     pub yields_on_stall: bool,
     /// A value that differs at every startup.
     pub nonce: u64,
-    /// The current time in milliseconds.
     pub now_ms: u64,
     /// A fixed number of log bytes between checkpoints. If `None`, it follows the index size.
     pub checkpoint_log_bytes: Option<u64>,
@@ -98,7 +94,6 @@ pub struct Start {
     /// Write-ahead log sizes. A fraction of `max_bytes` limits retention for lagging members, unless
     /// `laggard_log_bytes` is set.
     pub wal: WalOptions,
-    /// Revision log sizes.
     pub log: RevLogOptions,
 }
 
@@ -130,11 +125,8 @@ impl Default for Start {
 
 /// A recovered member that is ready to run.
 pub struct Opened {
-    /// The member.
     pub node: Node,
-    /// Its write-ahead log.
     pub wal: Wal,
-    /// Directory of its checkpoints.
     pub checkpoints: PathBuf,
     /// Receives snapshots from other members.
     pub snapshots: SnapshotReceiver,
@@ -142,7 +134,6 @@ pub struct Opened {
     pub data_dir: DataDir,
     /// The member ID and cluster ID, as stored in the log.
     pub ids: (u64, u64),
-    /// What recovery found.
     pub report: Report,
 }
 
@@ -155,13 +146,11 @@ pub struct Report {
     pub checkpoint: Option<u64>,
     /// Whether the log was reset because it did not continue from the checkpoint.
     pub log_was_reset: bool,
-    /// Number of entries replayed.
     pub replayed: u64,
     /// Term and index of the last log entry, whether applied or not. Entries up to this one may have been acknowledged.
     pub last: (u64, u64),
     /// The torn tail that was truncated from the write-ahead log.
     pub torn: Option<TornTail>,
-    /// Whether this member is the only voter.
     pub sole_voter: bool,
     /// The changes made by `--force-new-cluster`.
     pub forced: Option<Forced>,
@@ -221,9 +210,6 @@ pub fn open(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Opened, Star
 
 /// Opens the member in `dir`. Returns `None` if there is none or its creation was interrupted, so that the caller can
 /// query the other members before creating it.
-///
-/// # Errors
-/// As [`open`].
 pub fn reopen(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Option<Opened>, StartError> {
     open_or_create(vfs, dir, start, false)
 }

@@ -9,9 +9,6 @@ use cetera_storage::wal::{WalEntry, WalReader};
 use prost::Message as _;
 
 /// Streams the log entries from `low` through `through` to `each`.
-///
-/// # Errors
-/// Returns the first error from `each` or from reading the log.
 pub(crate) fn each_logged<E: From<String>>(
     log: &WalReader,
     low: u64,

@@ -9,7 +9,6 @@ use crate::published::MemberProgress;
 
 /// The retention limits and their current status.
 pub(crate) struct Retention {
-    /// Reads the write-ahead log.
     pub(crate) wal: WalReader,
     /// Maximum bytes retained for inactive members.
     silent_bytes: u64,

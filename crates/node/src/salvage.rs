@@ -24,7 +24,6 @@ use prost::Message as _;
 use self::source::{Source, failed};
 use crate::replay::{each_logged, replay_entry};
 
-/// Options of [`salvage`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options<'a> {
     /// The WAL of a data directory, if it is not at `member/wal`.
@@ -33,11 +32,9 @@ pub struct Options<'a> {
     pub committed_only: bool,
 }
 
-/// A salvaged state.
 pub struct Salvaged {
     /// The state. Its records come from [`Salvaged::each_record`].
     pub state: StateExport,
-    /// The last revision.
     pub revision: i64,
     /// Set if the history is corrupt. Only the keys that were alive at this revision are kept, as after a compaction.
     pub compacted: Option<i64>,
@@ -114,9 +111,6 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
 
 impl Salvaged {
     /// Passes all records to `each` in revision order. Every call passes the same records.
-    ///
-    /// # Errors
-    /// The first error of `each`, or of the disk.
     pub fn each_record(&self, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>) -> Result<(), String> {
         if self.compacted.is_none() {
             each_kept(&self.state.view, each)?;

@@ -54,7 +54,6 @@ use crate::published::Published;
 use crate::snapshot::SnapshotSend;
 use crate::tally::Tally;
 
-/// The thread that steps the node.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum SteppedBy {
     /// The node thread. It also monitors disk space, runs background slices, and may wait for an fsync in a
@@ -73,10 +72,8 @@ pub trait Environment {
     /// Returns the node's monotonic clock, in milliseconds.
     fn now_ms(&self) -> u64;
 
-    /// Moves all queued events to the end of `events`.
     fn take(&mut self, events: &mut Vec<Event>);
 
-    /// Returns whether no events are queued.
     fn is_idle(&self) -> bool;
 
     /// See [`LogSpace::is_preallocated`].
@@ -85,7 +82,6 @@ pub trait Environment {
     /// See [`LogSpace::has`].
     fn has_log_space(&mut self, bytes: u64) -> bool;
 
-    /// Returns the disk's free space.
     fn check_disk_space(&self) -> DiskSpace;
 
     /// Reports that free disk space fell below the reserve of `reserve_bytes`, or recovered.
@@ -117,7 +113,6 @@ pub trait Environment {
     /// Delivers changes to the watch hubs.
     fn changed(&mut self, batch: Arc<EventBatch>);
 
-    /// Delivers replies to waiting requests.
     fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>);
 
     /// Releases log entries through `index` on a background thread, because the log is locked during an fsync. Returns

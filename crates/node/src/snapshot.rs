@@ -54,11 +54,8 @@ pub const FILES_MAX: usize = 1 << 16;
 /// The reason that a snapshot was not received or installed. Its files are removed unless the transfer can resume.
 #[derive(Debug)]
 pub enum SnapshotError {
-    /// The file system failed.
     Io {
-        /// The file or directory.
         path: PathBuf,
-        /// The underlying error.
         error: io::Error,
     },
     /// The header or a chunk is invalid.

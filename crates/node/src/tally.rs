@@ -7,7 +7,6 @@ pub struct Applied {
     pub op: &'static str,
     /// Whether the requests succeeded.
     pub done: bool,
-    /// Number of requests.
     pub count: u32,
 }
 
@@ -18,7 +17,6 @@ pub struct Tally {
     pub applied: Vec<Applied>,
     /// The TTL of each granted lease, in seconds.
     pub granted: Vec<i64>,
-    /// Number of revoked leases.
     pub revoked: u32,
     /// How many of those this member expired as leader.
     pub expired: u32,

@@ -7,7 +7,6 @@
 use crate::event::{Rejection, Reply, Ticket};
 use crate::replies::{Replies, reject_all};
 
-/// The pending transfer requests.
 #[derive(Debug, Default)]
 pub(crate) struct Transfers(Vec<Transfer>);
 

@@ -54,19 +54,15 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 /// Minimum interval between progress notifications, in milliseconds (W-16).
 const NOTIFY_MS_MIN: u64 = 100;
-/// The group of live watchers.
 const LIVE: u8 = 0;
 /// The group of watchers that start within the ring. It is separate so that they do not wait for history reads.
 const RECENT: u8 = 1;
 /// The groups that read history. Watchers that are far apart share a group only if none is free.
 const PAST: RangeInclusive<u8> = 2..=9;
 
-/// The limits of a hub.
 #[derive(Clone, Debug)]
 pub struct HubOptions {
-    /// Maximum bytes of recent changes in the ring.
     pub ring_bytes: usize,
-    /// Maximum number of batches in the ring.
     pub ring_batches: usize,
     /// Bytes of changes that one catch-up slice reads.
     pub slice_bytes: usize,
@@ -105,7 +101,6 @@ pub trait Sink {
     fn broken(&mut self, stream: StreamKey, error: &LogError);
 }
 
-/// A request to create a watcher.
 #[derive(Clone, Debug, Default)]
 pub struct Create {
     /// The key from the request. Empty means the smallest key (W-3).
@@ -128,12 +123,9 @@ pub struct Create {
     pub progress_notify: bool,
 }
 
-/// Statistics of a hub.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct HubStats {
-    /// Open streams.
     pub streams: usize,
-    /// Watchers.
     pub watchers: usize,
     /// Watchers that are not live.
     pub slow: usize,
@@ -148,7 +140,6 @@ pub struct Hub {
     options: HubOptions,
     view: View,
     origin: Origin,
-    /// Applied index of the view.
     view_index: u64,
     /// The next revision expected from the node. Earlier revisions are in the ring or in history.
     head: i64,
@@ -230,7 +221,6 @@ impl Hub {
         self.streams.len() > 0
     }
 
-    /// Opens a stream.
     pub fn open(&mut self) -> StreamKey {
         // Add up to 10% jitter, so that clients that connected together are not notified together.
         let base = self.options.notify_ms.max(NOTIFY_MS_MIN);
@@ -401,7 +391,6 @@ impl Hub {
         }
     }
 
-    /// Returns statistics for metrics.
     pub fn stats(&self) -> HubStats {
         HubStats {
             streams: self.streams.len(),

@@ -47,7 +47,6 @@ pub(super) struct Hello {
 pub(super) enum DialError {
     /// Nothing is listening, so the process is gone.
     Refused,
-    /// The cluster has removed this member.
     Removed {
         /// The peer's history was branched from this member's with `--force-new-cluster`.
         by_force: bool,

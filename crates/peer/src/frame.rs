@@ -17,7 +17,6 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 pub const HEAD_BYTES: usize = 8;
 /// The maximum message size, as in etcd. Memory grows as bytes arrive, not with the declared length.
 pub const FRAME_BYTES_MAX: usize = 512 << 20;
-/// A keepalive frame.
 pub const ALIVE: [u8; HEAD_BYTES] = [0; HEAD_BYTES];
 /// Entries smaller than this are copied.
 const COPY_BYTES_MAX: usize = 4 << 10;
@@ -42,7 +41,6 @@ pub struct Parcel {
     pub bytes: usize,
 }
 
-/// Encodes messages into frames.
 #[derive(Debug, Default)]
 pub struct Encoder {
     arena: BytesMut,
@@ -160,12 +158,10 @@ fn field_len(len: usize) -> usize {
     1 + encoded_len_varint(len as u64) + len
 }
 
-/// An invalid frame.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum FrameError {
     /// The declared length exceeds the limit.
     TooLong(usize),
-    /// The checksum does not match.
     Checksum,
     /// The body is not a `PeerMessage`.
     Malformed,
@@ -207,7 +203,6 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// Creates a splitter with the given frame size limit.
     pub fn new(frame_bytes_max: usize) -> Self {
         Self { buffer: BytesMut::new(), frame_bytes_max }
     }

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{Request, Response, StatusCode};
 
-/// The limit on concurrent requests; others wait.
 pub(super) const REQUESTS_MAX: usize = 4;
 /// The request body limit (P-10).
 pub(super) const BODY_BYTES_MAX: usize = 64 << 10;
@@ -17,7 +16,6 @@ pub trait PeerHttp: Send + Sync {
     fn respond(&self, request: &Request<Bytes>) -> Response<Bytes>;
 }
 
-/// Returns a JSON response.
 pub fn json(body: impl Into<Bytes>) -> Response<Bytes> {
     typed(StatusCode::OK, "application/json", body)
 }

@@ -75,9 +75,6 @@ impl Inquiry {
     }
 
     /// Runs a brief check before this member stores anything.
-    ///
-    /// # Errors
-    /// See [`Inquiry::ask`].
     pub fn ask_first(&self) -> Result<(), String> {
         self.agreeing(FIRST_TIMEOUT).map(drop)
     }

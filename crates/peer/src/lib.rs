@@ -82,15 +82,11 @@ pub trait PeerNode: Send + Sync {
     fn deliver(&self, messages: Vec<PeerMessage>, bytes: usize) -> bool;
     /// Waits until the node can accept more messages.
     fn wait_for_capacity(&self) -> Pin<Box<dyn Future<Output = ()> + '_>>;
-    /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
 }
 
-/// The transport's configuration.
 pub struct PeerOptions {
-    /// This member's ID.
     pub member_id: u64,
-    /// The cluster ID.
     pub cluster_id: u64,
     /// The URLs sent in `X-PeerURLs`, for peers that do not know this member yet.
     pub advertise_peer: Vec<String>,
@@ -106,7 +102,6 @@ pub struct PeerOptions {
     pub read_timeout: Duration,
     /// Closes connections whose writes stall for this long (`--raft-write-timeout`).
     pub write_timeout: Duration,
-    /// The TLS configuration for secure URLs.
     pub tls: Option<Tls>,
 }
 
@@ -245,25 +240,17 @@ pub struct Peers {
 
 /// A bound peer listener that is not serving yet.
 pub struct PeerListener {
-    /// The bound socket.
     pub listener: Listener,
-    /// Whether the listener uses TLS.
     pub secure: bool,
 }
 
 impl PeerListener {
     /// Binds `url`.
-    ///
-    /// # Errors
-    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url) -> io::Result<PeerListener> {
         Ok(PeerListener { listener: Listener::bind(url)?, secure: url.is_secure() })
     }
 
     /// Returns the listening address, or `None` for a Unix socket.
-    ///
-    /// # Errors
-    /// Fails if the OS cannot report the address.
     pub fn address(&self) -> io::Result<Option<SocketAddr>> {
         self.listener.address()
     }
@@ -271,9 +258,6 @@ impl PeerListener {
 
 impl Peers {
     /// Starts the peer thread. `handle` must be the one that the node posts to; `http` handles plain HTTP requests.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be started.
     pub fn start(
         handle: PeersHandle,
         options: PeerOptions,
@@ -311,7 +295,6 @@ impl Peers {
         &self.handle
     }
 
-    /// Returns the listening addresses.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }

@@ -15,10 +15,8 @@ const SNAPSHOT_FIRST: Duration = Duration::from_millis(100);
 /// Bounds memory use. Further members are not counted.
 const MEMBERS_MAX: usize = 1_024;
 
-/// The peer metrics of this process.
 pub static PEERS: PeerNumbers = PeerNumbers::new();
 
-/// The metrics of all peers.
 #[derive(Debug)]
 pub struct PeerNumbers(Mutex<BTreeMap<u64, Arc<PeerCounters>>>);
 
@@ -39,7 +37,6 @@ pub(crate) struct PeerCounters {
     snapshots_received: Snapshots,
 }
 
-/// Snapshot metrics for one direction.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     under_way: AtomicU64,

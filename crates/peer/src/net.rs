@@ -54,7 +54,6 @@ const LONG_ROUND_EVERY: u32 = 4;
 const LONG_ROUND: Duration = Duration::from_secs(10);
 /// How often an inquiry checks for shutdown.
 const STOP_LOOKS: Duration = Duration::from_millis(100);
-/// The limit on URLs per member.
 const URLS_MAX: usize = 64;
 
 /// A cluster with fewer applied entries counts as newly bootstrapped; see [`Net::called_by_stranger`].

@@ -18,7 +18,6 @@ use super::frame::Parcel;
 use super::lock;
 use crate::metrics::PeerCounters;
 
-/// The limit on slices per vectored write.
 pub(super) const SLICES_MAX: usize = 64;
 
 pub(super) struct Queue {
@@ -47,7 +46,6 @@ impl Queue {
         lock(&self.state)
     }
 
-    /// Returns the number of unwritten bytes.
     pub(super) fn bytes(&self) -> usize {
         self.lock().bytes
     }

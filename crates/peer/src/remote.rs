@@ -17,7 +17,6 @@ use httparse::Status;
 
 /// Enough for a list of a thousand members.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
-/// The maximum number of headers in a response, which is also hyper's default.
 pub(crate) const HEADERS_MAX: usize = 100;
 
 /// The `/version` response header that carries the member's highest supported feature level.
@@ -31,25 +30,18 @@ pub fn set_peer_client(tls: &Tls) {
 }
 
 /// Returns the TLS configuration for peer requests.
-///
-/// # Errors
-/// Fails if none was set.
 pub fn peer_client() -> std::io::Result<&'static Tls> {
     PEER_CLIENT.get().ok_or_else(|| std::io::Error::other("peer TLS is not configured"))
 }
 
-/// An HTTP response.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Answer {
-    /// The status code.
     pub status: u16,
     headers: Vec<(String, String)>,
-    /// The body.
     pub body: Vec<u8>,
 }
 
 impl Answer {
-    /// Returns a header's value.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
@@ -66,13 +58,9 @@ pub struct Versions {
     pub feature_level: Option<u64>,
 }
 
-/// A cluster's ID and members.
 pub type Cluster = (u64, Vec<Member>);
 
 /// Fetches the cluster ID and members from the member at `url` (P-8).
-///
-/// # Errors
-/// Fails if the request fails or the response is invalid.
 pub fn members(url: &str, timeout: Duration) -> Result<Cluster, String> {
     let answer = get(url, "/members", timeout)?;
     let members = member::read_members(&answer.body).map_err(|error| format!("{url}/members: {error}"))?;
@@ -159,9 +147,6 @@ pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
 }
 
 /// Sends an empty POST request to the member at `url`, and returns the response whatever its status.
-///
-/// # Errors
-/// Fails if no valid response arrives.
 pub fn post(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
     ask("POST", url, path, timeout)
 }

@@ -7,24 +7,20 @@
 
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
-        /// An injected bug.
         #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         pub enum Bug {
             $($(#[doc = $doc])+ $variant,)+
         }
 
         impl Bug {
-            /// All bugs, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// Returns the name used on the command line and in tables.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)+
                 }
             }
 
-            /// Returns a one-sentence description.
             pub fn what(self) -> &'static str {
                 match self {
                     $(Self::$variant => concat!($($doc),+).trim_ascii(),)+
@@ -156,7 +152,6 @@ impl Bug {
 }
 
 impl Bug {
-    /// Looks up a bug by name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|bug| bug.name() == name)
     }

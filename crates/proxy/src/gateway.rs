@@ -20,7 +20,6 @@ use tokio::time::sleep;
 use crate::discover::{Discovery, connect};
 use pick::Remotes;
 
-/// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) const COMMAND: Command = Command {
@@ -64,9 +63,6 @@ fn start(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 /// Parses an endpoint, with or without a scheme.
-///
-/// # Errors
-/// Fails if the port is missing or invalid.
 pub fn parse_endpoint(text: &str) -> Result<Target, String> {
     let malformed = || format!("error parsing endpoint {text:?}");
     let (scheme, rest) = text.split_once("://").unwrap_or(("", text));

@@ -37,10 +37,8 @@ use message::Body;
 pub use pages::http_paths;
 use pages::{COUNTS, Pages};
 
-/// Backoff after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Proxy settings.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The prefix added to every client key.
@@ -49,15 +47,12 @@ pub struct Options {
     pub advertised: String,
     /// The key prefix under which proxies register; empty disables registration.
     pub prefix: String,
-    /// The TTL of the registration.
     pub ttl: Duration,
     /// The idle time before a client is pinged; zero disables pings.
     pub ping_after: Duration,
-    /// The timeout of a ping.
     pub ping_timeout: Duration,
     /// The maximum number of concurrent streams per connection.
     pub max_streams: u32,
-    /// Whether to log every RPC.
     pub log_calls: bool,
 }
 
@@ -76,7 +71,6 @@ struct Proxy {
     options: Options,
 }
 
-/// A gRPC proxy.
 pub struct GrpcProxy(Arc<Proxy>);
 
 impl GrpcProxy {

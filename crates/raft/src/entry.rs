@@ -4,7 +4,6 @@ use bytes::Bytes;
 use cetera_proto::raftpb;
 use prost::Message as _;
 
-/// The type of an entry's payload.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum EntryKind {
     /// An `InternalRaftRequest`, or empty for the first entry of a term.
@@ -35,21 +34,17 @@ impl EntryKind {
     }
 }
 
-/// A log entry.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// Position in the log, starting at 1.
     pub index: u64,
     /// The term in which the entry was proposed.
     pub term: u64,
-    /// The type of `data`.
     pub kind: EntryKind,
-    /// The payload.
     pub data: Bytes,
 }
 
 impl Entry {
-    /// Converts the entry to etcd's wire format.
     pub fn to_wire(&self) -> raftpb::Entry {
         raftpb::Entry { r#type: self.kind as i32, term: self.term, index: self.index, data: self.data.clone() }
     }

@@ -43,20 +43,17 @@ const BARRED_ELECTIONS: usize = 4;
 /// Election timeouts that one log write may take before the leader steps down.
 pub const STALL_ELECTIONS: usize = 2;
 
-/// Raft settings of one member.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Member ID. Must not be 0.
     pub id: u64,
     /// Ticks without a leader before an election; also the check-quorum window.
     pub election_ticks: usize,
-    /// Ticks between heartbeats.
     pub heartbeat_ticks: usize,
     /// Whether to hold a pre-vote before each election (Raft thesis, section 9.6).
     pub pre_vote: bool,
     /// Whether the leader steps down when its disk stalls for [`STALL_ELECTIONS`] election timeouts.
     pub yields_on_stall: bool,
-    /// Seed for the randomized election timeouts.
     pub seed: u64,
 }
 
@@ -95,16 +92,13 @@ pub struct ReadState {
     pub context: Bytes,
 }
 
-/// A member's Raft role.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Role {
     /// Follows a leader, or knows of none.
     Follower,
     /// Holds a pre-vote to find out whether it could win an election.
     PreCandidate,
-    /// Requests votes.
     Candidate,
-    /// Orders proposals.
     Leader,
 }
 
@@ -120,7 +114,6 @@ pub struct Ready {
     pub entries: Vec<Entry>,
     /// Whether an fsync is required. False if only the commit index advanced, unless it passed a membership change.
     pub must_sync: bool,
-    /// Messages to send to other members.
     pub messages: Vec<raftpb::Message>,
     /// Entries to apply, in order.
     pub committed: Vec<Entry>,
@@ -230,7 +223,6 @@ impl Group {
         Ok(group)
     }
 
-    /// Advances logical time by one tick.
     pub fn tick(&mut self) {
         let is_led = self.leader() != raft::INVALID_ID && !self.leader_is_silent();
         self.leaderless = if is_led { 0 } else { self.leaderless + 1 };
@@ -293,7 +285,6 @@ impl Group {
         self.raw.read_index(context.into());
     }
 
-    /// Returns whether [`Group::ready`] has work to return.
     pub fn has_ready(&self) -> bool {
         !self.released.is_empty() || self.raw.has_ready()
     }

@@ -27,12 +27,9 @@ pub const FETCHES_MAX: usize = 6;
 /// Maximum number of waiters on one disk read. Any others are served after their next heartbeat.
 const WAITING_MAX: usize = 16;
 
-/// Limits on the applied entries kept in memory.
 #[derive(Copy, Clone, Debug)]
 pub struct Keep {
-    /// Maximum number of entries.
     pub entries: usize,
-    /// Maximum total size of the entries, in bytes.
     pub bytes: usize,
 }
 
@@ -122,7 +119,6 @@ impl Terms {
         }
     }
 
-    /// Discards the terms before `index`.
     pub fn forget_below(&mut self, index: u64) {
         while self.0.get(1).is_some_and(|(first, _)| *first <= index) {
             self.0.pop_front();
@@ -290,7 +286,6 @@ impl MemoryLog {
         }
     }
 
-    /// Clears the cached reads.
     pub(crate) fn forget_fetched(&mut self) {
         self.fetched.clear();
     }

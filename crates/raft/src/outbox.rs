@@ -16,7 +16,6 @@ use std::collections::VecDeque;
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::raftpb::{Message, MessageType};
 
-/// Held messages, grouped by the number of their ready.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     held: VecDeque<(u64, Vec<Message>)>,
@@ -29,7 +28,6 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Records that ready `number` carries a new term or vote.
     pub(crate) fn vote_changes(&mut self, number: u64) {
         self.vote_changed_in = number;
     }

@@ -46,13 +46,10 @@ pub use publish::publish;
 /// The file system and resources that a member runs on.
 #[derive(Clone)]
 pub struct Machine {
-    /// File system of the data directory.
     pub vfs: Arc<dyn Vfs>,
     /// CPU count used to size the thread pools.
     pub cores: usize,
-    /// Segment size of the write-ahead log.
     pub wal_segment_bytes: u64,
-    /// Segment size of the revision log.
     pub log_segment_bytes: u64,
     /// Log bytes between checkpoints. `None` derives the interval from the index size.
     pub checkpoint_log_bytes: Option<u64>,
@@ -77,15 +74,10 @@ impl Machine {
     }
 }
 
-/// A running node.
 pub struct Running {
-    /// The handle to the node.
     pub handle: NodeHandle,
-    /// The node's threads.
     pub threads: NodeThreads,
-    /// The member ID.
     pub member_id: u64,
-    /// The cluster ID.
     pub cluster_id: u64,
     /// Generates request IDs that no earlier run of this member has used (ID-5).
     pub ids: Arc<RequestIds>,
@@ -93,14 +85,12 @@ pub struct Running {
     pub remotes: Vec<Member>,
     /// The check that an initial member must pass before it first participates.
     pub inquiry: Option<Inquiry>,
-    /// Receives snapshots from other members.
     pub snapshots: Arc<Mutex<SnapshotReceiver>>,
     /// Keeps the data directory locked.
     _data_dir: DataDir,
 }
 
 impl Running {
-    /// Returns a proposer for this member.
     pub fn proposer(&self, config: &Config) -> Proposer {
         Proposer {
             node: self.handle.clone(),

@@ -14,7 +14,6 @@ use crate::config::Retention;
 use crate::log;
 use crate::proposer::{ProposeError, Proposer};
 
-/// The longest period between time-based compactions.
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// etcd's `retryDivisor`.

@@ -265,7 +265,6 @@ impl Frontend {
         }
     }
 
-    /// Ends open-ended calls, or `all` calls, with `Unavailable`.
     pub(crate) fn end_calls(&self, all: bool) {
         let ids: Vec<CallId> = {
             let mut inner = self.inner.borrow_mut();
@@ -447,7 +446,6 @@ impl Drop for ConnectionGuard {
     }
 }
 
-/// Exposes private items to fuzz targets.
 #[cfg(feature = "fuzz")]
 pub(crate) mod internals {
     pub(crate) use super::Frontend;

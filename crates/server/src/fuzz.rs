@@ -23,7 +23,6 @@ use crate::transport::{Mail, Outbound, PeerIdentity, Services, Status};
 
 /// Consecutive empty turns after which a connection is idle.
 const QUIET_TURNS: u32 = 4;
-/// Turns after which a busy connection is considered hung.
 const TURNS_MAX: u32 = 100_000;
 
 #[derive(Default)]
@@ -210,7 +209,6 @@ pub fn pings(chunks: &[Bytes]) -> u32 {
     scanner.take()
 }
 
-/// Parses `grpc-timeout` into milliseconds.
 pub fn timeout_ms(value: &[u8]) -> Option<u64> {
     internals::timeout_ms(value)
 }

@@ -32,11 +32,9 @@ use crate::versions;
 /// Returns the latest published state.
 pub(crate) type Source = Arc<dyn Fn() -> Arc<Published> + Send + Sync>;
 
-/// The HTTP endpoints of one frontend thread.
 pub(crate) struct Endpoints {
     pub(crate) published: Source,
     pub(crate) quota_bytes: Option<u64>,
-    /// Configuration that the metrics report.
     pub(crate) metrics_options: Arc<MetricsConfig>,
     /// G-13.
     pub(crate) request_timeout_ms: u64,

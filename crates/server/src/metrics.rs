@@ -31,7 +31,6 @@ pub(crate) use front::code_name;
 use crate::clock;
 use crate::config::MetricsConfig;
 
-/// The metrics of this process.
 pub static METRICS: Metrics = Metrics::new();
 
 /// All metrics except the per-thread [`FrontendCounters`].
@@ -108,7 +107,6 @@ impl Metrics {
         }
     }
 
-    /// Records a newly published state.
     pub fn published(&self, published: &Published) {
         let before = self.leader.swap(published.leader, Ordering::Relaxed);
         if published.leader != 0 && published.leader != before {
@@ -121,7 +119,6 @@ impl Metrics {
         }
     }
 
-    /// Records the latency of a WAL write and fsync.
     pub fn wal_synced(&self, took: Duration) {
         self.wal_fsync.observe(took);
     }
@@ -144,7 +141,6 @@ impl Metrics {
         self.probes.add(page, check, is_success);
     }
 
-    /// Records applied changes.
     pub fn applied(&self, batch: &EventBatch) {
         let deletes = batch.events.iter().filter(|event| event.tombstone).count() as u64;
         let puts = batch.events.len() as u64 - deletes;
@@ -200,7 +196,6 @@ impl Metrics {
         self.disk_low.store(low, Ordering::Relaxed);
     }
 
-    /// Records the result of `/health`.
     pub fn health(&self, healthy: bool) {
         let counter = if healthy { &self.health_success } else { &self.health_failures };
         counter.fetch_add(1, Ordering::Relaxed);
@@ -215,7 +210,6 @@ fn labelled(out: &mut String, kind: &str, name: &str, help: &str, labels: &str, 
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name}{{{labels}}} {value}");
 }
 
-/// Renders all metrics.
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {
     let mut out = String::with_capacity(TEXT_BYTES);
     let metrics = &METRICS;

@@ -54,7 +54,6 @@ enum ShellJob {
     End,
 }
 
-/// The threads of a running node.
 pub struct NodeThreads {
     handle: NodeHandle,
     log: Arc<Log>,
@@ -91,13 +90,10 @@ impl NodeThreads {
     }
 }
 
-/// The resources and settings for [`spawn`].
 pub struct NodeShell {
-    /// The recovered write-ahead log.
     pub wal: Wal,
     /// File system for background jobs.
     pub vfs: Arc<dyn Vfs>,
-    /// Checkpoint directory.
     pub checkpoints: PathBuf,
     /// Milliseconds between ticks.
     pub tick_ms: u64,
@@ -107,20 +103,15 @@ pub struct NodeShell {
     pub peers: PeersHandle,
     /// False with `--unsafe-no-fsync`.
     pub sync: bool,
-    /// `--stay-awake`.
     pub stay_awake: bool,
     /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create files.
     pub reserve_bytes: u64,
-    /// Number of threads that build large responses.
     pub response_threads: usize,
     /// Authentication tokens and cached passwords.
     pub logins: Arc<Logins>,
 }
 
 /// Starts the threads of a node.
-///
-/// # Errors
-/// Fails if a thread cannot be spawned.
 pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeThreads)> {
     let (work, workers) = work::queues(shell.response_threads);
     let handle = NodeHandle::new(node.published(), work, shell.peers.clone(), shell.logins);

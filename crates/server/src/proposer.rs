@@ -19,18 +19,13 @@ pub type Failed = ProposeError;
 /// Proposes entries for this member.
 #[derive(Clone)]
 pub struct Proposer {
-    /// The handle to the node.
     pub node: NodeHandle,
-    /// The source of request IDs.
     pub ids: Arc<RequestIds>,
-    /// Timeout for one proposal.
     pub timeout: Duration,
 }
 
-/// The reason why a proposal failed.
 #[derive(Debug, Eq, PartialEq)]
 pub enum ProposeError {
-    /// The node has stopped.
     Stopped,
     /// The proposal was rejected or timed out. It may still be applied.
     Failed(String),
@@ -38,9 +33,6 @@ pub enum ProposeError {
 
 impl Proposer {
     /// Proposes once, bypassing auth, and waits until the entry is applied locally.
-    ///
-    /// # Errors
-    /// See [`ProposeError`].
     pub fn propose(&self, mut request: pb::InternalRaftRequest) -> Result<(), ProposeError> {
         let id = self.ids.next_id();
         request.header = Some(system_header(id));

@@ -24,7 +24,6 @@ use crate::remote::{self, Versions};
 
 /// etcd's `monitorVersionInterval`.
 const DECIDE_INTERVAL: Duration = Duration::from_secs(4);
-/// Interval between checks of the published state.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The feature level requested at startup. It is 0 because a higher level prevents etcd members from joining; features
@@ -42,9 +41,6 @@ pub fn json(published: &Published) -> String {
 }
 
 /// Starts the monitor thread, which exits with the node.
-///
-/// # Errors
-/// Fails if the thread cannot be spawned.
 pub fn monitor(proposer: Proposer, feature_level_wanted: u64) -> io::Result<JoinHandle<()>> {
     let monitor = Monitor { proposer, wanted: feature_level_wanted.min(KNOWN_FEATURE_LEVEL), seen: Arc::from("") };
     std::thread::Builder::new().name("cetera-versions".into()).spawn(move || monitor.run())

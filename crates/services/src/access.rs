@@ -33,9 +33,7 @@ pub enum WorkKind {
 /// Gives the services access to the node, clocks and background threads. Metrics and log lines use the same interface;
 /// the default implementations discard them.
 pub trait NodeAccess {
-    /// Queues an event for the node.
     fn send(&self, event: Event);
-    /// Returns the latest published state.
     fn published(&self) -> Arc<Published>;
     /// Subscribes frontend thread `frontend` to change batches, or unsubscribes it. Threads start unsubscribed. A
     /// subscribed thread receives every change that is missing from any published state that it loads after
@@ -60,7 +58,6 @@ pub trait NodeAccess {
     fn elapsed(&self) -> Duration {
         Duration::from_millis(self.now_ms())
     }
-    /// Returns the Unix time in milliseconds.
     fn unix_ms(&self) -> u64;
 
     /// Returns this member's login state. The default rejects every login.
@@ -91,7 +88,6 @@ pub trait NodeAccess {
     fn promoted(&self, result: Result<(), Error>) {
         let _ = result;
     }
-    /// Writes a line to the server log.
     fn log(&self, line: &LogLine) {
         let _ = line;
     }

@@ -17,7 +17,6 @@ use crate::transport::{CallId, CallMetadata};
 /// Election timeouts without a leader after which streams that require one are ended (G-6).
 const LEADERLESS_POLLS_MAX: u32 = 3;
 
-/// The admission state of one frontend thread.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     clients: Clients,

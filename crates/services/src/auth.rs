@@ -29,7 +29,6 @@ use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
 use crate::transport::{CallId, JobOutput, Status};
 
-/// The Auth service.
 pub(crate) struct Auth;
 
 impl<N: NodeAccess> Service<N> for Auth {
@@ -46,7 +45,6 @@ impl<N: NodeAccess> Service<N> for Auth {
 }
 
 impl Auth {
-    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -66,7 +64,6 @@ impl Auth {
         }
     }
 
-    /// Continues a waiting RPC with the result of a background job.
     pub(crate) fn resume_after_job<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -207,7 +204,6 @@ fn propose_hashed<N: NodeAccess>(cx: &mut Context<N>, AuthCall { call, body }: &
     cx.propose(call, field, &request)
 }
 
-/// Logs a rejected login.
 fn log_rejected_login<N: NodeAccess>(cx: &Context<N>, user: &str, why: &str) {
     let line = LogLine::new(Level::Warning, "invalid authentication was requested");
     cx.node.log(&line.with("user", user).with("error", why));

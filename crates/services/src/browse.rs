@@ -25,14 +25,12 @@ use crate::service::{Progress, Service};
 use crate::status::{Code, Error, other, unimplemented};
 use crate::transport::{CallId, JobOutput, Status};
 
-/// Maximum number of children or changes in one response.
 const RESPONSE_ITEMS_MAX: usize = 1_000;
 /// Maximum number of folders in one response, and of keys scanned for it (about 100 ms of work).
 const FOLDERS_MAX: (usize, usize) = (10_000, 1_000_000);
 /// Maximum length of a delimiter, which is normally a single character.
 const DELIMITER_BYTES_MAX: usize = 16;
 
-/// The Browse service.
 #[derive(Default)]
 pub(crate) struct Browse {
     searches: IdMap<Search>,

@@ -16,7 +16,6 @@ pub(crate) struct Caller {
     credentials: Option<Arc<Credentials>>,
 }
 
-/// The credentials of an RPC.
 #[derive(Debug)]
 struct Credentials {
     /// The token, as sent (G-8).
@@ -48,12 +47,10 @@ impl Caller {
         Caller { is_internal, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
     }
 
-    /// Returns the caller for RPCs that this process makes for itself.
     pub(crate) fn internal() -> Caller {
         Caller { is_internal: true, credentials: None }
     }
 
-    /// Returns whether the RPC presents any credentials.
     pub(crate) fn has_credentials(&self) -> bool {
         self.credentials.is_some()
     }

@@ -12,7 +12,6 @@ use self::wait::Wait;
 use crate::caller::Caller;
 use crate::transport::CallId;
 
-/// An open RPC.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) id: CallId,
@@ -20,7 +19,6 @@ pub(crate) struct Call {
     pub(crate) caller: Caller,
 }
 
-/// The state of an open RPC.
 #[derive(Debug)]
 pub(crate) enum State {
     /// The request message has not arrived yet.
@@ -50,7 +48,6 @@ pub(crate) struct RetryState {
     pub(crate) caller: Caller,
     pub(crate) field: u32,
     pub(crate) message: Bytes,
-    /// Number of retries left.
     pub(crate) retries_left: u32,
 }
 

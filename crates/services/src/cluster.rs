@@ -30,7 +30,6 @@ use crate::service::{Progress, Service};
 use crate::status::{Error, unimplemented};
 use crate::transport::CallId;
 
-/// The Cluster service of one frontend thread.
 #[derive(Default)]
 pub(crate) struct Cluster {
     /// Changes to retry at the next tick, because another change was in flight.
@@ -52,7 +51,6 @@ impl<N: NodeAccess> Service<N> for Cluster {
 }
 
 impl Cluster {
-    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -67,7 +65,6 @@ impl Cluster {
         }
     }
 
-    /// Handles the result of a membership change.
     fn changed<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -239,7 +236,6 @@ fn rejected<N: NodeAccess>(cx: &Context<N>, kind: &str, error: Error) {
     cx.node.log(&line.with("change", kind).with("error", error.row().1));
 }
 
-/// Converts members to their API representation.
 pub fn members(members: &[Member]) -> Vec<pb::Member> {
     let of = |member: &Member| pb::Member {
         id: member.id,

@@ -34,7 +34,6 @@ const ARENA_BYTES: usize = 64 << 10;
 
 /// The state shared by the services of one frontend thread.
 pub(crate) struct Context<N> {
-    /// Index of this frontend thread, which is part of its tickets.
     pub(crate) frontend: u16,
     pub(crate) node: N,
     pub(crate) settings: Arc<Settings>,
@@ -136,7 +135,6 @@ impl<N: NodeAccess> Context<N> {
     }
 }
 
-/// Waiting RPCs.
 impl<N: NodeAccess> Context<N> {
     pub(crate) fn ticket(&self, call: CallId) -> Ticket {
         Ticket { frontend: self.frontend, slot: call.0 }
@@ -158,7 +156,6 @@ impl<N: NodeAccess> Context<N> {
         self.calls.insert(call, State::Stream(service));
     }
 
-    /// Returns whether the RPC is still open.
     pub(crate) fn is_open(&self, call: CallId) -> bool {
         self.calls.contains_key(&call)
     }
@@ -169,9 +166,7 @@ impl<N: NodeAccess> Context<N> {
     }
 }
 
-/// Responses.
 impl<N: NodeAccess> Context<N> {
-    /// Ends an RPC with a status.
     pub(crate) fn finish(&mut self, call: CallId, status: impl Into<Status>) {
         self.out.push(Outbound::Finish { call, status: status.into() });
     }

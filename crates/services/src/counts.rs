@@ -8,7 +8,6 @@ use cetera_node::watch::HubStats;
 /// The metric increments of one batch.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Counts {
-    /// Ranges served.
     pub ranges: u64,
     /// Proposals handed to the node.
     pub proposed: u64,
@@ -31,13 +30,10 @@ pub struct Counts {
 /// Deltas of a watch hub's statistics.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct WatchCounts {
-    /// Open streams.
     pub streams: i64,
-    /// Watchers.
     pub watchers: i64,
     /// Watchers that are lagging.
     pub slow: i64,
-    /// Events sent.
     pub events: u64,
 }
 
@@ -55,8 +51,6 @@ impl WatchCounts {
 /// RPC counters for all clients that report one API version.
 #[derive(Debug, Default)]
 pub struct ClientCalls {
-    /// Unary RPCs.
     pub unary: AtomicU64,
-    /// Streaming RPCs.
     pub stream: AtomicU64,
 }

@@ -82,9 +82,7 @@ macro_rules! with {
     }};
 }
 
-/// Client RPCs.
 impl<N: NodeAccess> RpcServices<N> {
-    /// Creates the services for frontend thread `frontend`.
     pub fn new(frontend: u16, node: N, settings: Arc<Settings>, watch: WatchService) -> Self {
         RpcServices {
             cx: Context::new(frontend, node, settings),
@@ -228,9 +226,7 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 }
 
-/// Replies to waiting RPCs.
 impl<N: NodeAccess> RpcServices<N> {
-    /// Handles the node's reply to a ticket.
     fn on_reply(&mut self, ticket: Ticket, reply: Reply) {
         if (lease::RENEWAL_SLOTS..FIRST_INTERNAL_CALL).contains(&ticket.slot) {
             return self.lease.renewed(&mut self.cx, ticket.slot, reply);
@@ -280,7 +276,6 @@ impl<N: NodeAccess> RpcServices<N> {
         }
     }
 
-    /// Handles the result of a background job.
     fn on_job_result(&mut self, call: CallId, result: Result<JobOutput, Status>) {
         if let Some(State::Stream(service)) = self.cx.calls.get(&call) {
             with!(self, *service, service => service.on_job_result(&mut self.cx, call, result));
@@ -300,7 +295,6 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 }
 
-/// Internal RPCs between services.
 impl<N: NodeAccess> RpcServices<N> {
     /// Runs queued internal RPCs and delivers their output until no work is left. Returns whether there was any.
     fn run_internal_calls(&mut self) -> bool {
@@ -339,7 +333,6 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 }
 
-/// The start and end of a turn.
 impl<N: NodeAccess> RpcServices<N> {
     fn begin(&mut self, out: &mut Vec<Outbound>) {
         std::mem::swap(&mut self.cx.out, out);

@@ -24,7 +24,6 @@ use crate::wait_queue::{Acquisition, JoinParams, WaitQueue, compare, delete, old
 
 const NOT_LEADER: &str = "election: not leader";
 
-/// The Election service of one frontend thread.
 pub(crate) struct Election {
     queue: WaitQueue,
     observers: Observers,
@@ -108,7 +107,6 @@ impl<N: NodeAccess> Service<N> for Election {
 }
 
 impl Election {
-    /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.queue.tick(cx);
     }

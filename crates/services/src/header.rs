@@ -7,7 +7,6 @@ use cetera_proto::wire::{bytes_key, int_field_len, int_key, put_int_field};
 /// Maximum size of the header field: a tag, a length, and four fields of a tag and a varint each.
 pub(crate) const HEADER_BYTES_MAX: usize = 2 + 4 * 11;
 
-/// Encodes the response headers of one member.
 #[derive(Debug, Default)]
 pub(crate) struct Headers {
     /// The encoded `cluster_id` and `member_id` fields.
@@ -25,7 +24,6 @@ impl Headers {
         Headers { ids, term: 0, last: (-1, 0, Bytes::new()) }
     }
 
-    /// Sets the Raft term for subsequent headers.
     pub(crate) fn set_term(&mut self, term: u64) {
         self.term = term;
     }

@@ -14,7 +14,6 @@ use crate::service::{Progress, Service};
 use crate::status::{Code, other, unimplemented};
 use crate::transport::Outbound;
 
-/// The Health service.
 pub(crate) struct Health;
 
 impl<N: NodeAccess> Service<N> for Health {

@@ -16,12 +16,10 @@ pub struct RequestIds {
 }
 
 impl RequestIds {
-    /// Creates a generator that starts at `first`.
     pub fn new(first: u64) -> Self {
         RequestIds { member: first & !SUFFIX, next: AtomicU64::new(first & SUFFIX) }
     }
 
-    /// Returns the next request ID.
     pub fn next_id(&self) -> u64 {
         let number = self.next.fetch_add(1, Ordering::Relaxed) & (SUFFIX >> 1);
         self.member | FRONTEND_REQUEST_BIT | number

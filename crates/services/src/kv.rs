@@ -27,7 +27,6 @@ use crate::transport::CallId;
 /// responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large ones.
 pub(crate) const RANGES_PER_TURN_BYTES: usize = 256 << 10;
 
-/// The KV service of one frontend thread.
 #[derive(Default)]
 pub(crate) struct Kv {
     /// Ranges that are ready and waiting for their turn, at most one per open RPC.
@@ -70,7 +69,6 @@ impl<N: NodeAccess> Service<N> for Kv {
 }
 
 impl Kv {
-    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,
@@ -91,7 +89,6 @@ impl Kv {
         }
     }
 
-    /// Starts a turn.
     pub(crate) fn begin(&mut self) {
         self.range_bytes = 0;
     }

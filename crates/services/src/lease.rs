@@ -28,7 +28,6 @@ pub(crate) const RENEWAL_SLOTS: u64 = 1 << 63;
 /// Maximum number of renewals in flight per stream. The stream of a client that pipelines more is ended with an error.
 const RENEWALS_PER_STREAM_MAX: usize = 1 << 16;
 
-/// The Lease service of one frontend thread.
 pub(crate) struct Lease {
     streams: IdMap<KeepAlive>,
     /// Maps the slot of each renewal in flight to its stream and its sequence number in that stream.
@@ -124,7 +123,6 @@ impl<N: NodeAccess> Service<N> for Lease {
 }
 
 impl Lease {
-    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,

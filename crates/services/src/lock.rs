@@ -16,7 +16,6 @@ use crate::status::unimplemented;
 use crate::transport::CallId;
 use crate::wait_queue::{JoinParams, WaitQueue, read};
 
-/// The Lock service of one frontend thread.
 pub(crate) struct Lock {
     queue: WaitQueue,
     /// Maps an internal DeleteRange to the client's Unlock RPC.
@@ -68,7 +67,6 @@ impl<N: NodeAccess> Service<N> for Lock {
 }
 
 impl Lock {
-    /// Runs periodic maintenance of the wait queue.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.queue.tick(cx);
     }

@@ -2,21 +2,15 @@
 
 use std::panic::Location;
 
-/// The severity of a log line.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Level {
-    /// Normal operation.
     Info,
-    /// May need attention.
     Warning,
-    /// Something failed.
     Error,
 }
 
-/// A structured log line.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct LogLine {
-    /// The severity.
     pub level: Level,
     /// A constant description of the event.
     pub message: &'static str,
@@ -27,13 +21,11 @@ pub struct LogLine {
 }
 
 impl LogLine {
-    /// Creates a line without fields.
     #[track_caller]
     pub fn new(level: Level, message: &'static str) -> Self {
         LogLine { level, message, fields: Vec::new(), at: Location::caller() }
     }
 
-    /// Adds a field.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         self.fields.push((name, value.to_string()));
         self

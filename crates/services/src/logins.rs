@@ -18,7 +18,6 @@ use crate::caller::{User, token_text};
 use crate::status::{Code, Error, other};
 use crate::transport::Status;
 
-/// Authentication settings.
 pub struct LoginOptions {
     /// The kind of token that the member issues and accepts (`--auth-token`).
     pub tokens: Tokens,
@@ -40,7 +39,6 @@ pub enum Tokens {
     Signed {
         /// The only signing method that is accepted.
         method: SignMethod,
-        /// The lifetime of a token.
         ttl: Duration,
         /// Holds the keys.
         signer: Box<dyn Signer>,
@@ -73,7 +71,6 @@ pub struct Logins {
     counter: AtomicU64,
 }
 
-/// The minimum cost that bcrypt accepts.
 const BCRYPT_COST_MIN: u32 = 4;
 
 impl Default for Logins {
@@ -89,7 +86,6 @@ impl Default for Logins {
 }
 
 impl Logins {
-    /// Creates a login state with no tokens.
     pub fn new(options: LoginOptions) -> Self {
         let LoginOptions { tokens, token_ttl_ms, certificates, bcrypt_cost, secret } = options;
         let secret = Secret::new(secret);
@@ -180,7 +176,6 @@ impl Logins {
         Some(jwt::token(text, &signature))
     }
 
-    /// Generates a password salt.
     pub(crate) fn generate_salt(&self) -> [u8; 16] {
         let counter = self.random_bytes();
         std::array::from_fn(|at| counter[at])

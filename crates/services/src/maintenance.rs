@@ -36,7 +36,6 @@ pub fn storage_version(published: &Published) -> Option<&str> {
     (Version::parse(version)? > CLUSTER_VERSION_MIN).then_some(version)
 }
 
-/// The Maintenance service.
 #[derive(Default)]
 pub(crate) struct Maintenance {
     snapshots: IdMap<SnapshotStream>,
@@ -91,7 +90,6 @@ impl<N: NodeAccess> Service<N> for Maintenance {
 }
 
 impl Maintenance {
-    /// Continues a waiting RPC with the node's reply.
     pub(crate) fn resume<N: NodeAccess>(
         &mut self,
         cx: &mut Context<N>,

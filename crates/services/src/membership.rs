@@ -15,15 +15,11 @@ const HEALTHY_AFTER_MS: u64 = 5_000;
 
 /// One member's view of the cluster.
 pub(crate) struct ClusterView<'a> {
-    /// This member's ID.
     pub(crate) local_id: u64,
-    /// All members.
     pub(crate) members: &'a [Member],
     /// Returns the time since which a member has been continuously connected, or `None` if it is disconnected.
     pub(crate) connected_since_ms: &'a dyn Fn(u64) -> Option<u64>,
-    /// The current time on the same clock.
     pub(crate) now_ms: u64,
-    /// `--strict-reconfig-check`.
     pub(crate) strict: bool,
 }
 

@@ -18,19 +18,16 @@ pub struct MemoryFrontend<S> {
 /// The output that an RPC has received so far.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryResponse {
-    /// Messages, in order.
     pub messages: Vec<Bytes>,
     /// The final status, once the RPC has ended.
     pub status: Option<Status>,
 }
 
 impl<S: Services> MemoryFrontend<S> {
-    /// Creates a frontend for `services`.
     pub fn new(services: S) -> Self {
         MemoryFrontend { services, queue: Vec::new(), responses: BTreeMap::new(), next: 0 }
     }
 
-    /// Returns the services.
     pub fn services(&mut self) -> &mut S {
         &mut self.services
     }
@@ -48,22 +45,18 @@ impl<S: Services> MemoryFrontend<S> {
         call
     }
 
-    /// Sends a message on an open RPC.
     pub fn send(&mut self, call: CallId, message: &impl prost::Message) {
         self.send_bytes(call, message.encode_to_vec().into());
     }
 
-    /// Sends an encoded message on an open RPC.
     pub fn send_bytes(&mut self, call: CallId, body: Bytes) {
         self.queue.push(Inbound::Message { call, body });
     }
 
-    /// Closes the client's side of an RPC.
     pub fn half_close(&mut self, call: CallId) {
         self.queue.push(Inbound::HalfClose { call });
     }
 
-    /// Cancels an RPC.
     pub fn cancel(&mut self, call: CallId) {
         self.queue.push(Inbound::Cancel { call });
     }
@@ -93,7 +86,6 @@ impl<S: Services> MemoryFrontend<S> {
         self.take(out);
     }
 
-    /// Runs a tick at `now_ms`.
     pub fn tick(&mut self, now_ms: u64) {
         let mut out = Vec::new();
         self.services.tick(now_ms, &mut out);
@@ -132,7 +124,6 @@ impl<S: Services> MemoryFrontend<S> {
         }
     }
 
-    /// Returns the output that an RPC has received so far.
     pub fn response(&self, call: CallId) -> &MemoryResponse {
         &self.responses[&call]
     }

@@ -134,7 +134,6 @@ impl<N: NodeAccess> Context<N> {
         if applied.body.is_empty() { vec![header] } else { vec![header, applied.body] }
     }
 
-    /// Returns the error for a write that timed out.
     pub(crate) fn timed_out(&self) -> Error {
         let published = &self.published;
         let begun_ms = self.node.now_ms().saturating_sub(self.settings.request_timeout_ms());
@@ -150,7 +149,6 @@ const fn message_key(field: u32) -> u64 {
     (field as u64) << 3 | 2
 }
 
-/// Returns the encoded size of the user name field in a request header.
 fn name_len(name: &str) -> usize {
     if name.is_empty() { 0 } else { 1 + varint_len(name.len() as u64) + name.len() }
 }

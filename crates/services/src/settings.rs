@@ -21,7 +21,6 @@ pub struct Settings {
     pub strict_reconfig_check: bool,
     /// `--max-learners` (C-3).
     pub max_learners: usize,
-    /// The request ID generator.
     pub ids: Arc<RequestIds>,
 }
 

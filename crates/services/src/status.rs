@@ -33,35 +33,22 @@ macro_rules! errors {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 #[repr(u32)]
 pub enum Code {
-    /// Success.
     Ok = 0,
-    /// The caller canceled the RPC.
     Canceled = 1,
     /// No other code applies, or etcd does not map the error to one (G-18).
     Unknown = 2,
-    /// The request is invalid regardless of the state.
     InvalidArgument = 3,
-    /// The deadline has passed.
     DeadlineExceeded = 4,
-    /// The entity does not exist.
     NotFound = 5,
-    /// The caller lacks a permission.
     PermissionDenied = 7,
-    /// A quota or a limit was exceeded.
     ResourceExhausted = 8,
-    /// The current state does not allow the operation.
     FailedPrecondition = 9,
-    /// An argument is outside the valid range.
     OutOfRange = 11,
-    /// The operation is not supported.
     Unimplemented = 12,
-    /// An internal error occurred.
     Internal = 13,
     /// A transient error occurred. The client may retry, possibly with another member.
     Unavailable = 14,
-    /// Data is corrupt.
     DataLoss = 15,
-    /// The caller's credentials are invalid.
     Unauthenticated = 16,
 }
 
@@ -267,7 +254,6 @@ impl Status {
     }
 }
 
-/// Returns the OK status.
 pub fn ok() -> Status {
     Status { code: Code::Ok as u32, message: String::new() }
 }

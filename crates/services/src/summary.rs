@@ -15,7 +15,6 @@ use prost::{DecodeError, Message};
 /// Requests up to this length are retained unmodified.
 const SHORT_BYTES: usize = 256;
 
-/// An operation on a key or a range.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct KeyOp {
     /// `read`, `put` or `delete`, or `grant` or `revoke` for a role's permissions.
@@ -28,7 +27,6 @@ pub struct KeyOp {
     pub if_succeeded: Option<bool>,
 }
 
-/// The summary of a request.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct RequestSummary {
     /// Keys and ranges, in request order.
@@ -43,7 +41,6 @@ impl RequestSummary {
         self.keys.iter().all(|keys| keys.verb == "read")
     }
 
-    /// Adds an operation on a key or a range.
     pub fn keys(mut self, verb: &'static str, key: Bytes, range_end: Bytes) -> Self {
         self.keys.push(KeyOp { verb, key, range_end, if_succeeded: None });
         self
@@ -195,7 +192,6 @@ fn with_prefix(summary: RequestSummary, prefix: Bytes) -> RequestSummary {
     summary.field("prefix", String::from_utf8_lossy(&prefix))
 }
 
-/// Summarizes a request of the Auth service.
 fn summarize_auth(summary: RequestSummary, method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
     use MethodId as M;
     Ok(match method {

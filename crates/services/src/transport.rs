@@ -52,38 +52,21 @@ pub struct PeerIdentity {
 /// An event from the frontend to the services.
 #[derive(Debug)]
 pub enum Inbound {
-    /// An RPC starts.
     Open {
-        /// The RPC.
         call: CallId,
         /// The method. The frontend itself rejects unknown paths with Unimplemented.
         method: &'static Method,
-        /// The request metadata.
         metadata: CallMetadata,
     },
     /// One request message, without gRPC framing.
-    Message {
-        /// The RPC.
-        call: CallId,
-        /// The encoded message.
-        body: Bytes,
-    },
+    Message { call: CallId, body: Bytes },
     /// The client has finished sending.
-    HalfClose {
-        /// The RPC.
-        call: CallId,
-    },
+    HalfClose { call: CallId },
     /// The client has gone or its deadline has passed. The services must stop sending and release everything that the
     /// RPC holds.
-    Cancel {
-        /// The RPC.
-        call: CallId,
-    },
+    Cancel { call: CallId },
     /// The RPC's unsent output has fallen below [`STREAM_BUDGET_BYTES`] after a call to [`Services::full`].
-    Drained {
-        /// The RPC.
-        call: CallId,
-    },
+    Drained { call: CallId },
 }
 
 /// An event from the services to the frontend.
@@ -91,40 +74,31 @@ pub enum Inbound {
 pub enum Outbound {
     /// One response message. The frontend adds gRPC framing.
     Message {
-        /// The RPC.
         call: CallId,
         /// The message, as slices to be sent in order.
         slices: Vec<Bytes>,
     },
     /// Several response messages of one RPC, already framed.
     Messages {
-        /// The RPC.
         call: CallId,
-        /// The messages.
         messages: Framed,
     },
     /// Reports a rejected watcher for auditing. The client is notified separately, and the stream stays open.
     Rejected {
-        /// The RPC.
         call: CallId,
         /// The key to watch, as sent.
         key: Bytes,
         /// The range end, as sent.
         range_end: Bytes,
-        /// The reason for the rejection.
         status: Status,
     },
-    /// The RPC ends.
     Finish {
-        /// The RPC.
         call: CallId,
-        /// The final status.
         status: Status,
     },
 }
 
 impl Outbound {
-    /// Returns the RPC that the event belongs to.
     pub fn call(&self) -> CallId {
         match self {
             Outbound::Message { call, .. }
@@ -135,7 +109,6 @@ impl Outbound {
     }
 }
 
-/// A gRPC status.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Status {
     /// gRPC code number; 0 is OK.
@@ -154,7 +127,6 @@ pub const INTERNAL_FRONTEND: u16 = u16::MAX;
 /// A message to a frontend thread from the node or a background job.
 #[derive(Debug)]
 pub enum Mail {
-    /// The reply to a ticket.
     Reply(Ticket, Reply),
     /// New changes for the watch hub.
     Events(Arc<EventBatch>),

@@ -45,12 +45,10 @@ impl Url {
         Ok(Url { scheme, host: host.to_string(), port })
     }
 
-    /// Returns whether the URL names a Unix socket.
     pub fn is_unix(&self) -> bool {
         self.scheme.starts_with("unix")
     }
 
-    /// Returns whether the URL uses TLS.
     pub fn is_secure(&self) -> bool {
         matches!(self.scheme.as_str(), "https" | "unixs")
     }

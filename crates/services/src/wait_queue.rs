@@ -89,7 +89,6 @@ pub(crate) struct Acquisition {
     pub(crate) admitted: ResponseHeader,
 }
 
-/// A waiter in the queue.
 struct Waiter {
     caller: Caller,
     prefix: Bytes,
@@ -104,11 +103,11 @@ struct Waiter {
 }
 
 enum Stage {
-    /// Granting a lease.
     Granting,
     /// Putting the key. As far as this member knows, an existing key was written at or before revision `known`.
-    Enqueuing { known: i64 },
-    /// Looking up its predecessor in the queue.
+    Enqueuing {
+        known: i64,
+    },
     FindingPredecessor(Enqueued),
     /// Waiting for the deletion of the predecessor's key or its own.
     Watching(Enqueued),
@@ -153,7 +152,6 @@ impl WaitQueue {
         }
     }
 
-    /// Adds an RPC to the queue.
     pub(crate) fn join<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: Call, params: JoinParams<'_>) {
         let is_own_lease = params.lease == 0;
         let lease = if is_own_lease { cx.settings.ids.next_lease_id() } else { params.lease };

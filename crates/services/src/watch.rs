@@ -35,12 +35,10 @@ use crate::transport::{CallId, Framed, Outbound, Status};
 /// The ID of a watcher that could not be created (`clientv3.InvalidWatchID`).
 const NO_WATCH: i64 = -1;
 
-/// The Watch service of one frontend thread.
 pub struct WatchService {
     hub: Hub,
     calls: IdMap<(StreamKey, Caller)>,
     output: Output,
-    /// Whether this thread is subscribed to changes.
     is_subscribed: bool,
     /// Whether this is the only member of the cluster.
     is_alone: bool,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use cetera_proto::etcdserverpb::{AlarmMember, AlarmType};
 
-/// The active alarms.
 #[derive(Clone, Debug, Default)]
 pub struct Alarms {
     /// Pairs of alarm type and member ID.

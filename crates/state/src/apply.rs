@@ -27,7 +27,6 @@ use crate::state::State;
 use crate::version::Version;
 use crate::wire;
 
-/// The result of applying an entry.
 #[must_use]
 pub struct Outcome {
     /// The request's `header.ID`, which identifies the waiter on the member that proposed it.
@@ -57,16 +56,12 @@ pub struct Applied {
 /// The effect of an entry on leases.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LeaseEffect {
-    /// A lease was granted.
     Granted {
-        /// The lease ID.
         id: i64,
         /// The TTL in seconds.
         ttl: i64,
     },
-    /// A lease was revoked.
     Revoked {
-        /// The lease ID.
         id: i64,
     },
     /// Remaining TTLs were recorded, as pairs of lease ID and seconds. 0 clears the record. Only existing leases are

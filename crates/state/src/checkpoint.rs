@@ -97,7 +97,6 @@ struct LeaseRecord {
     continued: bool,
 }
 
-/// The reason why a state could not be restored.
 #[derive(Debug)]
 pub enum RestoreError {
     /// The store could not be restored from its chunks.
@@ -161,7 +160,6 @@ impl StateCheckpoint {
         self.meta.applied_index
     }
 
-    /// Returns the term of the last included entry.
     pub fn applied_term(&self) -> u64 {
         self.meta.applied_term
     }
@@ -233,7 +231,6 @@ pub struct StateRestore {
 }
 
 impl StateRestore {
-    /// Starts a restore.
     pub fn new() -> Self {
         Self::default()
     }

@@ -41,7 +41,6 @@ pub enum ApplyError {
     LeaseExist,
     /// L-3: the TTL exceeds the maximum.
     LeaseTtlTooLarge,
-    /// The ID of the member to add is in use.
     MemberExist,
     /// C-1: another member has one of the peer URLs.
     PeerUrlExist,
@@ -53,7 +52,6 @@ pub enum ApplyError {
     TooManyLearners,
     /// C-4: the change would leave no voter.
     MemberNotEnoughStarted,
-    /// An authentication or authorization error.
     Auth(AuthError),
 }
 
@@ -94,7 +92,6 @@ pub enum Fatal {
     Malformed {
         /// Log index of the entry.
         index: u64,
-        /// A description of the problem.
         what: String,
     },
     /// A committed entry contains a request that this build does not support, because a newer release wrote it.
@@ -113,12 +110,9 @@ pub enum Fatal {
     },
     /// The cluster version is newer than this server's (V-2).
     ClusterVersion {
-        /// The cluster version.
         cluster: Version,
-        /// This server's version.
         server: Version,
     },
-    /// The revision log failed.
     Log(LogError),
 }
 

@@ -20,23 +20,16 @@ use crate::version::{DowngradeInfo, Version};
 pub struct StateExport {
     /// Keys and history.
     pub view: View,
-    /// Users and roles.
     pub auth: Arc<AuthStore>,
     /// Members, sorted by ID.
     pub members: Arc<Vec<Member>>,
-    /// IDs of removed members.
     pub removed_members: Arc<BTreeSet<u64>>,
-    /// The Raft configuration.
     pub conf_state: ConfState,
-    /// Active alarms.
     pub alarms: Arc<Vec<AlarmMember>>,
     /// The cluster version, once decided.
     pub cluster_version: Option<Version>,
-    /// The downgrade job.
     pub downgrade: DowngradeInfo,
-    /// Index of the last applied entry.
     pub applied_index: u64,
-    /// Term of that entry.
     pub applied_term: u64,
     leases: LeaseSnapshot,
 }

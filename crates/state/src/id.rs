@@ -54,7 +54,6 @@ impl RequestIds {
         Self { prefix: member_id << SUFFIX_BITS, suffix: (now_ms << COUNTER_BITS) & SUFFIX_MASK }
     }
 
-    /// Returns the next request ID.
     pub fn next_id(&mut self) -> u64 {
         self.suffix = self.suffix.wrapping_add(1) & SUFFIX_MASK;
         self.prefix | self.suffix

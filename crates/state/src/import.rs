@@ -21,7 +21,6 @@ use crate::state::{State, StateLimits};
 use crate::version::{AUTH_FEATURE_LEVEL, DowngradeInfo, Version};
 use crate::versions::Versions;
 
-/// The reason why an import failed.
 #[derive(Debug)]
 pub enum ImportError {
     /// A record is invalid, or the revision log failed.
@@ -49,13 +48,10 @@ impl std::error::Error for ImportError {}
 pub struct Facts {
     /// Members of the new cluster, all of which are voters.
     pub members: Vec<Member>,
-    /// Users and roles.
     pub auth: AuthStore,
-    /// Active alarms.
     pub alarms: Vec<AlarmMember>,
     /// The cluster version, if it was decided.
     pub cluster_version: Option<Version>,
-    /// The downgrade job.
     pub downgrade: DowngradeInfo,
     /// Revision of the last finished compaction.
     pub finished_compact: Option<i64>,
@@ -63,7 +59,6 @@ pub struct Facts {
     pub scheduled_compact: Option<i64>,
 }
 
-/// An import in progress.
 pub struct StateImport {
     store: StoreImport,
     leases: LeaseTable,

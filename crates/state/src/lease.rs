@@ -15,7 +15,6 @@ use crate::auth::SortedKeys;
 use crate::error::ApplyError;
 use crate::hash::{Kind, fingerprint};
 
-/// The ID that means "no lease".
 pub const NO_LEASE: i64 = 0;
 
 /// The maximum TTL in seconds (L-3; etcd `MaxLeaseTTL`).
@@ -27,7 +26,6 @@ const SHARDS: usize = 256;
 type Key = Arc<[u8]>;
 type Shard = BTreeMap<i64, Lease>;
 
-/// One lease.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Lease {
     /// The granted TTL in seconds.
@@ -43,7 +41,6 @@ impl Lease {
         self.keys.iter().map(|key| &**key)
     }
 
-    /// Returns the number of attached keys.
     pub fn key_count(&self) -> usize {
         self.keys.len()
     }
@@ -72,17 +69,14 @@ impl Default for LeaseTable {
 }
 
 impl LeaseTable {
-    /// Returns the number of leases.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Returns whether there are no leases.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Returns the lease with this ID.
     pub fn get(&self, id: i64) -> Option<&Lease> {
         self.shards[shard_of(id)].get(&id)
     }
@@ -228,7 +222,6 @@ pub struct LeaseSnapshot {
 }
 
 impl LeaseSnapshot {
-    /// Returns all leases with their IDs.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &Lease)> {
         self.shards.iter().flat_map(|shard| shard.iter().map(|(&id, lease)| (id, lease)))
     }

@@ -18,9 +18,7 @@ use crate::hash::{Kind, fingerprint};
 pub struct Member {
     /// The member ID (ID-1).
     pub id: u64,
-    /// The URLs for peer traffic.
     pub peer_urls: Vec<String>,
-    /// Whether the member is a non-voting learner.
     pub is_learner: bool,
     /// Empty until the member has published its attributes (B-9).
     pub name: String,
@@ -69,7 +67,6 @@ impl From<JsonError> for Rejection {
     }
 }
 
-/// The members of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     members: BTreeMap<u64, Member>,
@@ -101,12 +98,10 @@ impl Membership {
         self.list.clone()
     }
 
-    /// Returns the member with this ID.
     pub fn get(&self, id: u64) -> Option<&Member> {
         self.members.get(&id)
     }
 
-    /// Returns the IDs of removed members.
     pub fn removed(&self) -> &BTreeSet<u64> {
         &self.removed
     }

@@ -85,7 +85,6 @@ impl State {
         self.applied_index
     }
 
-    /// Returns the term of the last applied entry.
     pub fn applied_term(&self) -> u64 {
         self.applied_term
     }
@@ -95,7 +94,6 @@ impl State {
         &self.epochs
     }
 
-    /// Returns the current revision of the store.
     pub fn revision(&self) -> i64 {
         self.store.revision()
     }
@@ -106,7 +104,6 @@ impl State {
         self.store.view()
     }
 
-    /// Returns the lease table.
     pub fn leases(&self) -> &LeaseTable {
         &self.leases
     }
@@ -116,7 +113,6 @@ impl State {
         self.members.list()
     }
 
-    /// Returns the members, the removed IDs and the Raft configuration.
     pub fn membership(&self) -> &Membership {
         &self.members
     }
@@ -126,7 +122,6 @@ impl State {
         self.members.conf_state()
     }
 
-    /// Returns the active alarms.
     pub fn alarms(&self) -> Arc<Vec<AlarmMember>> {
         self.alarms.list()
     }
@@ -136,7 +131,6 @@ impl State {
         self.alarms.no_space()
     }
 
-    /// Returns the cluster version, the downgrade job and the feature level.
     pub fn versions(&self) -> &Versions {
         &self.versions
     }

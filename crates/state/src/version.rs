@@ -2,12 +2,9 @@
 
 use std::fmt;
 
-/// A version of the server or the cluster.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Version {
-    /// The major version.
     pub major: u64,
-    /// The minor version.
     pub minor: u64,
     /// The patch version, which is 0 in cluster versions.
     pub patch: u64,
@@ -43,7 +40,6 @@ impl fmt::Display for Version {
 /// A replicated downgrade job (etcd `version.DowngradeInfo`).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct DowngradeInfo {
-    /// Whether a downgrade is in progress.
     pub enabled: bool,
     /// The target version, or empty if there is no downgrade.
     pub target_version: String,

@@ -18,7 +18,6 @@ impl Versions {
         self.cluster
     }
 
-    /// Returns the downgrade job.
     pub fn downgrade(&self) -> &DowngradeInfo {
         &self.downgrade
     }

@@ -43,28 +43,19 @@ const FORMAT: u32 = 1;
 const HEADER_BYTES: u64 = 24;
 const CHUNK_HEADER_BYTES: usize = 9;
 
-/// An error from writing or reading a checkpoint.
 #[derive(Debug)]
 pub enum CheckpointError {
-    /// A file system operation failed.
     Io {
-        /// The file or directory.
         path: PathBuf,
-        /// The underlying error.
         error: io::Error,
     },
-    /// The file is corrupt.
     Corrupt {
-        /// The file.
         path: PathBuf,
         /// The offset of the corrupt header or chunk.
         offset: u64,
     },
-    /// A newer release wrote the file.
     NewerFormat {
-        /// The file.
         path: PathBuf,
-        /// Its format.
         format: u32,
     },
 }
@@ -111,9 +102,6 @@ impl Drop for CheckpointWriter {
 
 impl CheckpointWriter {
     /// Starts a checkpoint at applied index `index` for the revision log in directory `log`.
-    ///
-    /// # Errors
-    /// The file could not be created.
     pub fn create(vfs: Arc<dyn Vfs>, dir: &Path, index: u64, log: u32) -> Result<Self, CheckpointError> {
         Self::begin(vfs, dir, index, name(index, log))
     }
@@ -232,7 +220,6 @@ impl CheckpointReader {
         self.log
     }
 
-    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -325,9 +312,6 @@ pub fn open_newest(vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Option<CheckpointRea
 
 /// Returns the size of the newest checkpoint, corrupt or not, or 0 if there is none. The next checkpoint needs about as
 /// much additional space.
-///
-/// # Errors
-/// The directory or the file cannot be read.
 pub fn newest_bytes(vfs: &dyn Vfs, dir: &Path) -> io::Result<u64> {
     let names = vfs.list(dir)?;
     let newest = names.iter().filter_map(|name| Some((parse_name(name)?, name))).max();
@@ -335,9 +319,6 @@ pub fn newest_bytes(vfs: &dyn Vfs, dir: &Path) -> io::Result<u64> {
 }
 
 /// Returns the numbers of the log directories that the checkpoints in `dir` refer to, including corrupt checkpoints.
-///
-/// # Errors
-/// The directory cannot be read.
 pub fn named_logs(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<u32>, CheckpointError> {
     let names = vfs.list(dir).map_err(io_error(dir))?;
     Ok(names.iter().filter_map(|name| parse_name(name)).map(|(log, _)| log).collect())
@@ -355,9 +336,6 @@ pub fn remove_older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<(
 }
 
 /// Returns the names of the checkpoints and copies older than the one at `index` for log directory `log`.
-///
-/// # Errors
-/// The directory cannot be read.
 pub fn older(vfs: &dyn Vfs, dir: &Path, index: u64, log: u32) -> Result<Vec<String>, CheckpointError> {
     let mut names = vfs.list(dir).map_err(io_error(dir))?;
     let of_file = |name: &str| parse_name(name).or_else(|| parse_name(&name.replacen(COPY_PREFIX, PREFIX, 1)));

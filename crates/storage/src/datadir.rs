@@ -27,30 +27,23 @@ const WAL: &str = "wal";
 const LOG: &str = "log";
 const CHECKPOINT: &str = "checkpoint";
 
-/// An error from opening or using a data directory.
 #[derive(Debug)]
 pub enum DataDirError {
     /// Another process is using the directory.
     Locked(PathBuf),
     /// A newer release wrote the directory.
     NewerFormat {
-        /// The directory.
         dir: PathBuf,
-        /// Its format.
         format: u32,
     },
     /// The directory contains files that do not belong to Cetera.
     NotOurs {
-        /// The directory.
         dir: PathBuf,
         /// The unexpected file or content.
         found: String,
     },
-    /// A file system operation failed.
     Io {
-        /// The file or directory.
         path: PathBuf,
-        /// The underlying error.
         error: io::Error,
     },
 }
@@ -127,7 +120,6 @@ impl DataDir {
         Ok(())
     }
 
-    /// Returns the directory of the write-ahead log.
     pub fn wal_dir(&self) -> PathBuf {
         self.member.join(WAL)
     }
@@ -139,9 +131,6 @@ impl DataDir {
     }
 
     /// Returns the numbers of the existing revision logs in ascending order.
-    ///
-    /// # Errors
-    /// The directory cannot be read.
     pub fn logs(&self, vfs: &dyn Vfs) -> Result<Vec<u32>, DataDirError> {
         logs(vfs, &self.member)
     }
@@ -151,21 +140,16 @@ impl DataDir {
         &self.member
     }
 
-    /// Returns the directory of the checkpoints.
     pub fn checkpoint_dir(&self) -> PathBuf {
         self.member.join(CHECKPOINT)
     }
 }
 
-/// Returns the directory name of revision log `number`.
 pub fn log_name(number: u32) -> String {
     if number == 0 { LOG.to_owned() } else { format!("{LOG}.{number:08x}") }
 }
 
 /// Returns the numbers of the revision logs in `member` in ascending order.
-///
-/// # Errors
-/// The directory cannot be read.
 pub fn logs(vfs: &dyn Vfs, member: &Path) -> Result<Vec<u32>, DataDirError> {
     let names = vfs.list(member).map_err(io_error(member))?;
     let mut numbers: Vec<u32> = names.iter().filter_map(|name| log_number(name)).collect();
@@ -175,9 +159,6 @@ pub fn logs(vfs: &dyn Vfs, member: &Path) -> Result<Vec<u32>, DataDirError> {
 
 /// Removes each revision log in `member` for which `should_remove` returns true, with all files in its directory. The
 /// directory of log 0 is emptied but kept.
-///
-/// # Errors
-/// A file or directory could not be removed.
 pub fn remove_logs(vfs: &dyn Vfs, member: &Path, should_remove: impl Fn(u32) -> bool) -> Result<(), DataDirError> {
     for number in logs(vfs, member)?.into_iter().filter(|number| should_remove(*number)) {
         let dir = member.join(log_name(number));

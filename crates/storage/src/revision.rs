@@ -10,7 +10,6 @@ pub struct Revision {
 }
 
 impl Revision {
-    /// Creates the revision `main`.`sub`.
     pub const fn new(main: i64, sub: i64) -> Self {
         Self { main, sub }
     }

@@ -73,12 +73,10 @@ pub const SEGMENT_BYTES: u64 = 64 << 20;
 /// Number of pending bytes at which an append first tries to flush.
 pub const MAX_PENDING_BYTES: usize = 8 << 20;
 
-/// Returns the file name of segment `id`.
 pub fn segment_name(id: u32) -> String {
     segment::file_name(id)
 }
 
-/// Returns whether `name` is the name of a segment file.
 pub fn is_segment_name(name: &str) -> bool {
     segment::parse_name(name).is_some()
 }

@@ -29,13 +29,11 @@ pub trait Vfs: Send + Sync + 'static {
     fn remove_dir(&self, dir: &Path) -> io::Result<()>;
     /// Returns the sorted names of the entries in `dir`. Fails with `NotFound` if the directory does not exist.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Creates `dir` and any missing parents.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// Locks `path` exclusively, creating the file if necessary. Fails with `WouldBlock` if the lock is held.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
-    /// Returns the free space available in `dir`, in bytes.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
     /// Opens an existing file that will only be read, which also works on a read-only mount.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn File>> {
@@ -108,7 +106,6 @@ pub trait Lock: Send + Sync {}
 pub trait File: Send + Sync {
     /// Returns the current length in bytes.
     fn len(&self) -> io::Result<u64>;
-    /// Returns whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

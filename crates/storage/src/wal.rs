@@ -103,9 +103,7 @@ const OPEN_RESERVE_BYTES: u64 = 4096;
 /// An entry of the Raft log.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct WalEntry {
-    /// Raft index.
     pub index: u64,
-    /// Raft term.
     pub term: u64,
     /// The encoded entry, which is opaque to the log.
     pub data: Bytes,
@@ -124,7 +122,6 @@ pub struct WalBatch {
     pub restart: Option<u64>,
 }
 
-/// Options for a write-ahead log.
 #[derive(Clone, Debug)]
 pub struct WalOptions {
     /// Length of a segment file, at most [`MAX_SEGMENT_BYTES`]. A larger batch gets a larger segment.
@@ -165,11 +162,9 @@ pub enum WalError {
     Exists(PathBuf),
     /// Synced data is corrupt, so the member must not start.
     Corrupt {
-        /// The segment.
         file: PathBuf,
         /// The offset at which reading stopped.
         offset: u64,
-        /// A description of the corruption.
         reason: &'static str,
     },
     /// Entries between the checkpoint and the log are missing. Either a segment is lost, or the checkpoint is older
@@ -182,18 +177,12 @@ pub enum WalError {
     },
     /// A newer release wrote the log.
     NewerFormat {
-        /// The segment.
         file: PathBuf,
-        /// Its format.
         format: u32,
     },
-    /// A file system operation failed.
     Io {
-        /// The operation.
         doing: &'static str,
-        /// The file or directory.
         path: PathBuf,
-        /// The underlying error.
         error: io::Error,
     },
 }
@@ -247,7 +236,6 @@ fn errno(error: &io::Error) -> Errno {
 /// A torn tail that `open` discarded. It was never synced, so it was never acknowledged.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TornTail {
-    /// The segment.
     pub file: PathBuf,
     /// The new end of the log.
     pub offset: u64,

@@ -33,16 +33,13 @@ pub struct Acceptor {
     patience: Duration,
 }
 
-/// A connection that has completed its handshake.
 pub struct Accepted<S> {
-    /// The connection.
     pub stream: TlsStream<S>,
     /// The identity in the client's certificate, or `None` if none was requested.
     pub caller: Option<Arc<Identity>>,
 }
 
 impl Acceptor {
-    /// Creates an acceptor for one thread.
     pub fn new(tls: Tls) -> Acceptor {
         let semaphore = |places| Arc::new(Semaphore::new(places));
         Acceptor { tls, places: semaphore(HANDSHAKES_MAX), turn: semaphore(1), patience: HANDSHAKE_TIMEOUT }

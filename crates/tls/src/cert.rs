@@ -20,7 +20,6 @@ mod oid {
     pub(super) const CLIENT_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02];
 }
 
-/// A parsed certificate.
 #[derive(Debug)]
 pub(crate) struct Cert {
     pub(crate) der: CertificateDer<'static>,
@@ -64,7 +63,6 @@ pub(crate) struct Usages {
 }
 
 impl Cert {
-    /// Parses a DER certificate.
     pub(crate) fn read(der: &[u8]) -> Result<Cert, String> {
         let mut outer = Reader(der);
         let mut certificate = outer.sequence().ok_or("malformed certificate")?;

@@ -12,7 +12,6 @@ use crate::der::shown_time;
 /// The limit on signature checks per validation (Go's `maxChainSignatureChecks`).
 const SIGNATURES_MAX: usize = 100;
 
-/// The reason for rejecting a certificate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Refusal {
     /// Expired or not yet valid.

@@ -122,7 +122,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Formats Unix seconds for display.
 pub(crate) fn shown_time(seconds: i64) -> String {
     EPOCH.saturating_add(SignedDuration::from_secs(seconds)).strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }

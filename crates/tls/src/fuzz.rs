@@ -11,7 +11,6 @@ use crate::chain::{self, Purpose};
 use crate::keypair::{self, KeyPair};
 use crate::revoked::Revoked;
 
-/// The result of validating a certificate.
 #[derive(Debug)]
 pub struct Judged {
     /// The bytes that the signature covers.
@@ -21,9 +20,6 @@ pub struct Judged {
 }
 
 /// Validates a certificate against one CA, at the later of their start times.
-///
-/// # Errors
-/// Fails if either certificate is malformed.
 pub fn certificate(der: &[u8], authority: &[u8]) -> Result<Judged, String> {
     let (cert, root) = (Cert::read(der)?, Cert::read(authority)?);
     let now = *cert.valid.start().max(root.valid.start());
@@ -51,9 +47,6 @@ pub fn key_pair(certificates: &[u8], key: &[u8]) -> Result<usize, String> {
 }
 
 /// Returns whether a certificate is on a CRL.
-///
-/// # Errors
-/// Fails if the CRL or the certificate is malformed.
 pub fn is_revoked(list: &[u8], der: &[u8]) -> Result<bool, String> {
     let revoked = Revoked::read(Path::new("list"), list.to_vec())?;
     Ok(revoked.find(&[Cert::read(der)?]).is_some())

@@ -11,7 +11,6 @@ use rcgen::{
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The settings for a generated certificate.
 #[derive(Clone, Debug)]
 pub struct Generated {
     /// The directory for `cert.pem` and `key.pem`.

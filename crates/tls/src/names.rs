@@ -15,13 +15,9 @@ pub(crate) const ADDRESS: u8 = tag::context(7);
 pub struct Identity {
     /// The subject's common name, or empty. Certificate authentication uses it as the user name.
     pub common_name: String,
-    /// DNS alternative names.
     pub dns_names: Vec<String>,
-    /// IP alternative names.
     pub ip_addresses: Vec<IpAddr>,
-    /// Email alternative names.
     pub emails: Vec<String>,
-    /// URI alternative names.
     pub uris: Vec<String>,
 }
 

@@ -11,9 +11,7 @@ pub enum Notice {
     KeptOld(String),
     /// A certificate expires soon or has expired.
     Ends {
-        /// The certificate file.
         file: String,
-        /// The certificate's subject.
         subject: String,
         /// The expiry time, formatted for display.
         at: String,

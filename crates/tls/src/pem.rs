@@ -9,7 +9,6 @@ use tokio_rustls::rustls;
 /// Sized for CRLs; other files are only a few kilobytes.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// A PEM block.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Block {
     /// The label after `BEGIN`.

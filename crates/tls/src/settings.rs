@@ -15,7 +15,6 @@ pub enum Port {
 /// The values of the TLS flags. Unset flags are empty.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// The port that these settings configure.
     pub port: Port,
     /// `--cert-file`.
     pub cert: String,

@@ -130,9 +130,6 @@ impl Tls {
 
     /// Saves a generated certificate for the next start. This is separate from loading, when the data directory may not
     /// exist yet.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be written.
     pub fn keep_generated(&self) -> Result<(), String> {
         let made = self.0.made.lock().unwrap_or_else(PoisonError::into_inner).take();
         match (&self.0.settings.generated, made) {
@@ -203,9 +200,6 @@ impl Tls {
     }
 
     /// Performs the client handshake on `stream`.
-    ///
-    /// # Errors
-    /// Fails on a network error or if either side rejects the handshake.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,
@@ -216,9 +210,6 @@ impl Tls {
     }
 
     /// Performs the client handshake on a blocking `stream`.
-    ///
-    /// # Errors
-    /// See [`Tls::connect`].
     pub fn connect_blocking<S: io::Read + io::Write>(
         &self,
         host: &str,
@@ -327,5 +318,4 @@ pub(crate) fn explained(error: io::Error, check: &Check) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
-/// A blocking TLS connection.
 pub type Blocking = StreamOwned<ClientConnection, TcpStream>;

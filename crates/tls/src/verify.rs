@@ -20,7 +20,6 @@ use crate::revoked::Revoked;
 /// Longer chains are rejected as abusive.
 const CHAIN_MAX: usize = 64;
 
-/// The trusted CAs.
 #[derive(Debug, Default)]
 pub(crate) struct Authorities {
     pub(crate) certificates: Vec<Cert>,

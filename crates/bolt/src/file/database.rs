@@ -8,7 +8,6 @@ use super::{BUCKETS_MAX, Entries, Entry, Flaw, ReadAt, ReadError};
 /// The root of a bucket's tree.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Root {
-    /// The ID of the root page.
     Page(u64),
     /// A single page stored inline in the bucket's entry, with the ID of the page that contains it.
     Inline(u64, Place),
@@ -46,7 +45,6 @@ impl<S: ReadAt> Database<S> {
         Ok(database)
     }
 
-    /// Iterates over the bucket names in order.
     pub fn buckets(&self) -> impl Iterator<Item = &[u8]> {
         self.buckets.iter().map(|(name, _)| &name[..])
     }

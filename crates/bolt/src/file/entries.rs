@@ -12,12 +12,9 @@ use super::{Database, Flaw, ReadAt, ReadError};
 /// Maximum depth of a tree. Every branch has at least two children, so a deeper tree could not fit in any file.
 const LEVELS_MAX: usize = 64;
 
-/// A key and its value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Entry<'a> {
-    /// The key.
     pub key: &'a [u8],
-    /// The value.
     pub value: &'a [u8],
 }
 
@@ -46,7 +43,6 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         Ok(entries)
     }
 
-    /// Returns the set of visited pages.
     pub(super) fn into_seen(self) -> Seen {
         self.seen
     }

@@ -5,14 +5,10 @@ use std::io;
 
 use super::{BUCKETS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// An error from reading a file.
 #[derive(Debug)]
 pub enum ReadError {
-    /// A read failed.
     Io {
-        /// The byte offset of the read.
         offset: u64,
-        /// The underlying error.
         error: io::Error,
     },
     /// Neither meta page is valid.
@@ -26,23 +22,16 @@ pub enum ReadError {
     CutOff {
         /// Length of the file.
         bytes: u64,
-        /// The length that its pages require.
         needed: u64,
     },
-    /// A page is corrupt.
     Page {
-        /// The page ID.
         page: u64,
-        /// The problem with the page.
         flaw: Flaw,
     },
     /// An entry is not valid in etcd's schema.
     Row {
-        /// Its bucket.
         bucket: &'static str,
-        /// Its key.
         key: Vec<u8>,
-        /// The problem with the entry.
         flaw: String,
     },
     /// The file is a valid bbolt database, but lacks this bucket that etcd requires.
@@ -53,7 +42,6 @@ pub enum ReadError {
     Sum {
         /// The checksum stored at the end of the file.
         expected: [u8; 32],
-        /// The computed checksum.
         found: [u8; 32],
     },
 }
@@ -92,16 +80,11 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A problem with a page.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Flaw {
-    /// The page is not a meta page.
     NotMeta,
-    /// The format version is unsupported.
     Version(u32),
-    /// A meta page has an invalid checksum.
     MetaSum,
-    /// The page size is invalid.
     PageSize(usize),
     /// A page ID is out of range. Holds the ID and the number of pages.
     Beyond(u64, u64),
@@ -170,10 +153,8 @@ impl fmt::Display for Flaw {
     }
 }
 
-/// An error from writing a file.
 #[derive(Debug)]
 pub enum WriteError {
-    /// The output failed.
     Io(io::Error),
     /// An entry was added before any bucket.
     NoBucket,

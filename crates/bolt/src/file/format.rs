@@ -41,7 +41,6 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from(u32_at(bytes, at)) | u64::from(u32_at(bytes, at + 4)) << 32
 }
 
-/// Returns whether `bytes` is a valid page size.
 pub(super) fn is_page_size(bytes: usize) -> bool {
     bytes.is_power_of_two() && (PAGE_BYTES_MIN..=PAGE_BYTES_MAX).contains(&bytes)
 }
@@ -97,7 +96,6 @@ impl Meta {
         page
     }
 
-    /// Reads the start of a meta page.
     pub(super) fn decode(page: &[u8; META_BYTES]) -> Result<Self, Flaw> {
         let body = &page[PAGE_HEADER..];
         if u32_at(body, 0) != MAGIC {

@@ -23,7 +23,6 @@ pub(super) struct Page {
     pub(super) is_leaf: bool,
     place: Place,
     count: usize,
-    /// Index of the next element.
     next: usize,
     /// The offset at which the previous element's data ends.
     data_end: u64,
@@ -84,7 +83,6 @@ impl Page {
         Ok(Self { id, is_leaf: kind == LEAF, place, count, next: 0, data_end: elements_end, head })
     }
 
-    /// Returns the next element, if there is one.
     pub(super) fn element(&mut self) -> Result<Option<Element>, ReadError> {
         if self.next == self.count {
             return Ok(None);
@@ -133,7 +131,6 @@ impl Page {
         Ok(data.split_at(element.key_bytes))
     }
 
-    /// Returns the file offset of an element's value.
     pub(super) fn value_offset(&self, element: &Element) -> u64 {
         self.place.offset + element.start + element.key_bytes as u64
     }

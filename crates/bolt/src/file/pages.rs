@@ -34,7 +34,6 @@ pub(super) struct Pages<W> {
     /// `None` when planning.
     out: Option<W>,
     page_bytes: usize,
-    /// ID of the next page.
     next: u64,
     /// The planned number of pages. Exceeding it is an error.
     pages_max: u64,
@@ -47,7 +46,6 @@ pub(super) struct Pages<W> {
 
 /// The root of a finished tree.
 pub(super) enum Root {
-    /// The ID of the root page.
     Page(u64),
     /// The length and contents of a tree that is small enough to be stored inline in the bucket's entry.
     Inline(usize, Vec<u8>),
@@ -60,7 +58,6 @@ impl<W: Write> Pages<W> {
         Self { out, page_bytes, next, pages_max, leaf, branches, last_key }
     }
 
-    /// Returns the ID of the next page.
     pub(super) fn next(&self) -> u64 {
         self.next
     }
@@ -186,7 +183,6 @@ struct Leaf {
     lengths: Vec<(u32, u32, u32)>,
     /// The concatenated keys and values. Values are omitted when planning.
     data: Vec<u8>,
-    /// Total length of the keys and values.
     data_bytes: usize,
 }
 
@@ -268,7 +264,6 @@ impl Branch {
     }
 }
 
-/// Returns the size of a branch with these children.
 fn branch_bytes(children: &[(Vec<u8>, u64)]) -> usize {
     PAGE_HEADER + children.iter().map(|(key, _)| ELEMENT + key.len()).sum::<usize>()
 }

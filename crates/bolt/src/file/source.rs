@@ -6,7 +6,6 @@ use std::os::unix::fs::FileExt as _;
 
 /// A random-access source of bytes, such as a file or a slice.
 pub trait ReadAt {
-    /// Returns the length in bytes.
     fn len_bytes(&self) -> io::Result<u64>;
 
     /// Fills `buffer` with the bytes at `offset`.

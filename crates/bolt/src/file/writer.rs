@@ -25,7 +25,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns the length of the file.
     pub fn file_bytes(&self) -> u64 {
         self.pages * self.page_bytes as u64
     }
@@ -115,7 +114,6 @@ impl Default for Planner {
 }
 
 impl Planner {
-    /// Creates a planner with a page size of [`PAGE_BYTES`].
     pub fn new() -> Self {
         Self::with_page_bytes(PAGE_BYTES)
     }

@@ -70,7 +70,6 @@ impl Meta {
 /// The `cluster` bucket, which holds the cluster-wide version state.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Cluster {
-    /// The cluster version.
     pub version: Option<Version>,
     /// The downgrade state, if a downgrade was ever requested.
     pub downgrade: Option<DowngradeInfo>,
@@ -104,10 +103,8 @@ impl Cluster {
     }
 }
 
-/// The `auth` bucket.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Auth {
-    /// Whether authentication is enabled.
     pub enabled: bool,
     /// The auth revision, which counts changes to users and roles. 0 if there were none.
     pub revision: u64,

@@ -43,7 +43,6 @@ pub(crate) fn parse_record_key(key: &[u8]) -> Result<(Revision, bool), &'static 
 pub struct Records<'a, S>(Entries<'a, S>);
 
 impl<'a, S: ReadAt> Records<'a, S> {
-    /// Creates a cursor over the records in `database`.
     pub fn new(database: &'a Database<S>) -> Result<Self, ReadError> {
         database.entries(KEY.as_bytes())?.map(Self).ok_or(ReadError::NotEtcd(KEY))
     }

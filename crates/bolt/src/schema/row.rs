@@ -8,13 +8,10 @@ use prost::Message;
 
 /// A type that is stored as the entries of its own bucket.
 pub trait Row: Sized {
-    /// The name of the bucket.
     const BUCKET: &'static str;
 
-    /// Returns the entry's key.
     fn key(&self) -> Vec<u8>;
 
-    /// Returns the entry's value.
     fn value(&self) -> Vec<u8>;
 
     /// Decodes an entry, or returns a description of the problem.

@@ -10,21 +10,15 @@ pub const TABLES_BYTES_MAX: usize = 256 << 20;
 /// The contents of all buckets except `key`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tables {
-    /// The active alarms.
     pub alarms: Vec<AlarmMember>,
-    /// The authentication settings.
     pub auth: Auth,
-    /// Roles with their permissions.
     pub roles: Vec<Role>,
     /// Users with their roles and hashed passwords.
     pub users: Vec<User>,
-    /// The cluster version and downgrade state.
     pub cluster: Cluster,
     /// The leases. Attached keys are not listed here; each key records its own lease.
     pub leases: Vec<Lease>,
-    /// Members.
     pub members: Vec<Member>,
-    /// The IDs of removed members.
     pub removed: Vec<Removed>,
     /// The applied index, compactions and Raft configuration.
     pub meta: Meta,
@@ -55,7 +49,6 @@ impl Tables {
         if is_there { Ok(tables) } else { Err(ReadError::NotEtcd(Meta::BUCKET)) }
     }
 
-    /// Writes the buckets whose names sort before `key`.
     pub(crate) fn write_before_keys(&self, out: &mut impl TakeEntries) -> Result<(), WriteError> {
         write_rows(&self.alarms, out)?;
         write_words(Auth::BUCKET, self.auth.words(), out)?;
@@ -64,7 +57,6 @@ impl Tables {
         write_words(Cluster::BUCKET, self.cluster.words(), out)
     }
 
-    /// Writes the buckets whose names sort after `key`.
     pub(crate) fn write_after_keys(&self, out: &mut impl TakeEntries) -> Result<(), WriteError> {
         write_rows(&self.leases, out)?;
         write_rows(&self.members, out)?;

@@ -6,7 +6,6 @@ use ring::digest::{Context, SHA256};
 
 use crate::file::{ReadAt, ReadError};
 
-/// Length of the checksum, in bytes.
 pub const SUM_BYTES: usize = 32;
 /// A database's length is a multiple of this, so a remainder of [`SUM_BYTES`] indicates a checksum.
 const SECTOR_BYTES: u64 = 512;

@@ -17,7 +17,6 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// Starts planning a snapshot with these tables.
     pub fn new(tables: Tables) -> Result<Self, WriteError> {
         let mut planner = file::Planner::new();
         tables.write_before_keys(&mut planner)?;
@@ -65,7 +64,6 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the next record.
     pub fn record(&mut self, record: &Record<'_>) -> Result<(), WriteError> {
         self.writer.entry(&record_key(record.revision, record.tombstone), record.payload)
     }

@@ -33,14 +33,10 @@ pub(super) const COMMANDS: &str = "\
 N is a member number, `leader`, or `all` (every member that the command applies to).
 ";
 
-/// What the console does after a command.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Flow {
-    /// Read the next command.
     Continue,
-    /// Wait until the cluster is ready, then read the next command.
     WaitUntilReady,
-    /// Shut down.
     Quit,
 }
 
@@ -67,7 +63,6 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Returns whether all running members agree on a leader that is also running.
     pub(super) fn is_ready(&self) -> bool {
         let statuses = self.statuses();
         let running: Vec<Option<&MemberStatus>> = self
@@ -87,7 +82,6 @@ impl Cluster {
         self.client.query(&endpoints.collect::<Vec<_>>())
     }
 
-    /// Returns the table that `status` prints.
     pub(super) fn status(&self) -> String {
         let mut table = format!(
             "{:<8}{:<18}{:<14}{:<11}{:<6}{:<10}{:<9}{:<8}version\n",
@@ -204,7 +198,6 @@ impl Cluster {
         if status.success() { Ok(()) } else { Err(format!("ctl: {status}")) }
     }
 
-    /// Returns the indexes of the members that have exited since the last call.
     pub(super) fn reap(&mut self) -> Vec<usize> {
         (0..self.members.len()).filter(|n| self.members[*n].reap()).collect()
     }

@@ -14,7 +14,6 @@ use super::member::{Member, STOP_TIMEOUT};
 use super::options::Options;
 use super::{complain, say};
 
-/// How long the cluster may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The capacity of the event queue, which holds at most one line plus pending signals.

@@ -12,7 +12,6 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::plan::{self, Place, Plan};
 
-/// How long a member may take to exit after a signal.
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -23,7 +22,6 @@ pub(super) enum Process {
     Paused(Child),
     /// Never started, or stopped by a command.
     Down(&'static str),
-    /// Exited unexpectedly.
     Exited(ExitStatus),
 }
 
@@ -73,7 +71,6 @@ impl Member {
         }
     }
 
-    /// Returns whether the member is running and not paused.
     pub(super) fn is_running(&self) -> bool {
         matches!(self.process, Process::Running(_))
     }
@@ -143,14 +140,12 @@ impl Member {
         self.wait_for_exit(STOP_TIMEOUT, "stopped")
     }
 
-    /// Sends SIGSTOP.
     pub(super) fn pause(&mut self) -> Result<(), String> {
         self.signal(Signal::STOP)?;
         self.set_state(Process::Paused);
         Ok(())
     }
 
-    /// Sends SIGCONT.
     pub(super) fn resume(&mut self) -> Result<(), String> {
         self.signal(Signal::CONT)?;
         self.set_state(Process::Running);
@@ -194,7 +189,6 @@ impl Member {
         true
     }
 
-    /// Returns the last `count` lines of the member's log.
     pub(super) fn last_lines(&self, count: usize) -> String {
         let text = std::fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use super::options::Options;
 
-/// The default client port of the first member.
 const DEFAULT_PORT: u16 = 2379;
 /// The distance between the ports of consecutive members.
 const PORT_STEP: u16 = 10;
@@ -78,18 +77,15 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Returns whether the directory is removed on exit.
     pub(super) fn is_temporary(&self) -> bool {
         self.temporary
     }
 
-    /// Returns the value for `--endpoints`.
     pub(super) fn endpoints(&self) -> String {
         let clients: Vec<&str> = self.places.iter().map(|place| place.client.as_str()).collect();
         clients.join(",")
     }
 
-    /// Returns the value for `--initial-cluster`.
     pub(super) fn initial_cluster(&self) -> String {
         let members: Vec<String> =
             self.places.iter().map(|place| format!("{}=http://{}", place.name, place.peer)).collect();

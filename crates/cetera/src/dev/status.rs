@@ -8,7 +8,6 @@ use tokio::task::JoinSet;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A blocking client for the Status RPC.
 #[derive(Debug)]
 pub(super) struct StatusClient(Runtime);
 

@@ -4,9 +4,6 @@ use super::{Note, Origin, Stop, Target, Values, shown};
 
 impl Values {
     /// Applies `ETCD_*` variables to the flags that the command line did not set.
-    ///
-    /// # Errors
-    /// Fails if a value is malformed.
     pub fn parse_environment(
         &mut self,
         variables: impl Iterator<Item = (String, String)>,
@@ -53,7 +50,6 @@ impl Values {
         failure.map_or(Ok(()), Err)
     }
 
-    /// Returns the names of the flags that are set.
     pub(super) fn set_flags(&self) -> impl Iterator<Item = &'static str> {
         self.values.iter().filter(|value| value.origin != Origin::Default).map(|value| value.flag.name)
     }

@@ -6,7 +6,6 @@
 /// A feature gate of etcd 3.7.
 #[derive(Debug)]
 pub struct Gate {
-    /// The name.
     pub name: &'static str,
     /// `ALPHA` or `BETA`.
     pub stage: &'static str,

@@ -10,7 +10,6 @@ const fn flag(name: &'static str, kind: Kind, default: &'static str, effect: Eff
 
 /// A group of flags in `--help-all`.
 pub struct Section {
-    /// The heading.
     pub title: &'static str,
     /// The flags, in display order.
     pub flags: &'static [Flag],

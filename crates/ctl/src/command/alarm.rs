@@ -20,7 +20,6 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-/// The request that lists the active alarms.
 pub(super) const LIST: AlarmRequest = AlarmRequest { action: AlarmAction::Get as i32, member_id: 0, alarm: 0 };
 
 fn disarm(invocation: &Invocation) -> Result<(), Exit> {

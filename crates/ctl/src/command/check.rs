@@ -65,7 +65,6 @@ pub(super) const COMMAND: Command = Command {
 
 /// How long `check perf` writes.
 const DURATION: Duration = Duration::from_secs(60);
-/// The timeout of each cleanup request.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of concurrent clients for each `--load`.
 const CLIENTS: [usize; 4] = [50, 200, 500, 1000];

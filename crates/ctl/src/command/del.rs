@@ -33,7 +33,6 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.show(&Output::Delete(&response))
 }
 
-/// Builds the request from the flags and arguments of `del`.
 pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));

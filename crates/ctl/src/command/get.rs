@@ -84,7 +84,6 @@ async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse
     }
 }
 
-/// Builds the request from the flags and arguments of `get`.
 pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
@@ -123,7 +122,6 @@ pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
     Ok(get)
 }
 
-/// Parses `--consistency`.
 pub(super) fn is_serializable(consistency: &str) -> Result<bool, Exit> {
     match consistency {
         "s" => Ok(true),

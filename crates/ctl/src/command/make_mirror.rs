@@ -128,7 +128,6 @@ impl Mirror {
         })
     }
 
-    /// Periodically prints the number of mirrored keys.
     async fn report_progress(&self) -> Result<(), Exit> {
         loop {
             tokio::time::sleep(PROGRESS_INTERVAL).await;

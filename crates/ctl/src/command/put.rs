@@ -51,7 +51,6 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.show(&Output::Put(&response))
 }
 
-/// Builds the request from the flags and arguments of `put`.
 pub(super) fn request(invocation: &Invocation) -> Result<PutRequest, Exit> {
     let (flags, args) = (&invocation.flags, &invocation.args);
     let ignore_value = flags.bool("ignore-value");

@@ -39,7 +39,6 @@ pub(super) const COMMAND: Command = Command {
 
 static SELF: Command = COMMAND;
 
-/// The capacity of the queue of input lines.
 const LINE_QUEUE: usize = 16;
 /// Pending progress requests per watch. Further ones are dropped, because one response serves them all.
 const PROGRESS_QUEUE: usize = 4;
@@ -74,7 +73,6 @@ async fn warn_if_unreachable(session: &Session) -> Infallible {
     std::future::pending().await
 }
 
-/// Builds the request from the flags and key arguments of `watch`.
 fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, String> {
     let key = words.first().ok_or(words::BAD_NUMBER)?;
     let mut watch = WatchCreateRequest {

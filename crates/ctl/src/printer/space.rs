@@ -20,7 +20,6 @@ fn sizes(folder: &Folder) -> [String; 5] {
     [size, folder.keys.to_string(), live, folder.history_revisions.to_string(), history]
 }
 
-/// Returns the column titles and rows for `-w table`.
 pub(super) fn rows(found: &FoldersResponse) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let row = |folder: &Folder| {
         let name = String::from_utf8_lossy(&folder.name);

@@ -39,7 +39,6 @@ impl KeyEntry {
         }
     }
 
-    /// Creates the entry for the first put of a key.
     pub fn first_put(modified: Revision, location: Location) -> Self {
         Self::new(KeyRevision { modified, created: modified.main, version: 1, location }, None)
     }
@@ -62,7 +61,6 @@ impl KeyEntry {
         Self::new(newest, Some(Past::push(self.past, current)))
     }
 
-    /// Returns the revision of the last change.
     pub fn modified(&self) -> Revision {
         Revision::new(self.main, i64::from(self.sub))
     }
@@ -77,22 +75,18 @@ impl KeyEntry {
         self.version
     }
 
-    /// Returns the location of the newest record.
     pub fn location(&self) -> Location {
         self.location
     }
 
-    /// Returns the older revisions.
     pub fn past(&self) -> Option<&Arc<Past>> {
         self.past.as_ref()
     }
 
-    /// Returns whether the key exists at its newest revision.
     pub fn is_live(&self) -> bool {
         self.version > 0
     }
 
-    /// Returns the key's state at its newest revision.
     pub fn newest(&self) -> KeyRevision {
         KeyRevision { modified: self.modified(), created: self.created, version: self.version, location: self.location }
     }

@@ -14,7 +14,6 @@ use super::node::{Child, Node};
 pub struct Leaves {
     /// The unvisited children at each level of the path to the next leaf, starting at the root.
     left: Vec<std::vec::IntoIter<Child>>,
-    /// The root, until the first call to `next`.
     root: Option<Arc<Node>>,
 }
 

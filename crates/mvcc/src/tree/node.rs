@@ -170,7 +170,6 @@ impl Inner {
         self.children.insert(at + 1, split.right);
     }
 
-    /// Removes child `at`.
     pub(super) fn remove(&mut self, at: usize) -> Child {
         if self.keys.len() > 0 {
             self.keys.remove(at.saturating_sub(1));
@@ -204,7 +203,6 @@ impl Inner {
         (separator, right)
     }
 
-    /// Appends the children of `right`, which was preceded by `separator`.
     pub(super) fn append(&mut self, separator: &[u8], mut right: Inner) {
         self.keys.push(separator);
         self.keys.extend_from(&right.keys, 0..right.keys.len());

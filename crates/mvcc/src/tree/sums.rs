@@ -6,7 +6,6 @@ use std::ops::{Add, Sub};
 /// Sums over the live keys of a range.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Totals {
-    /// Number of live keys.
     pub keys: u64,
     /// Total payload size of their newest records.
     pub bytes: u64,
@@ -15,7 +14,6 @@ pub struct Totals {
 /// Sums over all revisions of the keys in a range, including current ones and tombstones.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Records {
-    /// Number of revisions.
     pub revisions: u64,
     /// Total payload size of their records.
     pub bytes: u64,

@@ -32,7 +32,6 @@ pub(super) struct Reports {
 /// The result of a comparison, from best to worst.
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Verdict {
-    /// No difference was found.
     Equal,
     /// States differ, and no majority agrees.
     Undecided {
@@ -109,7 +108,6 @@ impl Reports {
         std::mem::take(&mut self.has_new_report)
     }
 
-    /// Returns the fenced members.
     pub(super) fn fenced(&self) -> &BTreeSet<u64> {
         &self.fenced
     }

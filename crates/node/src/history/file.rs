@@ -11,7 +11,6 @@ use super::History;
 
 const NAME: &str = "history";
 
-/// The history file of one data directory.
 pub(crate) struct HistoryFile {
     vfs: Arc<dyn Vfs>,
     member_dir: PathBuf,

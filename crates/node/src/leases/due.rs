@@ -45,12 +45,10 @@ impl Leases {
         due
     }
 
-    /// Records that the revocation of a lease was proposed as request `id`.
     pub(crate) fn revocation_proposed(&mut self, id: u64, lease: i64, table: &LeaseTable) {
         self.revocations.insert(id, (lease, weight(table, lease)));
     }
 
-    /// Records that the revocation of a lease did not enter the Raft log.
     pub(crate) fn revocation_dropped(&mut self, lease: i64, now_ms: u64) {
         self.lessor.revocation_dropped(lease, now_ms);
     }

@@ -156,7 +156,6 @@ pub(super) fn encode_reply(number: u64, reply: Reply) -> Option<LeaseReply> {
     Some(LeaseReply { number, reply: Some(reply) })
 }
 
-/// Decodes another member's request.
 pub(crate) fn decode_request(question: Question) -> LeaseRequest {
     match question {
         Question::Renew(lease) => LeaseRequest::Renew(lease),

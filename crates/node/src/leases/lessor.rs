@@ -27,7 +27,6 @@ const RECORD_SLOT_MS: u64 = 1_000;
 /// Number of wheel slots. A lease that is due later goes into the last slot and is rescheduled when that comes up.
 const SLOTS: u64 = 1024;
 
-/// The timing state of one lease.
 #[derive(Clone, Copy, Debug)]
 struct Timing {
     /// Granted TTL in seconds.
@@ -77,12 +76,10 @@ impl Timing {
     }
 }
 
-/// The result of a renewal.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum Renewed {
     /// The lease now expires in this many seconds.
     Ttl(i64),
-    /// There is no such lease.
     Unknown,
     /// The lease has expired or is being revoked. The response follows when the revocation is applied.
     Expiring,
@@ -149,12 +146,10 @@ impl Lessor {
         self.primary_in.is_some()
     }
 
-    /// Returns the term in which this member tracks deadlines.
     pub(super) fn primary_in(&self) -> Option<u64> {
         self.primary_in
     }
 
-    /// Starts tracking a lease whose grant was applied.
     pub(super) fn granted(&mut self, lease: i64, ttl: i64, now_ms: u64) {
         if self.takes_grants() {
             self.insert(lease, (ttl, 0, None), now_ms, now_ms + ttl_ms(ttl));
@@ -165,7 +160,6 @@ impl Lessor {
         self.is_primary() || is_planted(Bug::LeaseEarlyAfterLeaderChange)
     }
 
-    /// Stops tracking a lease whose revocation was applied.
     pub(super) fn revoked(&mut self, lease: i64) {
         self.leases.remove(&lease);
     }

@@ -21,17 +21,14 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Schedules the lease's record to be cleared.
     pub(super) fn clear(&mut self, lease: i64) {
         self.to_clear.insert(lease);
     }
 
-    /// Notes that the lease's record has been cleared.
     pub(super) fn cleared(&mut self, lease: i64) {
         self.clearing.remove(&lease);
     }
 
-    /// Forgets a revoked lease.
     pub(super) fn forget(&mut self, lease: i64) {
         self.clearing.remove(&lease);
         self.to_clear.remove(&lease);
@@ -62,7 +59,6 @@ impl Records {
         due.chunks(limits::RECORDS_PER_ENTRY_MAX).map(request).collect()
     }
 
-    /// Notes that the requests were proposed.
     pub(super) fn proposed(&mut self) {
         self.clearing.append(&mut self.to_clear);
     }

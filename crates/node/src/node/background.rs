@@ -50,7 +50,6 @@ impl Node {
             && !self.health.has_hit_corruption()
     }
 
-    /// Responds to requests that wait for compaction, and starts the jobs that are due.
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         effects.more = self.has_slices();
         self.compaction.settle(self.state.store().is_compacting(), !effects.more, &mut effects.replies);

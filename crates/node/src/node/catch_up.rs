@@ -77,7 +77,6 @@ impl Node {
         Some(NewSnapshot { id, metadata, segments: self.state.store().log().files() })
     }
 
-    /// Starts the snapshot transfer that the group requested.
     pub(super) fn send_snapshot(&mut self, message: raftpb::Message, effects: &mut Effects) {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         match self.outgoing.at(metadata.map_or(0, |metadata| metadata.index)) {
@@ -98,14 +97,12 @@ impl Node {
         effects.snapshots.push(self.outgoing.send(files, message, history, replaces, known, self.now_ms));
     }
 
-    /// Handles the end of a snapshot transfer.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, ok: bool) {
         if self.outgoing.sent(to, id, ok, self.now_ms) {
             self.group.report_snapshot(to, false);
         }
     }
 
-    /// Fails any snapshot transfer to a member whose process has exited.
     pub(super) fn receiver_gone(&mut self, member: u64) {
         if self.outgoing.receiver_gone(member, self.now_ms) {
             self.group.report_snapshot(member, false);

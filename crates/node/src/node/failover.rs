@@ -15,7 +15,6 @@ use crate::event::Effects;
 use crate::limits;
 
 impl Node {
-    /// Handles the exit of a member's process.
     pub(super) fn peer_gone(&mut self, member: u64) {
         self.last_contact_ms.remove(&member);
         self.group.report_unreachable(member);
@@ -42,7 +41,6 @@ impl Node {
         }
     }
 
-    /// Campaigns if it is this member's turn and there is still no leader.
     pub(super) fn campaign_if_due(&mut self, effects: &mut Effects) {
         let Some(at_ms) = self.failover.campaign_at_ms() else { return };
         let found = self.group.role() == Role::Leader || (self.group.leader() != 0 && !self.group.leader_is_silent());

@@ -105,7 +105,6 @@ impl Node {
         }
     }
 
-    /// Handles a message from another member.
     fn on_peer_message(&mut self, message: PeerMessage, effects: &mut Effects) {
         let PeerMessage { from, body, history, .. } = message;
         if !self.admits(from, history.as_ref()) {

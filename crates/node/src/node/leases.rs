@@ -38,7 +38,6 @@ impl Node {
         }
     }
 
-    /// Handles lease requests forwarded by another member.
     pub(super) fn on_forwarded_leases(&mut self, member: u64, batch: LeaseAsk, effects: &mut Effects) {
         for WireRequest { number, question } in batch.questions {
             // Ignore a request type from a newer release, as if the message had been lost.

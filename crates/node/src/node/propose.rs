@@ -96,7 +96,6 @@ impl Node {
         }
     }
 
-    /// Fails a forwarded membership change that the leader rejected.
     pub(super) fn on_change_rejected(&mut self, id: u64, effects: &mut Effects) {
         reject_all(self.proposals.take_waiter(id), Rejection::ChangeInProgress, &mut effects.replies);
     }

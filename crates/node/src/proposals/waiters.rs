@@ -23,7 +23,6 @@ struct Waiter {
 struct Deadline {
     at_ms: u64,
     id: u64,
-    /// The term in which it was proposed.
     term: u64,
     /// The error to return at the deadline.
     rejection: Rejection,
@@ -46,7 +45,6 @@ impl Waiters {
         }
     }
 
-    /// Takes the waiter for a request, if the request is local and still pending.
     pub(super) fn take(&mut self, id: u64) -> Option<Ticket> {
         let waiter = self.waiting.remove(&id)?;
         self.bytes -= waiter.bytes;

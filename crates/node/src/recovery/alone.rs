@@ -14,16 +14,12 @@ use prost::Message as _;
 
 use super::{StartError, state as state_error, storage};
 
-/// The changes made by `--force-new-cluster`.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Forced {
-    /// The members that were removed.
     pub removed: Vec<u64>,
     /// Number of entries discarded: an uncommitted removal of this member and all later entries.
     pub discarded: u64,
-    /// The previous commit index.
     pub commit_before: u64,
-    /// The new commit index.
     pub commit: u64,
 }
 

@@ -21,7 +21,6 @@ pub(super) fn bootstrap_end(log: &WalReader) -> u64 {
     terms.iter().find(|(_, term)| *term > BOOTSTRAP_TERM).map_or(log.range().1, |(first, _)| first - 1)
 }
 
-/// What recovery found in the data directory.
 pub(super) struct Found<'a> {
     pub(super) member_id: u64,
     pub(super) log: &'a WalReader,

@@ -117,17 +117,11 @@ const FIND_THE_LOG: &str = "Mount the disk of this member's log, or point --wal-
                             member; `cetera util snapshot salvage` can save the remaining data as a snapshot";
 
 /// Returns the data directory that last used the log in `wal_dir`, if that is recorded.
-///
-/// # Errors
-/// The file system failed.
 pub fn last_owner(vfs: &dyn Vfs, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
     Ok(read_owner(vfs, wal_dir)?.map(|owner| owner.data_dir))
 }
 
 /// Returns whether the data directory `dir` has had a log: it names one, or it holds state.
-///
-/// # Errors
-/// The file system failed.
 pub fn had_log(vfs: &dyn Vfs, dir: &Path) -> Result<bool, String> {
     Ok(read_binding(vfs, dir)?.is_some() || holds_state(vfs, dir)?)
 }
@@ -168,9 +162,6 @@ pub fn in_use(wal_dir: &Path) -> String {
 /// [`check`]. `final_dir` is the path under which the data directory is used.
 ///
 /// A full disk must not keep a member from starting, so the previous stamp stays valid in that case.
-///
-/// # Errors
-/// The file system failed.
 pub fn bind(vfs: &dyn Vfs, dir: &Path, final_dir: &Path, epoch: u32, nonce: u64) -> Result<(), String> {
     let (member, wal_dir) = (dir.join("member"), dir.join("member/wal"));
     let log = log_id(vfs, &wal_dir)?.ok_or_else(|| failed(&wal_dir, &io::ErrorKind::NotFound.into()))?;

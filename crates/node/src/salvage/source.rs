@@ -15,12 +15,9 @@ use crate::recovery::ownership;
 
 type NamedFile = (String, Arc<dyn File>);
 
-/// The files of one state.
 pub(super) struct Source {
-    /// The directory of the checkpoints.
     pub(super) checkpoint_dir: PathBuf,
     checkpoints: Vec<NamedFile>,
-    /// The segments of the revision log.
     pub(super) segments: Vec<Segment>,
     /// The write-ahead log, or why it cannot be used.
     pub(super) wal: Result<WalContents, String>,

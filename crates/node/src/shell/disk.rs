@@ -5,7 +5,6 @@ use std::path::Path;
 use cetera_storage::checkpoint;
 use cetera_storage::vfs::Vfs;
 
-/// A measurement of disk space.
 #[derive(Copy, Clone, Debug)]
 pub struct DiskSpace {
     /// Free bytes, or `None` if unknown. The disk is then assumed to have space, and a write that does not fit fails
@@ -28,7 +27,6 @@ impl DiskSpace {
         if reserve_bytes > 0 { reserve_bytes + self.checkpoint } else { 0 }
     }
 
-    /// Returns whether free space is below `reserve`.
     pub(super) fn is_low(&self, reserve: u64) -> bool {
         self.free.is_some_and(|free| free < reserve)
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 /// How long a due background slice waits for a gap between batches.
 const SLICE_DELAY_MAX: Duration = Duration::from_millis(1);
 
-/// Interval between checks of free disk space.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The node thread's timers.
@@ -28,7 +27,6 @@ impl Due {
         [self.slice, self.wake].into_iter().flatten().fold(self.tick, Duration::min)
     }
 
-    /// Returns whether background slices remain.
     pub(super) fn has_slices(&self) -> bool {
         self.slice.is_some()
     }
@@ -46,7 +44,6 @@ impl Due {
         Some(late)
     }
 
-    /// Returns whether to check free disk space now.
     pub(super) fn disk_check_due(&mut self, now: Duration) -> bool {
         let disk_check_due = now >= self.disk_check;
         if disk_check_due {

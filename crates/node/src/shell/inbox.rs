@@ -31,7 +31,6 @@ pub enum Next {
     Nothing,
     /// Step the node. If another thread holds the node, do nothing: every thread rechecks the inbox after releasing it.
     Step,
-    /// Wake the node thread.
     Wake,
 }
 
@@ -99,14 +98,12 @@ impl Inbox {
         }
     }
 
-    /// Moves all queued events to the end of `events`.
     pub fn take(&mut self, events: &mut Vec<Event>) {
         events.append(&mut self.events);
         self.needs_node_thread = false;
         self.peer_bytes = 0;
     }
 
-    /// Returns whether no events are queued.
     pub fn is_empty(&self) -> bool {
         self.events.is_empty()
     }

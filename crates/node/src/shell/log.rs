@@ -18,9 +18,7 @@ use crate::event::{Event, WalWrite};
 
 /// Interval for polling a full disk. No event signals that space has become free.
 pub const DISK_FULL_RETRY: Duration = Duration::from_millis(250);
-/// Free space in the current segment below which the next segment is preallocated.
 const PREPARE_BELOW_BYTES: u64 = 8 << 20;
-/// Delay before a failed preallocation is retried, in milliseconds.
 const PREPARE_RETRY_MS: u64 = 5_000;
 
 /// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogSpace`].
@@ -53,13 +51,11 @@ pub struct Appended {
 }
 
 impl Appended {
-    /// Returns whether an append failed.
     pub fn has_failed(&self) -> bool {
         self.error.is_some()
     }
 }
 
-/// The result of writing a batch.
 #[derive(Default)]
 pub struct Written {
     /// The event to deliver to the node.
@@ -67,7 +63,6 @@ pub struct Written {
     /// A job that preallocates the next segment for [`LogWriter::install`]. If it is not run, the log creates the
     /// segment itself.
     pub prepare: Option<PrepareJob>,
-    /// Whether an fsync was performed.
     pub synced: bool,
     /// The error, if this write made the log fail.
     pub error: Option<WalError>,

@@ -36,7 +36,6 @@ impl LogSpace {
         }
     }
 
-    /// Records that writes were queued.
     pub fn queued<'a>(&self, writes: impl IntoIterator<Item = &'a WalWrite>) {
         self.queued.fetch_add(writes.into_iter().map(write_bytes).sum(), Ordering::AcqRel);
     }

@@ -10,10 +10,8 @@ use crate::event::{Effects, Event, Fatal, Rejection, Reply};
 use crate::node::Node;
 use crate::tally::Tally;
 
-/// Settings of a [`Stepper`].
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
-    /// Time between ticks.
     pub tick: Duration,
     /// Whether the node thread may sync the log itself in a single-member cluster.
     pub sync_inline: bool,
@@ -40,7 +38,6 @@ impl Stepper {
         Self { node, options, due: Due::at_once(now), disk_low: false, events: Vec::new(), begun: None }
     }
 
-    /// Returns the node.
     pub fn node(&self) -> &Node {
         &self.node
     }

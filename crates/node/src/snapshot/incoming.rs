@@ -6,7 +6,6 @@ use cetera_raft::Group;
 
 use super::PreparedSnapshot;
 
-/// The snapshots that are waiting to be installed.
 #[derive(Default)]
 pub(crate) struct IncomingSnapshots {
     /// A snapshot to offer to the Raft group.
@@ -58,7 +57,6 @@ impl IncomingSnapshots {
         self.offered.take().filter(|it| here(it) == (metadata.index, metadata.term))
     }
 
-    /// Drops the snapshot that the group declined, which removes its files.
     pub(crate) fn drop_offered(&mut self) {
         self.offered = None;
     }

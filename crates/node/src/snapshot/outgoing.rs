@@ -21,7 +21,6 @@ use cetera_rng::Rng;
 use super::{SnapshotFiles, SnapshotSend, id_of};
 use crate::limits;
 
-/// The leader's snapshot state.
 pub(crate) struct OutgoingSnapshots {
     /// Members for which the group requested a snapshot.
     wanted: BTreeSet<u64>,
@@ -29,7 +28,6 @@ pub(crate) struct OutgoingSnapshots {
     replacing: BTreeMap<u64, Replacing>,
     /// The current snapshot, and when it was last needed.
     current: Option<(Arc<SnapshotFiles>, u64)>,
-    /// Whether a snapshot is being created.
     is_creating: bool,
     sending: BTreeMap<u64, Sending>,
     /// The earliest retry time for each member whose last transfer failed.
@@ -89,7 +87,6 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Records that the group requested a snapshot for these members.
     pub(crate) fn want(&mut self, members: Vec<u64>) {
         self.wanted.extend(members);
     }
@@ -106,7 +103,6 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Returns whether any member needs a snapshot.
     pub(crate) fn is_wanted(&self) -> bool {
         !self.wanted.is_empty() || !self.replacing.is_empty()
     }
@@ -225,7 +221,6 @@ impl OutgoingSnapshots {
     }
 }
 
-/// Tracking of transfers in progress.
 impl OutgoingSnapshots {
     /// Starts a transfer. `known` is the commit index that the receiver last reported, if any.
     pub(crate) fn send(

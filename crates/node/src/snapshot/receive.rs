@@ -23,7 +23,6 @@ pub struct SnapshotReceiver {
     done: Option<(u64, Weak<()>)>,
 }
 
-/// Where snapshots are written.
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) vfs: Arc<dyn Vfs>,
@@ -38,7 +37,6 @@ pub(crate) struct Place {
 /// The files of a snapshot that is not installed yet. Dropping this removes them.
 pub(super) struct Leftovers {
     pub(super) vfs: Arc<dyn Vfs>,
-    /// The number and path of the log directory.
     pub(super) log: u32,
     pub(super) log_dir: PathBuf,
     pub(super) checkpoint: PathBuf,
@@ -50,7 +48,6 @@ struct Sink {
     header: SnapshotHeader,
     message: raftpb::Message,
     at: SnapshotPosition,
-    /// The file being written.
     file: Option<Arc<dyn File>>,
     leftovers: Leftovers,
 }

@@ -39,7 +39,6 @@ pub struct SnapshotSend {
 }
 
 impl SnapshotSend {
-    /// Returns the receiver's member ID.
     pub fn to(&self) -> u64 {
         self.message.to
     }
@@ -60,7 +59,6 @@ impl SnapshotSend {
         }
     }
 
-    /// Returns the total size of the files.
     pub fn bytes(&self) -> u64 {
         self.files.files.iter().map(|(file, _)| file.bytes).sum()
     }

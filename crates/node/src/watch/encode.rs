@@ -20,11 +20,8 @@ const PREV_KV: u8 = bytes_key(3);
 /// The fields of a response header that identify the responding member and its term.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Origin {
-    /// The cluster ID.
     pub cluster_id: u64,
-    /// The member ID.
     pub member_id: u64,
-    /// The member's term.
     pub term: u64,
 }
 

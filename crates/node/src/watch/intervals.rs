@@ -32,12 +32,10 @@ struct Node {
     furthest: u32,
 }
 
-/// Returns whether `key` is before `end`.
 fn before(key: &[u8], end: &End) -> bool {
     end.as_ref().is_none_or(|end| key < &end[..])
 }
 
-/// Returns whether `a` is greater than `b`.
 fn later(a: &End, b: &End) -> bool {
     match (a, b) {
         (Some(a), Some(b)) => a > b,
@@ -94,7 +92,6 @@ impl Intervals {
         self.visit(self.root, key, found);
     }
 
-    /// Returns whether any range contains `key`.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         let mut at = self.root;
         // Ranges in the left subtree start no later than this node. If one of them ends after the key, then either it

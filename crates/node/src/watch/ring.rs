@@ -33,7 +33,6 @@ impl Ring {
         }
     }
 
-    /// Removes all batches.
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.bytes = 0;

@@ -13,7 +13,6 @@ use super::targets::Target;
 use super::{Hub, LIVE, Sink};
 use crate::event::EventBatch;
 
-/// The revision to report in response headers.
 #[derive(Copy, Clone)]
 pub(super) enum HeaderRevision {
     /// The revision of the last event in the response.

@@ -50,7 +50,6 @@ pub(super) struct Watcher {
     pub(super) place: Place,
 }
 
-/// A client's watch stream.
 #[derive(Debug, Default)]
 pub(super) struct Stream {
     /// Watcher slots by watch ID.
@@ -63,9 +62,7 @@ pub(super) struct Stream {
     pub(super) parked: Vec<u32>,
     /// Whether the stream is in the hub's `resumable` list.
     pub(super) resuming: bool,
-    /// Number of watchers that are not live.
     pub(super) slow: u32,
-    /// Number of watchers that were parked and have not been live since.
     pub(super) behind: u32,
     /// The turn that `sent_bytes` refers to.
     pub(super) turn: u64,
@@ -74,7 +71,6 @@ pub(super) struct Stream {
     pub(super) progress_revision: Option<i64>,
     /// Number of watchers with progress notifications.
     pub(super) notified: u32,
-    /// Interval between notifications, in milliseconds.
     pub(super) notify_every_ms: u64,
     /// When the next notification is due. Mirrored in the hub's `notify` set.
     pub(super) notify_at_ms: Option<u64>,

@@ -10,12 +10,9 @@ use bytes::Bytes;
 use super::intervals::{End, Intervals};
 use super::table::Place;
 
-/// The keys that a watcher watches.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Keys {
-    /// One key.
     One(Bytes),
-    /// A key range.
     Span(Bytes, End),
 }
 
@@ -29,7 +26,6 @@ pub(super) struct Target {
     pub(super) hits: Vec<u32>,
 }
 
-/// The targets of one group.
 #[derive(Debug, Default)]
 pub(super) struct Targets {
     /// Used only for lookups. Never iterate over it, because hash order would make the hub nondeterministic.
@@ -43,7 +39,6 @@ pub(super) struct Targets {
 }
 
 impl Targets {
-    /// Returns the number of watchers.
     pub(super) fn len(&self) -> usize {
         self.watchers
     }
@@ -98,7 +93,6 @@ impl Targets {
         moved
     }
 
-    /// Returns whether any target matches this key.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         self.exact.contains_key(key) || self.ranges.covers(key)
     }
@@ -119,7 +113,6 @@ impl Targets {
         ranges.for_each_containing(key, &mut note);
     }
 
-    /// Takes the targets that were hit.
     pub(super) fn take_touched(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.touched)
     }
@@ -130,7 +123,6 @@ impl Targets {
         self.touched = touched;
     }
 
-    /// Returns the target in `slot`.
     pub(super) fn target(&mut self, slot: u32) -> &mut Target {
         &mut self.slots[slot as usize]
     }

@@ -25,7 +25,6 @@ use tokio::time::{Instant, Sleep};
 use super::Net;
 use crate::dial::{self, DialError, Hello};
 use crate::frame::{ALIVE, Parcel};
-use crate::kind::Kind;
 use crate::queue::{Queue, SLICES_MAX, skip};
 use crate::stream::PeerStream;
 
@@ -157,7 +156,6 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
     }
 }
 
-/// How a connection ended.
 #[derive(Debug)]
 pub(crate) enum End {
     /// The peer closed the connection or exited.

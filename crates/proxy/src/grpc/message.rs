@@ -143,14 +143,12 @@ fn status(end: &Result<(), Status>) -> HeaderMap {
     headers
 }
 
-/// The sending half of a response stream.
 pub(super) struct Answers(mpsc::Sender<Frame<Bytes>>);
 
 /// The client has disconnected.
 #[derive(Debug)]
 pub(super) struct Gone;
 
-/// Creates a streaming response and its sender.
 pub(super) fn answers() -> (Answers, Response<Body>) {
     let (sender, receiver) = mpsc::channel(ANSWERS_MAX);
     (Answers(sender), head(Stream(receiver).boxed_unsync()))
@@ -183,7 +181,6 @@ impl hyper::body::Body for Stream {
     }
 }
 
-/// Parses the optional `grpc-timeout` header.
 pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     match cetera_net::grpc::timeout_ms(value.as_bytes()) {

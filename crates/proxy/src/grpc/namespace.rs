@@ -79,7 +79,6 @@ pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -
     }
 }
 
-/// Strips the prefix from a response's keys.
 pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
     if namespace.is_root() {
         return Ok(payload);

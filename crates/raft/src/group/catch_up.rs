@@ -22,15 +22,12 @@ pub(super) type Suspended = Option<(u64, ProgressState, bool)>;
 /// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Progress {
-    /// The member's ID.
     pub member: u64,
     /// The member's log is durable and matches the leader's through this index.
     pub matched: u64,
     /// The commit index that the member last reported.
     pub committed: u64,
-    /// Whether the member is a learner.
     pub is_learner: bool,
-    /// Whether the member is waiting for a snapshot.
     pub in_snapshot: bool,
 }
 

@@ -6,7 +6,6 @@
 
 use super::{Group, Role};
 
-/// Whether the commit index needs to be sent to followers.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum CommitNotice {
     /// The current commit index has been sent.
@@ -29,7 +28,6 @@ pub(super) struct SentCommit {
 }
 
 impl Group {
-    /// Returns whether the commit index needs to be sent to followers.
     pub fn commit_notice(&self) -> CommitNotice {
         let sent_commit = if self.sent_commit.term == self.term() { self.sent_commit.commit } else { 0 };
         if self.role() != Role::Leader || self.is_alone() || self.committed() <= sent_commit {
@@ -41,7 +39,6 @@ impl Group {
         }
     }
 
-    /// Broadcasts the commit index.
     pub fn broadcast_commit(&mut self) {
         if self.role() == Role::Leader {
             self.raw.raft.bcast_append();

@@ -15,7 +15,6 @@ impl Group {
         convert::hard_state_out(&self.raw.raft.hard_state())
     }
 
-    /// Returns the current term.
     pub fn term(&self) -> u64 {
         self.raw.raft.term
     }
@@ -25,12 +24,10 @@ impl Group {
         self.raw.raft.leader_id
     }
 
-    /// Returns this member's commit index.
     pub fn committed(&self) -> u64 {
         self.raw.raft.raft_log.committed
     }
 
-    /// Returns the index of the last log entry.
     pub fn last_index(&self) -> u64 {
         self.raw.raft.raft_log.last_index()
     }
@@ -51,7 +48,6 @@ impl Group {
         (first..=self.last_index()).filter_map(|index| log.get(index))
     }
 
-    /// Returns the current role.
     pub fn role(&self) -> Role {
         match self.raw.raft.state {
             StateRole::Follower => Role::Follower,

@@ -10,7 +10,6 @@ use super::{Group, ProposeError, Role};
 use crate::convert;
 use crate::entry::{Entry, EntryKind};
 
-/// The result of proposing a membership change.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum ConfProposal {
     /// The change was appended to the log or forwarded to the leader.
@@ -70,12 +69,10 @@ impl Group {
         Ok(out)
     }
 
-    /// Returns the current configuration.
     pub fn conf_state(&self) -> raftpb::ConfState {
         convert::conf_state_out(&self.raw.raft.prs().conf().to_conf_state())
     }
 
-    /// Returns whether this member is the only voter.
     pub fn is_sole_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton() && self.raw.raft.promotable()
     }

@@ -29,7 +29,6 @@ impl Group {
         self.raw.raft.prs().get(member).is_some_and(|progress| progress.state == raft::ProgressState::Snapshot)
     }
 
-    /// Reports whether the snapshot sent to `member` arrived.
     pub fn report_snapshot(&mut self, member: u64, ok: bool) {
         let status = if ok { raft::SnapshotStatus::Finish } else { raft::SnapshotStatus::Failure };
         self.raw.report_snapshot(member, status);

@@ -23,7 +23,6 @@ pub struct FastForward {
 }
 
 impl FastForward {
-    /// Starts the wait.
     pub fn new(config: &Config) -> FastForward {
         let election_ticks = (config.election_ms / config.heartbeat_ms) as usize;
         let until = config.election_tick_advance.then(|| Instant::now() + WAIT);
@@ -33,7 +32,6 @@ impl FastForward {
         FastForward { until, election_ticks, tick: Duration::from_millis(config.heartbeat_ms) }
     }
 
-    /// Returns whether polling can stop.
     pub fn is_done(&self) -> bool {
         self.until.is_none()
     }

@@ -17,7 +17,6 @@ use crate::inquiry::already_bootstrapped;
 use crate::log;
 use crate::remote::{self, Versions};
 
-/// Timeout for each peer URL.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Kept short because the downgrade query needs a quorum, which may depend on the joining member.

@@ -74,12 +74,10 @@ impl<T: AsyncWrite + Unpin> Gathered<T> {
         self.0.borrow_mut().out.extend_from_slice(bytes);
     }
 
-    /// Returns the number of pings received since the last call.
     pub(crate) fn take_pings(&self) -> u32 {
         self.0.borrow_mut().received.take()
     }
 
-    /// Returns whether any bytes arrived since the last call.
     pub(crate) fn take_has_read(&self) -> bool {
         std::mem::take(&mut self.0.borrow_mut().has_read)
     }

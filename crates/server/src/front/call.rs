@@ -43,11 +43,9 @@ pub(crate) struct Call {
     pub(crate) has_companion: bool,
     sink: Sink,
     queue: Queue,
-    /// Whether the services have been told to pause.
     pub(crate) over_budget: bool,
     /// The status to send after the queued output.
     finish: Option<Status>,
-    /// Whether the services have finished the call.
     finished: bool,
 }
 
@@ -130,7 +128,6 @@ impl Drop for LoadGuard {
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Sent {
     Open,
-    /// The queue has just exceeded its budget.
     OverBudget,
     /// The call has ended or the client has disconnected.
     Gone,

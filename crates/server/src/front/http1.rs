@@ -24,11 +24,8 @@ pub(crate) const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(300);
 /// The protocols and paths that a listener serves.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Serving {
-    /// gRPC and HTTP.
     All,
-    /// Only gRPC.
     Grpc,
-    /// Only HTTP.
     Http,
     /// Only metrics and health checks (H-10).
     Metrics,
@@ -53,7 +50,6 @@ pub(crate) trait HttpService {
 #[derive(Clone)]
 pub(crate) struct ClientInfo {
     pub(crate) peer: Arc<PeerIdentity>,
-    /// Whether the connection uses TLS.
     pub(crate) is_secure: bool,
 }
 

@@ -45,7 +45,6 @@ const READS_PER_TURN: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct Http2Options {
     pub(crate) max_concurrent_streams: u32,
-    /// Minimum interval between client pings.
     pub(crate) keepalive_min_time: Duration,
     /// Interval between server pings. `None` disables them.
     pub(crate) keepalive_interval: Option<Duration>,

@@ -37,14 +37,10 @@ pub struct Bound {
 
 impl Bound {
     /// Binds a URL. As in Go, `localhost` prefers IPv4.
-    ///
-    /// # Errors
-    /// Fails if the name does not resolve or the address cannot be bound.
     pub fn bind(url: &Url, serving: Serving) -> io::Result<Bound> {
         Ok(Bound { listener: Listener::bind(url)?, serving, tls: None })
     }
 
-    /// Enables TLS.
     pub fn secured(self, tls: Tls) -> Bound {
         Bound { tls: Some(tls), ..self }
     }
@@ -54,7 +50,6 @@ impl Bound {
         self.listener.address().ok().flatten()
     }
 
-    /// Returns the protocols served.
     pub fn serving(&self) -> Serving {
         self.serving
     }
@@ -100,7 +95,6 @@ pub(super) fn round_robin(next: &Cell<usize>, count: usize) -> usize {
     number
 }
 
-/// Holds a thread's TLS acceptor.
 #[derive(Clone, Default)]
 pub(super) struct Handshaker(Rc<OnceCell<Acceptor>>);
 

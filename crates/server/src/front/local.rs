@@ -32,7 +32,6 @@ pub(crate) struct LocalCall {
 #[derive(Default)]
 pub(crate) struct LocalSink(Rc<RefCell<Responses>>);
 
-/// Unread responses.
 struct Responses {
     assembler: Assembler,
     messages: VecDeque<Bytes>,

@@ -93,14 +93,11 @@ impl Inbox {
     }
 }
 
-/// Settings of the frontend threads.
 #[derive(Clone, Debug)]
 pub struct FrontendOptions {
     /// Number of threads, at least one.
     pub threads: usize,
-    /// Maximum request message size.
     pub max_message_bytes: usize,
-    /// `--max-concurrent-streams`.
     pub max_concurrent_streams: u32,
     /// `--grpc-keepalive-min-time`.
     pub keepalive_min_time: Duration,
@@ -117,7 +114,6 @@ pub(crate) struct Handlers {
     pub(crate) observer: RequestObserver,
 }
 
-/// The running frontend threads.
 pub struct Frontends {
     inboxes: Vec<Arc<Inbox>>,
     threads: Vec<JoinHandle<()>>,

@@ -27,7 +27,6 @@ const JSON_LEN_FACTOR: usize = 2;
 /// The JSON size limit is never lower than this.
 const JSON_LEN_MIN: usize = 64 << 10;
 
-/// Returns the size limit for one JSON message.
 fn value_max(frontend: &Frontend) -> usize {
     (frontend.max_message_bytes * JSON_LEN_FACTOR).max(JSON_LEN_MIN)
 }

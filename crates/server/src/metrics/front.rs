@@ -61,7 +61,6 @@ impl Count {
 struct MethodCounters {
     started: Count,
     handled: [Count; CODES.len()],
-    /// Message counts.
     received: Count,
     sent: Count,
     took: Durations,
@@ -89,7 +88,6 @@ pub(super) struct FrontendTotals {
 static ALL: Mutex<Vec<Weak<FrontendCounters>>> = Mutex::new(Vec::new());
 
 impl FrontendCounters {
-    /// Creates counters that [`render`] includes until they are dropped.
     pub fn register() -> Arc<FrontendCounters> {
         let counters = Arc::new(FrontendCounters {
             methods: METHODS.iter().map(|_| MethodCounters::default()).collect(),
@@ -103,12 +101,10 @@ impl FrontendCounters {
         counters
     }
 
-    /// Counts a started call.
     pub fn started(&self, method: &Method) {
         self.methods[method.id as usize].started.add(1);
     }
 
-    /// Counts a completed call.
     pub fn handled(&self, method: &Method, code: u32, took: Duration) {
         // An invalid code counts as `Unknown`.
         let code = if (code as usize) < CODES.len() { code as usize } else { 2 };
@@ -120,13 +116,11 @@ impl FrontendCounters {
         }
     }
 
-    /// Counts a request message.
     pub fn received(&self, method: &Method, bytes: usize) {
         self.methods[method.id as usize].received.add(1);
         self.received_bytes.add(bytes as u64);
     }
 
-    /// Counts response messages.
     pub fn sent(&self, method: &Method, messages: usize, bytes: usize) {
         self.methods[method.id as usize].sent.add(messages as u64);
         self.sent_bytes.add(bytes as u64);

@@ -50,7 +50,6 @@ fn boot_time() -> Option<f64> {
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }
 
-/// Returns the soft limit on open files.
 pub(crate) fn fd_limit() -> Option<u64> {
     limit("Max open files")
 }

@@ -12,7 +12,6 @@ use super::metric;
 /// TTL buckets: 1 s, doubled 23 times.
 const LEASE_BUCKETS: usize = 24;
 
-/// Totals over the watch hubs of all frontend threads.
 #[derive(Debug)]
 pub(super) struct Watches {
     streams: AtomicI64,

@@ -23,7 +23,6 @@ const GAP_MAX: Duration = Duration::from_micros(500);
 const SEQUENTIAL_MIN: u32 = 24;
 /// Writes in each half of a trial.
 const TRIAL_WRITES: u32 = 128;
-/// Writes between trials.
 const DECISION_WRITES: u32 = 16_384;
 /// A single CPU cannot be spared, and among many the spinning one is rarely the one needed.
 const PROCESSORS: std::ops::RangeInclusive<usize> = 2..=4;

@@ -44,7 +44,6 @@ pub trait MailBox: Send + Sync {
     fn post(&self, mail: &mut Vec<Mail>);
     /// Subscribes to or unsubscribes from changes. A mailbox starts unsubscribed.
     fn subscribe_changes(&self, wanted: bool);
-    /// Returns whether the mailbox is subscribed.
     fn wants_changes(&self) -> bool;
 }
 
@@ -78,7 +77,6 @@ struct Shared {
 #[derive(Default)]
 struct BlockingRequests {
     waiting: Vec<(u64, mpsc::Sender<Mail>)>,
-    /// Whether the node thread has exited.
     ended: bool,
 }
 
@@ -190,7 +188,6 @@ impl NodeHandle {
         self.0.disk_low.load(Ordering::Acquire)
     }
 
-    /// Registers a frontend thread's mailbox.
     pub fn register(&self, frontend: u16, mailbox: Arc<dyn MailBox>) {
         lock(&self.0.input).mailboxes.push((frontend, mailbox));
     }
@@ -241,12 +238,10 @@ impl NodeHandle {
         self.0.peers.connected_since_ms(member).filter(|_| !is_foreign)
     }
 
-    /// Returns whether the node thread has exited.
     pub fn has_ended(&self) -> bool {
         lock(&self.0.blocking).ended
     }
 
-    /// Waits up to `timeout` for the node thread to exit.
     pub fn wait_for_end(&self, timeout: Duration) {
         let blocking = lock(&self.0.blocking);
         drop(self.0.end.wait_timeout_while(blocking, timeout, |blocking| !blocking.ended));
@@ -266,7 +261,6 @@ impl NodeHandle {
         self.send(Event::Stop);
     }
 
-    /// Posts the result of a job to its requester.
     pub(crate) fn complete_job(&self, ticket: Ticket, result: Result<JobOutput, Status>) {
         let mailboxes = lock(&self.0.input).mailboxes.clone();
         self.post(&mailboxes, [(ticket, Mail::Work(ticket, result))]);

@@ -44,7 +44,6 @@ pub(super) fn adapt_logging(config: &mut Config) {
     }
 }
 
-/// Returns the startup banner.
 pub(super) fn banner(config: &Config) -> String {
     let urls = |urls: &[Url]| urls.iter().map(Url::to_string).collect::<Vec<_>>().join(", ");
     let mut text = format!("Cetera {} (compatible with etcd {VERSION})\n", env!("CARGO_PKG_VERSION"));

@@ -19,7 +19,6 @@ use crate::transport::Status;
 
 /// Per frontend thread. Suppressed requests are counted.
 const LINES_PER_SECOND: u32 = 10;
-/// Keys per log line.
 const KEYS_MAX: usize = 8;
 const KEY_BYTES_MAX: usize = 256;
 

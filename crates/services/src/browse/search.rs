@@ -19,14 +19,12 @@ use crate::service::Progress;
 use crate::status::{Error, ok};
 use crate::transport::{CallId, JobOutput, Outbound, Status};
 
-/// Maximum number of matches per search.
 const FOUND_MAX: usize = 10_000;
 /// Keys scanned per step. A step takes a few milliseconds, and other responses may queue behind it.
 const PIECE_KEYS: usize = 50_000;
 /// Maximum number of matches per step, which keeps messages small.
 const PIECE_FOUND: usize = 500;
 
-/// A search in progress.
 pub(super) struct Search {
     caller: Caller,
     prefix: bytes::Bytes,
@@ -48,7 +46,6 @@ struct SearchCursor {
 }
 
 impl Search {
-    /// Stops scanning until the search is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }

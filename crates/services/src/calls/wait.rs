@@ -18,16 +18,13 @@ pub(crate) enum Wait {
     OverQuota,
     /// Add a header to a response that is built elsewhere, and send it. A background job is skipped if `_awaited` has
     /// been dropped.
-    Background { _awaited: Option<Arc<()>> },
-    /// Resume the KV service.
+    Background {
+        _awaited: Option<Arc<()>>,
+    },
     Kv(kv::Wait),
-    /// Resume the Lease service.
     Lease(lease::Wait),
-    /// Resume the Cluster service.
     Cluster(cluster::Wait),
-    /// Resume the Maintenance service.
     Maintenance(maintenance::Wait),
-    /// Resume the Auth service.
     Auth(auth::Wait),
 }
 

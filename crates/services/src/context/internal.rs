@@ -17,7 +17,6 @@ use crate::transport::{CallId, Outbound, Status};
 /// The first ID of internal RPCs. Client RPC IDs and renewal slots are lower.
 pub(crate) const FIRST_INTERNAL_CALL: u64 = 3 << 62;
 
-/// The internal RPCs of one frontend thread.
 #[derive(Default)]
 pub(crate) struct InternalCalls {
     started: u64,
@@ -30,11 +29,8 @@ pub(crate) struct InternalCalls {
 pub(crate) enum Step {
     /// Start it with these request messages.
     Begin(Call, Vec<Bytes>),
-    /// Pause its responses.
     Full(CallId),
-    /// Resume its responses.
     Drained(CallId),
-    /// Cancel it.
     Cancel(CallId),
 }
 
@@ -43,7 +39,6 @@ pub(crate) enum Step {
 pub(crate) enum CallOutput {
     /// A response message. For a unary RPC, the `End` that follows can be ignored.
     Message(Bytes),
-    /// The final status.
     End(Status),
 }
 
@@ -63,7 +58,6 @@ impl InternalCalls {
         std::mem::take(&mut self.steps)
     }
 
-    /// Returns whether no internal RPC is open.
     pub(crate) fn is_idle(&self) -> bool {
         self.owners.is_empty()
     }

@@ -19,7 +19,6 @@ use crate::status::ok;
 use crate::transport::{CallId, Outbound, Status};
 use crate::wait_queue::{prefix_of, range_end_of, read};
 
-/// The election observers of one frontend thread.
 #[derive(Default)]
 pub(super) struct Observers {
     /// Keyed by the client's RPC.
@@ -39,7 +38,6 @@ struct Observer {
 
 #[derive(Copy, Clone, Eq, PartialEq)]
 enum Stage {
-    /// Reading the current leader.
     ReadingLeader,
     /// Waiting for a first candidate, because there is no leader.
     Waiting,
@@ -96,7 +94,6 @@ impl Observers {
         }
     }
 
-    /// Pauses or resumes an observer in response to backpressure.
     pub(super) fn set_backpressure<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, is_full: bool) {
         if let Some(observer) = self.open.get_mut(&call) {
             observer.is_full = is_full;

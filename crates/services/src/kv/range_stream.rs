@@ -22,7 +22,6 @@ use crate::transport::{CallId, Outbound, STREAM_BUDGET_BYTES, Status};
 /// Keys in the first chunk (`initialStreamChunkLimit`).
 const FIRST_CHUNK_KEYS: i64 = 10;
 
-/// A range stream in progress.
 pub(super) struct RangeStream {
     /// Held until the end, so that all chunks come from the same state.
     view: View,
@@ -30,9 +29,7 @@ pub(super) struct RangeStream {
     rest: RangeRequest,
     /// Total number of keys requested.
     limit: i64,
-    /// Keys sent.
     sent: i64,
-    /// Keys in the next chunk.
     chunk_keys: i64,
     /// Set while the stream is over its output budget.
     paused: bool,
@@ -149,7 +146,6 @@ impl Kv {
 }
 
 impl RangeStream {
-    /// Stops producing chunks until the stream is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }

@@ -25,7 +25,6 @@ use crate::service::Progress;
 use crate::status::{Error, ok};
 use crate::transport::{CallId, Outbound, Status};
 
-/// A snapshot stream in progress.
 pub(super) struct SnapshotStream {
     /// The file generator. It is locked while a piece is generated, and nothing else accesses it during that time.
     file: Arc<Mutex<SnapshotFile>>,
@@ -36,7 +35,6 @@ pub(super) struct SnapshotStream {
 }
 
 impl SnapshotStream {
-    /// Stops generating pieces until the stream is resumed.
     pub(super) fn pause(&mut self) {
         self.paused = true;
     }

@@ -56,12 +56,10 @@ impl Framed {
         }
     }
 
-    /// Returns whether there are no messages.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Returns the number of messages.
     pub fn count(&self) -> usize {
         self.count
     }

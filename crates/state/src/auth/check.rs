@@ -17,7 +17,6 @@ pub struct Identity<'a> {
 }
 
 impl Identity<'_> {
-    /// An anonymous caller.
     pub const ANONYMOUS: Identity<'static> = Identity { user: "", revision: 0 };
 }
 
@@ -27,12 +26,10 @@ impl<'a> From<&'a RequestHeader> for Identity<'a> {
     }
 }
 
-/// A required permission.
 #[derive(Copy, Clone)]
 pub enum Requirement<'a> {
     /// Any authenticated user.
     Login,
-    /// The `root` role.
     Root,
     /// Read access to a key or to all keys of a range.
     Read {

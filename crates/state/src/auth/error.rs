@@ -10,17 +10,12 @@ pub enum AuthError {
     RootUserNotExist,
     /// the `root` user does not have the `root` role.
     RootRoleNotExist,
-    /// A user with this name already exists.
     UserAlreadyExist,
     /// The user name is empty, or the caller is anonymous.
     UserEmpty,
-    /// No such user.
     UserNotFound,
-    /// A role with this name already exists.
     RoleAlreadyExist,
-    /// No such role.
     RoleNotFound,
-    /// The role name is empty.
     RoleEmpty,
     /// the user name or password is incorrect.
     AuthFailed,
@@ -30,9 +25,7 @@ pub enum AuthError {
     NoPasswordUser,
     /// a grant without a permission.
     PermissionNotGiven,
-    /// The caller lacks the required permission.
     PermissionDenied,
-    /// The user does not have the role.
     RoleNotGranted,
     /// the role does not have exactly this permission.
     PermissionNotGranted,

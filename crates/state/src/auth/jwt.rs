@@ -12,7 +12,6 @@ use super::token_options::SignMethod;
 /// The identity in a token.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Claims {
-    /// The user.
     pub user: String,
     /// The auth revision at which the user logged in.
     pub revision: u64,

@@ -12,7 +12,6 @@ use prost::Message;
 
 use super::{AuthError, AuthStore, Identity, Requirement, TokenEffect, tokens};
 
-/// An auth request in the log.
 pub(crate) enum AuthRequest {
     Status,
     Authenticate(Box<InternalAuthenticateRequest>),

@@ -29,7 +29,6 @@ pub struct AuthStore {
     sum: u64,
 }
 
-/// A stored user.
 #[derive(Default)]
 pub(super) struct User {
     /// The bcrypt hash of the password.
@@ -42,7 +41,6 @@ pub(super) struct User {
     key_permissions: OnceLock<KeyPermissions>,
 }
 
-/// The keys that a user may read and write.
 #[derive(Default)]
 pub(super) struct KeyPermissions {
     pub(super) read: Intervals,
@@ -52,7 +50,6 @@ pub(super) struct KeyPermissions {
 /// The permissions of a role, sorted by key and then in the order they were granted.
 pub(super) type Role = Vec<Permission>;
 
-/// The reason why users and roles could not be imported.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct ImportError(pub &'static str);
 
@@ -109,7 +106,6 @@ impl AuthStore {
         Ok(store)
     }
 
-    /// Returns whether auth is enabled.
     pub fn is_enabled(&self) -> bool {
         self.enabled
     }

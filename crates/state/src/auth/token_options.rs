@@ -18,7 +18,6 @@ pub enum TokenOptions {
     Off,
 }
 
-/// Options for signing and verifying tokens.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct JwtOptions {
     /// `sign-method`. Tokens signed with any other method are rejected.
@@ -90,7 +89,6 @@ impl SignMethod {
     }
 }
 
-/// An invalid `--auth-token` value.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum TokenOptionsError {
     /// Neither `simple` nor `jwt`.

@@ -22,17 +22,9 @@ const PREFIX_LEN: usize = 16;
 #[derive(Clone, Eq, PartialEq)]
 pub enum TokenEffect {
     /// A user logged in.
-    Assigned {
-        /// The whole token.
-        token: String,
-        /// The token's owner.
-        user: String,
-    },
+    Assigned { token: String, user: String },
     /// A user's tokens were revoked because the user was deleted or its password changed.
-    Revoked {
-        /// The user.
-        user: String,
-    },
+    Revoked { user: String },
     /// All tokens were revoked because auth was disabled or the member's state was replaced.
     AllRevoked,
 }

@@ -11,7 +11,6 @@ use cetera_proto::etcdserverpb::{
 use super::{Source, key_value};
 use crate::error::Failure;
 
-/// Returns whether all comparisons hold.
 pub(super) fn all_hold(source: &impl Source, compares: &[Compare]) -> Result<bool, Failure> {
     for compare in compares {
         if !holds(source, compare)? {

@@ -24,12 +24,9 @@ fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
 }
 
-/// The reason why a read failed.
 #[derive(Debug)]
 pub enum ReadError {
-    /// The request was rejected.
     Rejected(ApplyError),
-    /// The revision log could not be read.
     Log(LogError),
 }
 

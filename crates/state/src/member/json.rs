@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 
 use super::Member;
 
-/// The JSON is not a valid member.
 #[derive(Debug)]
 pub struct JsonError(String);
 
@@ -53,9 +52,7 @@ pub fn write_addition(member: &Member, max_learners: usize) -> Vec<u8> {
 /// The context of a membership entry.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Context {
-    /// The affected member.
     pub member: Member,
-    /// Whether the entry promotes a learner.
     pub is_promote: bool,
     /// The learner limit; absent from etcd's entries.
     pub max_learners: Option<usize>,

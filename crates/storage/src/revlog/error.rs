@@ -4,7 +4,6 @@ use std::{fmt, io};
 
 use super::Location;
 
-/// An error from the revision log.
 #[derive(Debug)]
 pub enum LogError {
     /// A file system operation failed. A failed flush can be retried, because it writes the same bytes to the same

@@ -3,14 +3,11 @@
 use super::{LogError, segment::SEGMENT_HEADER};
 use crate::revision::Revision;
 
-/// A segment's entry in the manifest.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct SegmentInfo {
     /// The segment ID, which is never reused within one sequence of checkpoints.
     pub id: u32,
-    /// Revision of the first record.
     pub first: Revision,
-    /// Revision of the last record.
     pub last: Revision,
     /// File offset of the end of the last record.
     pub bytes: u64,

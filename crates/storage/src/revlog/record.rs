@@ -16,7 +16,6 @@ const TOMBSTONE: u32 = 1 << 31;
 /// The position of a record. The key index stores these 12 bytes for every revision.
 #[derive(Copy, Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Location {
-    /// The segment ID.
     pub segment: u32,
     /// Byte offset of the record in its segment.
     pub offset: u32,
@@ -38,7 +37,6 @@ impl Location {
 /// A borrowed record.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub struct Record<'a> {
-    /// The revision of the change.
     pub revision: Revision,
     /// Whether the change deleted the key. If so, the payload contains only the key.
     pub tombstone: bool,

@@ -10,9 +10,7 @@ use crate::revision::Revision;
 pub struct Moved {
     /// The revision, which the move does not change.
     pub revision: Revision,
-    /// The location in the replaced segment.
     pub old: Location,
-    /// The location in the new segment.
     pub new: Location,
 }
 
@@ -74,7 +72,6 @@ impl Relocation {
         Relocation { moves: Arc::new(moves) }
     }
 
-    /// Returns the number of records moved.
     pub fn len(&self) -> usize {
         self.moves.records.len()
     }

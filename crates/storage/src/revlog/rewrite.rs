@@ -44,7 +44,6 @@ use crate::{
     vfs::{File, Vfs},
 };
 
-/// Maximum number of segments in one rewrite.
 pub const REWRITE_MAX_SEGMENTS: usize = 4;
 /// Maximum number of bytes that one rewrite reads, unless a single segment is larger.
 pub const REWRITE_MAX_INPUT_BYTES: u64 = 256 << 20;
@@ -127,7 +126,6 @@ impl RevLog {
         self.is_low_on_space = short;
     }
 
-    /// Returns the value last passed to [`RevLog::set_low_on_space`].
     pub fn is_low_on_space(&self) -> bool {
         self.is_low_on_space
     }

@@ -393,7 +393,6 @@ impl Segment {
         Ok(Some((sparse, at)))
     }
 
-    /// Returns whether corruption was found in this segment.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.corrupt.load(Ordering::Relaxed)
     }

@@ -51,7 +51,6 @@ struct Disk {
 }
 
 impl MemoryVfs {
-    /// Creates an empty disk.
     pub fn new() -> Self {
         Self::default()
     }
@@ -116,7 +115,6 @@ impl MemoryVfs {
         lock(&self.disk).faults.push(fault);
     }
 
-    /// Removes all injected faults.
     pub fn clear_faults(&self) {
         lock(&self.disk).faults.clear();
     }
@@ -228,7 +226,6 @@ impl Disk {
         Ok(file)
     }
 
-    /// Returns the number of bytes by which files can still grow.
     fn free_bytes(&self) -> u64 {
         match self.capacity {
             None => UNLIMITED_BYTES,

@@ -39,7 +39,6 @@ const MAP_CLASSES: usize = 32;
 const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 
-/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealVfs;
 

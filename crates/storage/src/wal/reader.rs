@@ -192,9 +192,6 @@ impl WalReader {
 
     /// Copies the log as written so far into `dir`, and syncs the contents of the copies. Concurrent appends are
     /// allowed, but no segment may be released.
-    ///
-    /// # Errors
-    /// A file system operation failed.
     pub fn copy_to(&self, vfs: &dyn Vfs, dir: &Path) -> io::Result<()> {
         let files: Vec<Held> = self.map().files.values().filter(|held| held.end > 0).cloned().collect();
         files.iter().try_for_each(|held| {
@@ -203,18 +200,12 @@ impl WalReader {
     }
 
     /// Returns all entries above `index`.
-    ///
-    /// # Errors
-    /// See [`WalReader::read`].
     pub fn read_after(&self, index: u64) -> Result<Vec<WalEntry>, WalError> {
         let (_, last) = self.range();
         if index >= last { Ok(Vec::new()) } else { self.read(index + 1, last + 1, usize::MAX) }
     }
 
     /// Returns the entries in `low..high`, stopping once they use `max_bytes` of memory. Returns at least one entry.
-    ///
-    /// # Errors
-    /// See [`WalReader::scan`].
     pub fn read(&self, low: u64, high: u64, max_bytes: usize) -> Result<Vec<WalEntry>, WalError> {
         let (mut found, mut bytes) = (Vec::new(), 0);
         self.scan(low, high, |entry| {

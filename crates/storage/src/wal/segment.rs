@@ -27,7 +27,6 @@ pub(super) struct Segment {
     pub(super) sequence: u64,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
-    /// Length of the file.
     pub(super) len: u64,
     /// Offset of the next batch.
     pub(super) end: u64,

@@ -30,9 +30,7 @@ pub(super) struct Load {
 pub(super) struct Outcome {
     /// The number of successful writes.
     pub(super) count: u64,
-    /// The sum of their latencies.
     pub(super) sum: f64,
-    /// The sum of their squared latencies.
     pub(super) squares: f64,
     pub(super) slowest: f64,
     /// The duration of the run.
@@ -42,12 +40,10 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    /// Returns the throughput in writes per second.
     pub(super) fn rate(&self) -> f64 {
         self.count as f64 / self.seconds.max(f64::MIN_POSITIVE)
     }
 
-    /// Returns the standard deviation of the latencies.
     pub(super) fn deviation(&self) -> f64 {
         let count = self.count.max(1) as f64;
         let mean = self.sum / count;

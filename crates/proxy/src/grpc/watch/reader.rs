@@ -77,14 +77,12 @@ struct Stream<'a> {
     /// Pending creations. Clients match `created` responses to requests by order.
     creating: VecDeque<WatchId>,
     next_id: WatchId,
-    /// A progress request is pending.
     wants_progress: bool,
 }
 
 struct Watch {
     range: Range,
     place: Place,
-    /// The `created` response was sent.
     is_created: bool,
     /// The revision of the next event; 0 until the watch is created.
     next: i64,

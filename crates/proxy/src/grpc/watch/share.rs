@@ -34,7 +34,6 @@ pub(super) struct Share {
 struct State {
     /// `None` until a member has created the watch.
     header: Option<ResponseHeader>,
-    /// The start revision.
     began: i64,
     /// The watch has finished replaying history.
     is_live: bool,

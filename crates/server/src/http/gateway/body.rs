@@ -45,7 +45,6 @@ impl Requests {
         value.map(|value| self.call.request(&value).map(Bytes::from)).transpose()
     }
 
-    /// Discards the rest of the body.
     pub(super) async fn drain(&mut self) {
         let mut bytes = 0;
         while !self.ended && bytes < DRAINED_BYTES_MAX {

@@ -7,7 +7,6 @@ use bytes::Bytes;
 
 use crate::calls::Call;
 
-/// What an Auth RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a query.

@@ -5,7 +5,6 @@ use cetera_proto::raftpb::ConfChange;
 
 use crate::caller::Caller;
 
-/// What a Cluster RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a linearizable member list.

@@ -5,7 +5,6 @@ use cetera_proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 use crate::caller::Caller;
 
-/// What a KV RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a Range.
@@ -22,7 +21,6 @@ pub(crate) enum Wait {
     Settled(Vec<Bytes>),
 }
 
-/// A read request and its caller.
 #[derive(Debug)]
 pub(crate) struct PendingRead<R> {
     pub(crate) caller: Caller,

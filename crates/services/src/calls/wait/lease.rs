@@ -2,7 +2,6 @@
 
 use crate::caller::Caller;
 
-/// What a Lease RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The remaining TTL of this lease.

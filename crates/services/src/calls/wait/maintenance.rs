@@ -4,14 +4,12 @@ use cetera_state::version::Version;
 
 use crate::calls::Call;
 
-/// What a Maintenance RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// The read confirmation for a Downgrade.
     Downgrade(Box<Downgrade>),
     /// The log entry that enables or cancels a downgrade.
     DowngradeSet,
-    /// A leadership transfer.
     Transfer,
     /// The exported state for a snapshot.
     Snapshot,

@@ -47,7 +47,6 @@ impl SnapshotFile {
         Self { stage: Stage::Begin(Box::new(state)), version, left: 0 }
     }
 
-    /// Returns whether generation has ended.
     pub(super) fn is_finished(&self) -> bool {
         matches!(self.stage, Stage::End)
     }

@@ -2,22 +2,16 @@
 
 use std::{fmt, io};
 
-/// A disk operation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Op {
     /// `Vfs::create`, and `Vfs::lock` when it creates the file.
     Create,
-    /// `Vfs::open`.
     Open,
     /// `Vfs::rename`; the path is the old name.
     Rename,
-    /// `Vfs::remove`.
     Remove,
-    /// `Vfs::list`.
     List,
-    /// `Vfs::create_dir_all`.
     CreateDir,
-    /// `Vfs::sync_dir`.
     SyncDir,
     /// `File::read_at` and `File::view`.
     Read,
@@ -25,9 +19,7 @@ pub enum Op {
     Write,
     /// `File::sync_data`. A failed sync may lose dirty data permanently, even if later syncs succeed.
     Sync,
-    /// `File::set_len`.
     SetLen,
-    /// `File::allocate`.
     Allocate,
 }
 
@@ -37,12 +29,9 @@ impl Op {
     }
 }
 
-/// The error that a fault returns.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum FaultError {
-    /// Input/output error.
     Eio,
-    /// No space left on device (`ErrorKind::StorageFull`).
     Enospc,
 }
 
@@ -55,14 +44,12 @@ impl From<FaultError> for io::Error {
     }
 }
 
-/// An injected fault.
 #[derive(Clone, Debug)]
 pub struct Fault {
     /// The operation that fails.
     pub on: Op,
     /// Number of matching calls that succeed before the fault triggers.
     pub after: u64,
-    /// The error returned.
     pub error: FaultError,
     /// Whether all later matching calls fail too.
     pub sticky: bool,
