@@ -16,7 +16,6 @@ pub enum Kind {
     Text,
     /// A comma-separated list. The flag may be repeated.
     Texts,
-    /// A duration such as `5s`.
     Duration,
 }
 
@@ -105,7 +104,6 @@ struct Value {
 }
 
 impl Values {
-    /// Initializes `flags` to their defaults.
     pub fn new<'f>(flags: impl IntoIterator<Item = &'f Flag>) -> Values {
         let value = |flag: &Flag| Value { flag: *flag, text: flag.default.to_string(), raw: None, changed: false };
         Values { values: flags.into_iter().map(|f| (f.name, value(f))).collect() }
@@ -146,7 +144,6 @@ impl Values {
         self.values.values().map(|v| &v.flag).find(|f| f.letter == Some(letter))
     }
 
-    /// Returns whether the flag was set explicitly.
     pub fn changed(&self, name: &str) -> bool {
         self.values.get(name).is_some_and(|v| v.changed)
     }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 const OPTIONS_HINT: &str =
     "Use \"etcdctl options\" for a list of global command-line options (applies to all commands).\n";
 
-/// Formats the help of the last command in `path`.
 pub(super) fn help(path: &[&'static Command]) -> String {
     if path[0].is_terse {
         return usage(path);
@@ -63,7 +62,6 @@ fn visible(flags: impl Iterator<Item = &'static Flag>) -> Vec<&'static Flag> {
     flags.filter(|f| !f.hidden).collect()
 }
 
-/// Lists the subcommands by group and name.
 fn children(command: &Command) -> String {
     let mut sorted: Vec<&Command> = command.children.iter().collect();
     sorted.sort_by_key(|c| c.name());

@@ -43,13 +43,11 @@ pub struct Command {
     pub group: &'static str,
     /// The subcommand groups, in help order.
     pub groups: &'static [&'static str],
-    /// The command's own flags.
     pub flags: &'static [Flag],
     /// Flags that subcommands inherit.
     pub persistent: &'static [Flag],
     /// The handler; `None` if the command only has subcommands.
     pub run: Option<Run>,
-    /// The subcommands, in suggestion order.
     pub children: &'static [Command],
     /// On a root, selects etcdutl's style: help shows only the usage, and an error is repeated after the usage.
     pub is_terse: bool,
@@ -125,7 +123,6 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
     }
 }
 
-/// Runs `help [command]`.
 pub fn run_help(invocation: &Invocation) -> Result<(), Exit> {
     let root = invocation.path[0];
     let (path, rest) = find(root, invocation.args.clone());

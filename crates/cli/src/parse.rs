@@ -6,13 +6,10 @@ use cetera_go as go;
 /// Every command has this flag; its help text is generated.
 const HELP: Flag = Flag::bool("help", "").letter('h');
 
-/// A parsed command line.
 pub struct Invocation {
     /// The commands from the root to the selected one.
     pub path: Vec<&'static Command>,
-    /// The flags, including inherited ones.
     pub flags: Values,
-    /// The positional arguments.
     pub args: Vec<Vec<u8>>,
     /// The number of arguments before `--`, if present.
     pub dash: Option<usize>,

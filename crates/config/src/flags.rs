@@ -18,7 +18,6 @@ pub use cetera_go::{format_duration as go_duration, parse_unsigned_duration as p
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
-    /// Any string.
     Text,
     /// A boolean in any of Go's spellings. On the command line, a value requires `=`.
     Bool,
@@ -41,7 +40,6 @@ pub enum Kind {
 /// How Cetera treats a flag.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Effect {
-    /// Implemented.
     Active,
     /// Has no effect. A non-default value logs a warning.
     NoEffect,
@@ -191,12 +189,10 @@ impl Values {
         self.values.iter().find(|value| value.flag.name == name).expect("the flag is defined in the table")
     }
 
-    /// Returns a flag's value in canonical form.
     pub fn text(&self, name: &str) -> &str {
         &self.value(name).text
     }
 
-    /// Returns whether any source set the flag.
     pub fn is_set(&self, name: &str) -> bool {
         self.origin(name) != Origin::Default
     }
@@ -238,7 +234,6 @@ impl Values {
     }
 }
 
-/// What a flag name resolves to.
 #[derive(Copy, Clone)]
 enum Target {
     Flag(&'static Flag),

@@ -13,7 +13,6 @@ use crate::{Config, Url};
 /// The membership of a new cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Founding {
-    /// The initial members, sorted by ID.
     pub members: Vec<Member>,
     pub member_id: u64,
     pub cluster_id: u64,

@@ -64,22 +64,16 @@ const BCRYPT_COST_DEFAULT: u32 = 10;
 /// A larger `--max-request-bytes` logs a warning (`recommendedMaxRequestBytes`).
 const REQUEST_BYTES_RECOMMENDED: u64 = 10 << 20;
 
-/// The configuration of one member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `--name`.
     pub name: String,
     /// `--data-dir`, or `<name>.etcd`.
     pub data_dir: PathBuf,
-    /// `--wal-dir`.
     pub wal_dir: Option<PathBuf>,
-    /// `--listen-peer-urls`.
     pub listen_peer: Vec<Url>,
-    /// `--listen-client-urls`.
     pub listen_client: Vec<Url>,
     /// `--listen-client-http-urls`. If set, `listen_client` serves only gRPC (H-15).
     pub listen_client_http: Vec<Url>,
-    /// `--listen-metrics-urls`.
     pub listen_metrics: Vec<Url>,
     /// `--initial-advertise-peer-urls`, sorted.
     pub advertise_peer: Vec<String>,
@@ -95,7 +89,6 @@ pub struct Config {
     pub initial_cluster_token: String,
     /// `--quota-backend-bytes`. `None` means unlimited.
     pub quota_bytes: Option<u64>,
-    /// `--nospace-alarm-clears`.
     pub nospace_alarm_clears: bool,
     /// `--metrics` and `--feature-gates`.
     pub metrics_options: MetricsConfig,
@@ -103,23 +96,16 @@ pub struct Config {
     pub audit_log: Option<(PathBuf, bool)>,
     /// `--warning-apply-duration` and `--warning-unary-request-duration`.
     pub slow: (Duration, Duration),
-    /// `--max-txn-ops`.
     pub max_txn_ops: usize,
-    /// `--max-request-bytes`.
     pub max_request_bytes: usize,
-    /// `--max-concurrent-streams`.
     pub max_concurrent_streams: u32,
-    /// `--grpc-keepalive-min-time`.
     pub keepalive_min_time: Duration,
-    /// `--grpc-keepalive-interval`.
     pub keepalive_interval: Option<Duration>,
-    /// `--grpc-keepalive-timeout`.
     pub keepalive_timeout: Duration,
     /// `--heartbeat-interval` in milliseconds.
     pub heartbeat_ms: u64,
     /// `--election-timeout` in milliseconds.
     pub election_ms: u64,
-    /// `--initial-election-tick-advance`.
     pub election_tick_advance: bool,
     /// TLS settings for the client port.
     pub client_tls: Settings,
@@ -127,43 +113,27 @@ pub struct Config {
     pub peer_tls: Settings,
     /// `--auth-token`.
     pub tokens: TokenOptions,
-    /// `--auth-token-ttl`.
     pub token_ttl: Duration,
-    /// `--bcrypt-cost`.
     pub bcrypt_cost: u32,
-    /// `--raft-read-timeout`.
     pub raft_read_timeout: Duration,
-    /// `--raft-write-timeout`.
     pub raft_write_timeout: Duration,
-    /// `--pre-vote`.
     pub pre_vote: bool,
-    /// `--stalled-leader-steps-down`.
     pub stalled_leader_steps_down: bool,
-    /// `--stay-awake`.
     pub stay_awake: bool,
-    /// `--strict-reconfig-check`.
     pub strict_reconfig_check: bool,
-    /// `--max-learners`.
     pub max_learners: usize,
-    /// `--force-new-cluster`.
     pub force_new_cluster: bool,
     /// `--auto-compaction-mode` and `--auto-compaction-retention`.
     pub auto_compaction: Option<Retention>,
-    /// `--enable-grpc-gateway`.
     pub gateway: bool,
     /// `--cors` and `--host-whitelist`.
     pub access: Access,
     /// `--console`, with `auto` resolved.
     pub console: Mode,
-    /// `--watch-progress-notify-interval`.
     pub progress_notify_interval: Duration,
-    /// `--unsafe-no-fsync`.
     pub unsafe_no_fsync: bool,
-    /// `--log-level`.
     pub log_level: Level,
-    /// `--log-format`.
     pub log_format: Format,
-    /// `--log-outputs`.
     pub log_outputs: Vec<String>,
     /// `--enable-log-rotation` and `--log-rotation-config-json`.
     pub log_rotation: Option<Rotation>,
@@ -324,7 +294,6 @@ impl Config {
         Ok(())
     }
 
-    /// Returns whether the cluster token was set explicitly.
     pub fn has_token(&self) -> bool {
         self.flags.is_set("initial-cluster-token") || self.discovery.token().is_some()
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use crate::flags;
 
-/// How much history automatic compaction keeps.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Retention {
     /// The revisions that were current during this period.

@@ -10,7 +10,6 @@ use std::sync::LazyLock;
 /// The console's access mode, set by `--console`.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Mode {
-    /// The console is not served.
     #[default]
     Off,
     /// The console hides its editing controls.
@@ -21,7 +20,6 @@ pub enum Mode {
 
 #[derive(Debug)]
 pub struct File {
-    /// The path relative to `/ui/`.
     pub name: &'static str,
     pub content_type: &'static str,
     /// The gzip-compressed content. Every browser accepts gzip.
@@ -72,7 +70,6 @@ impl Mode {
         }
     }
 
-    /// Returns the body of `/ui/settings.json`.
     pub fn settings(self) -> &'static str {
         match self {
             Mode::ReadWrite => "{\"mode\":\"read-write\"}",

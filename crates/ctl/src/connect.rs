@@ -6,11 +6,11 @@ mod tls;
 
 use crate::cli::{Flag, Invocation, print};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
-use crate::go;
 use crate::log;
 use crate::printer::{Format, Output, Text};
 use crate::prompt;
 use cetera_etcd::{Client, ClientBuilder, Endpoints, Tls};
+use cetera_go as go;
 use cetera_proto::etcdserverpb::MemberListRequest;
 use cetera_proto::services::MethodId;
 use std::future::Future;
@@ -90,7 +90,6 @@ pub(crate) struct Session {
     runtime: Runtime,
 }
 
-/// The client settings from the global flags.
 #[derive(Clone)]
 pub(crate) struct Config {
     pub(crate) dial_timeout: Duration,
@@ -240,7 +239,6 @@ impl Session {
         self.runtime.block_on(future)
     }
 
-    /// Prints output in the `--write-out` format.
     pub(crate) fn show(&self, output: &Output<'_>) -> Result<(), Exit> {
         show(self.format, output)
     }

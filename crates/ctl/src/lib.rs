@@ -2,13 +2,13 @@
 
 #![forbid(unsafe_code)]
 
+mod argify;
 #[doc(hidden)]
 pub mod cli;
 mod command;
 mod connect;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
-mod go;
 mod printer;
 mod prompt;
 

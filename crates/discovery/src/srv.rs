@@ -44,9 +44,7 @@ impl Target {
 /// The kind of port to look up.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Service {
-    /// Client ports.
     Clients,
-    /// Peer ports.
     Members,
 }
 
@@ -54,10 +52,6 @@ pub enum Service {
 pub struct Names(TokioResolver);
 
 impl Names {
-    /// Creates a resolver that uses the system's name servers.
-    ///
-    /// # Errors
-    /// Fails if the system's DNS configuration cannot be read.
     pub fn of_system() -> Result<Names, String> {
         #[cfg(feature = "fault-hooks")]
         if let Some(server) = std::env::var(VARIABLE).ok().and_then(|text| text.parse().ok()) {

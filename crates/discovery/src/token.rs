@@ -71,7 +71,6 @@ impl Options {
     }
 }
 
-/// A progress report for the operator.
 #[derive(Debug)]
 pub enum Notice<'a> {
     /// A request failed and will be retried.

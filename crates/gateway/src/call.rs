@@ -6,7 +6,6 @@ use crate::schema::{Path, Schema};
 use crate::status::Status;
 use crate::{request, response};
 
-/// The RPC behind an HTTP path.
 #[derive(Copy, Clone)]
 pub struct Call {
     pub(crate) path: &'static Path,

@@ -18,7 +18,6 @@ pub(crate) fn decode(schema: &Schema, message: usize, json: &[u8]) -> Result<Vec
     Ok(reader.out.finish())
 }
 
-/// An unfinished container.
 enum Open {
     /// `seen` is a bitmap of fields, and `taken` says whether the oneof is set.
     Message { which: usize, seen: u32, taken: bool, begun: Option<Begun> },
@@ -227,7 +226,6 @@ struct Length {
     value: usize,
 }
 
-/// An unfinished message.
 struct Begun {
     at: usize,
     length: usize,

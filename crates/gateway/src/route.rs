@@ -7,10 +7,8 @@ use crate::status::Status;
 /// The path prefix of Cetera's own RPCs.
 const OURS: &str = "/cetera/v1/";
 
-/// The result of routing a request.
 #[derive(Debug)]
 pub enum Route {
-    /// Invoke an RPC.
     Call(Call),
     /// Redirect (307) to this path, keeping the query.
     Redirect(String),

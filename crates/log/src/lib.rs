@@ -75,9 +75,7 @@ enum Output {
 }
 
 pub enum LogFile {
-    /// A file without a size limit.
     Growing(File),
-    /// A file that is rotated when it reaches its size limit.
     Rotating(RotatingFile),
 }
 
@@ -229,9 +227,7 @@ fn timestamp(now: &ZonedDateTime, out: &mut String) {
     let _ = write!(out, "{}", now.strftime(&format!("%Y-%m-%dT%H:%M:%S%.6f{offset}")));
 }
 
-/// A value in a log field.
 pub trait Field {
-    /// Appends the value as JSON.
     fn render(&self, out: &mut String);
 }
 

@@ -147,10 +147,6 @@ impl StoreCheckpoint {
         &self.manifest
     }
 
-    pub fn revision(&self) -> i64 {
-        self.current
-    }
-
     /// Syncs the log and then writes the store's chunks. Blocks on disk I/O.
     pub fn write(self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         let mut out = Vec::new();
@@ -261,7 +257,6 @@ fn put_revisions(
     }
 }
 
-/// Rebuilds a store from a checkpoint's chunks.
 #[derive(Default)]
 pub struct StoreRestore {
     scalars: Option<Scalars>,
@@ -298,11 +293,6 @@ impl StoreRestore {
             _ => return Ok(false),
         }
         Ok(true)
-    }
-
-    /// Returns the log's manifest, if its chunk has been added.
-    pub fn manifest(&self) -> Option<&LogManifest> {
-        self.manifest.as_ref()
     }
 
     /// Builds the store, calling `open` to open the log with the recorded manifest.

@@ -13,13 +13,6 @@ pub enum MvccError {
     Log(LogError),
 }
 
-impl MvccError {
-    /// Returns whether every member that applies the same log gets the same error.
-    pub fn is_deterministic(&self) -> bool {
-        !matches!(self, MvccError::Log(_))
-    }
-}
-
 impl fmt::Display for MvccError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -19,7 +19,6 @@ pub struct Folder {
     pub all: Records,
 }
 
-/// One page of a folder traversal.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Folders {
     /// The totals of the requested prefix, named after the innermost folder that contains all of its keys.

@@ -40,7 +40,6 @@ impl fmt::Display for ImportError {
 
 impl std::error::Error for ImportError {}
 
-/// Builds a store from validated records.
 pub struct StoreImport {
     store: Store,
     last: Revision,

@@ -73,7 +73,6 @@ fn is_kept(index: &Tree, record: &Record<'_>, compacted: i64) -> bool {
     first.is_some_and(|first| record.revision >= first)
 }
 
-/// A growable bit vector.
 #[derive(Default)]
 struct Bits {
     words: Vec<u64>,

@@ -137,23 +137,6 @@ impl Past {
         changed
     }
 
-    /// Sets the location of one revision to `to`. Returns false if the revision is not in the list. Takes O(log n) plus
-    /// time linear in the number of newer revisions, so use [`Past::relocate`] to move many records of one key.
-    pub fn relocate_one(self: &mut Arc<Self>, revision: Revision, to: Location) -> bool {
-        let mut found = self.at_or_before(revision.main);
-        while let Some(node) = found.filter(|node| node.revision() > revision) {
-            found = node.prev.as_deref();
-        }
-        let Some(target) = found.filter(|node| node.revision() == revision) else {
-            return false;
-        };
-        let moved = KeyRevision { location: to, ..target.newest() };
-        let mut newer: Vec<_> = self.iter().take_while(|newer| newer.modified > revision).collect();
-        newer.push(moved);
-        *self = rebuilt(target.prev.clone(), &newer).expect("the moved revision was pushed");
-        true
-    }
-
     /// Splits the list into an unshared copy of the newest `keep` revisions and the older remainder. O(keep).
     pub(crate) fn split(self: &Arc<Self>, keep: usize) -> (Option<Arc<Past>>, Option<Arc<Past>>) {
         let mut kept = Vec::new();

@@ -33,12 +33,10 @@ pub use self::range::Range;
 use self::sums::Sums;
 pub use self::sums::{Records, Totals};
 
-/// The upper bound of a key range.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum KeyEnd<'a> {
     /// The range ends before this key.
     Before(&'a [u8]),
-    /// The range has no upper bound.
     Open,
 }
 
@@ -143,7 +141,6 @@ impl Tree {
         Range::new(&self.root, start, end)
     }
 
-    /// Iterates over all entries in order.
     pub fn iter(&self) -> Range<'_> {
         self.range(b"", KeyEnd::Open)
     }

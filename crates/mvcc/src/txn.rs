@@ -81,19 +81,9 @@ impl WriteTxn<'_> {
         self.noted(self.store.log.read(location, |record| Bytes::copy_from_slice(record.payload)))
     }
 
-    /// Decodes the payload at a location obtained from this transaction and passes it to `f`.
-    pub fn with_key_value<R>(&self, location: Location, f: impl FnOnce(KeyValueRef<'_>) -> R) -> Result<R, LogError> {
-        self.noted(self.store.log.read(location, |record| f(KeyValueRef::of_payload(record.payload))))
-    }
-
     fn noted<T>(&self, read: Result<T, LogError>) -> Result<T, LogError> {
         self.broken.set(self.broken.get() || read.is_err());
         read
-    }
-
-    /// Checks that a range at `revision` would be accepted. Call this before the first write (TX-7).
-    pub fn check_revision(&self, revision: i64) -> Result<(), MvccError> {
-        self.reading().resolve(revision).map(drop)
     }
 
     /// Like [`View::range`](crate::View::range), but includes this transaction's writes.

@@ -22,7 +22,6 @@ use std::time::Duration;
 pub const VARIABLE: &str = "CETERA_TEST_FAULTS";
 const LOOK_EVERY: Duration = Duration::from_millis(3);
 
-/// The current settings, named as in the table above.
 #[derive(Debug, Default)]
 pub struct Faults {
     pub sync_delay_us: AtomicI64,

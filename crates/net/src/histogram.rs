@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// A thread-safe histogram of durations.
 #[derive(Debug)]
 pub struct Histogram<const BUCKETS: usize> {
     first: Duration,
@@ -29,7 +28,6 @@ impl<const BUCKETS: usize> Histogram<BUCKETS> {
         self.observe_each(took, 1);
     }
 
-    /// Records the same duration `count` times.
     pub fn observe_each(&self, took: Duration, count: u64) {
         let bucket = (0..BUCKETS).position(|bucket| took <= self.bound(bucket));
         bucket.map_or(&self.longer, |bucket| &self.counts[bucket]).fetch_add(count, Ordering::Relaxed);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use cetera_log as log;
 use cetera_tls::{Notice, Settings, Tls};
 
-/// Loads the TLS settings of one port.
 pub fn load(settings: Settings) -> Result<Tls, String> {
     Tls::load(settings, Arc::new(say))
 }

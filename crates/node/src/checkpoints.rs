@@ -75,7 +75,6 @@ impl Checkpoints {
         self.index
     }
 
-    /// Returns the directory number of the revision log.
     pub(crate) fn log(&self) -> u32 {
         self.log
     }

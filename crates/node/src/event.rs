@@ -27,7 +27,6 @@ pub struct Ticket {
     pub slot: u64,
 }
 
-/// A write to be proposed.
 #[derive(Clone, Debug)]
 pub struct Proposal {
     pub ticket: Ticket,
@@ -55,7 +54,6 @@ pub struct Renewal {
     pub lease: i64,
 }
 
-/// A query that only the leader's lessor can serve.
 #[derive(Copy, Clone, Debug)]
 pub enum LeaseQuery {
     /// The remaining TTL of a lease (L-9).
@@ -74,7 +72,6 @@ pub struct LeaseCheck {
     pub access: LeaseAccess,
 }
 
-/// The operation in a [`LeaseCheck`].
 #[derive(Copy, Clone, Debug)]
 pub enum LeaseAccess {
     /// Renew this lease, which requires write permission on all of its keys.
@@ -83,7 +80,6 @@ pub enum LeaseAccess {
     List,
 }
 
-/// An input to the node.
 #[derive(Debug)]
 pub enum Event {
     /// Writes to propose. Rejected once [`crate::limits::WAITING_BYTES_MAX`] bytes are pending.
@@ -256,9 +252,7 @@ pub struct Effects {
     pub token_effects: Vec<TokenEffect>,
     /// The new applied state. It must be visible to readers BEFORE any of the events or replies below are delivered.
     pub publish: Option<Arc<Published>>,
-    /// Changes for every watch hub.
     pub events: Option<Arc<EventBatch>>,
-    /// Responses to waiting requests.
     pub replies: Vec<(Ticket, Reply)>,
     /// Background jobs. Each ends with an [`Event::Job`].
     pub jobs: Vec<Job>,

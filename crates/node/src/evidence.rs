@@ -33,7 +33,6 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// Creates the tracker for a member that starts with `state`.
     pub(crate) fn new(is_fenced: bool, state: &State) -> Self {
         let mut quarantine = Self { is_resumed: is_fenced, ..Self::default() };
         if is_fenced {

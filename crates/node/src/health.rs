@@ -26,7 +26,6 @@ use self::reports::{Reports, Verdict};
 use self::verified::Verified;
 use crate::limits;
 
-/// How far a member trusts its own state.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Trust {
     #[default]

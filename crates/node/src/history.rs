@@ -136,7 +136,6 @@ impl fmt::Display for History {
     }
 }
 
-/// Why another member does not belong to this member's history.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Conflict {
     /// The logs start from different states.
@@ -174,7 +173,6 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// What a member publishes about its history.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct HistoryStatus {
     pub history: History,

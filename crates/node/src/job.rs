@@ -167,11 +167,9 @@ pub enum JobDone {
         /// The entries, or `None` if they are no longer available.
         entries: Option<Vec<Entry>>,
     },
-    /// The replacement state has applied the requested entries.
     CaughtUp(Box<PreparedSnapshot>),
     /// The older files were removed, as far as possible.
     Removed,
-    /// The bad state is durably marked.
     Marked,
     /// The state of the fenced member is durable in this directory.
     Quarantined(PathBuf),
@@ -180,7 +178,10 @@ pub enum JobDone {
     /// A scrub job finished. Holds the position to resume from, or `None` at the end of the log.
     Scrubbed(Option<(LogReader, Revision)>),
     /// The job failed and changed nothing. A failed checkpoint or rewrite is retried later.
-    Failed { what: Work, error: String },
+    Failed {
+        what: Work,
+        error: String,
+    },
 }
 
 impl fmt::Debug for JobDone {

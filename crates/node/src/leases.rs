@@ -175,7 +175,6 @@ impl Leases {
         }
     }
 
-    /// Returns the number of renewals since the last call.
     pub(crate) fn take_renewed(&mut self) -> u32 {
         std::mem::take(&mut self.renewed)
     }
@@ -236,7 +235,6 @@ impl Leases {
         self.reply(requester, Reply::Rejected(rejection), replies);
     }
 
-    /// Takes the queued responses to other members.
     pub(crate) fn take_responses(&mut self) -> impl Iterator<Item = (u64, LeaseAnswer)> + use<> {
         std::mem::take(&mut self.responses).into_iter().map(|(member, replies)| (member, LeaseAnswer { replies }))
     }
@@ -251,7 +249,6 @@ impl Leases {
         }
     }
 
-    /// Takes all forwarded requests, with their deadlines.
     pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = (Ticket, LeaseRequest, u64)> + use<> {
         self.forwarder.take()
     }

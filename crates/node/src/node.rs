@@ -66,7 +66,6 @@ pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
 pub use crate::health::Trust;
 
-/// A cluster member.
 pub struct Node {
     config: NodeConfig,
     group: Group,
@@ -122,7 +121,6 @@ pub struct Node {
     state_replaced: bool,
 }
 
-/// The current leader and term, and this member's role.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 struct Leadership {
     role: Role,

@@ -56,7 +56,6 @@ impl Proposals {
         self.arrived_changes.push(change);
     }
 
-    /// Returns whether any proposals have arrived and are not admitted yet.
     pub(crate) fn has_arrived(&self) -> bool {
         !self.arrived.is_empty() || !self.arrived_changes.is_empty()
     }
@@ -93,12 +92,10 @@ impl Proposals {
         self.held.take_forwarded().into_iter().map(|(_, message)| message)
     }
 
-    /// Takes the held writes, with their deadlines.
     pub(crate) fn take_held(&mut self) -> VecDeque<(u64, Proposal)> {
         self.held.take_proposals()
     }
 
-    /// Takes the held membership changes, with their deadlines.
     pub(crate) fn take_held_changes(&mut self) -> VecDeque<(u64, Change)> {
         std::mem::take(&mut self.held.changes)
     }
@@ -107,7 +104,6 @@ impl Proposals {
         self.waiters.insert(id, ticket, bytes, deadline_ms, term);
     }
 
-    /// Returns whether a local request is waiting for the result of `id`.
     pub(crate) fn is_awaited(&self, id: u64) -> bool {
         self.waiters.contains(id)
     }
@@ -116,7 +112,6 @@ impl Proposals {
         self.waiters.take(id)
     }
 
-    /// Shortens the deadline of proposals from before `term` to `deadline_ms`, when they fail with `LeaderFailed`.
     pub(crate) fn expedite(&mut self, term: u64, deadline_ms: u64) {
         self.waiters.expedite(term, deadline_ms);
     }

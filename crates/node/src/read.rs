@@ -16,7 +16,6 @@ use cetera_plant::{Bug, is_planted};
 use crate::event::{LeaseQuery, Ticket};
 use crate::limits::READ_RETRY_MS;
 
-/// A request that waits for a confirmation round.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Waiting {
     Read(Ticket),

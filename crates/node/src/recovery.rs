@@ -123,7 +123,6 @@ impl Default for Start {
     }
 }
 
-/// A recovered member that is ready to run.
 pub struct Opened {
     pub node: Node,
     pub wal: Wal,
@@ -137,15 +136,12 @@ pub struct Opened {
     pub report: Report,
 }
 
-/// What recovery found, for the server's startup log.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// Whether the directory was new.
     pub first_start: bool,
     /// Applied index of the checkpoint used.
     pub checkpoint: Option<u64>,
-    /// Whether the log was reset because it did not continue from the checkpoint.
-    pub log_was_reset: bool,
     pub replayed: u64,
     /// Term and index of the last log entry, whether applied or not. Entries up to this one may have been acknowledged.
     pub last: (u64, u64),
@@ -232,8 +228,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let mut corrupt = Corruption { found: None, member_id: metadata.node_id, is_final: start.force_new_cluster };
     let mut applied_state = restore(vfs, &data_dir, &start, reader, &mut corrupt)?;
     let (restored, restored_term) = (applied_state.applied_index(), applied_state.applied_term());
-    let log_was_reset = !wal.continues(restored, restored_term);
-    if log_was_reset {
+    if !wal.continues(restored, restored_term) {
         wal.restart(restored).map_err(storage)?;
     }
     let hard_state = match recovered.state {
@@ -298,7 +293,6 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let report = Report {
         first_start,
         checkpoint: index,
-        log_was_reset,
         replayed,
         last,
         torn: recovered.torn,

@@ -26,10 +26,6 @@ pub(crate) fn each_logged<E: From<String>>(
     ended.map_err(|error| error.to_string())?.map_or(Ok(()), Err)
 }
 
-/// Decodes a write-ahead log entry into a Raft entry.
-///
-/// # Errors
-/// The entry is malformed or has an unknown type.
 pub(crate) fn decode(entry: WalEntry) -> Result<Entry, String> {
     let wire = raftpb::Entry::decode(entry.data).map_err(|error| format!("entry {}: {error}", entry.index))?;
     Entry::from_wire(wire).ok_or_else(|| format!("entry {} has an unknown type", entry.index))

@@ -7,7 +7,6 @@ use cetera_storage::wal::WalReader;
 
 use crate::published::MemberProgress;
 
-/// The retention limits and their current status.
 pub(crate) struct Retention {
     pub(crate) wal: WalReader,
     /// Maximum bytes retained for inactive members.

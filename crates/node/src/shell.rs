@@ -110,7 +110,6 @@ pub trait Environment {
     /// last.
     fn publish(&mut self, published: Arc<Published>) -> Arc<Published>;
 
-    /// Delivers changes to the watch hubs.
     fn changed(&mut self, batch: Arc<EventBatch>);
 
     fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>);

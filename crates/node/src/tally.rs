@@ -10,7 +10,6 @@ pub struct Applied {
     pub count: u32,
 }
 
-/// The metric updates of one step.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Tally {
     /// Applied requests, by operation and outcome.

@@ -93,7 +93,6 @@ impl Default for HubOptions {
     }
 }
 
-/// The destination of watch responses.
 pub trait Sink {
     /// Sends one `WatchResponse`, which is `head` followed by `events`. Other responses share the `events` bytes.
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes);

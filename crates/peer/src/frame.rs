@@ -48,12 +48,10 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// Returns the number of bytes encoded since the last [`Encoder::take`].
     pub fn bytes(&self) -> usize {
         self.parcel.bytes + self.arena.len()
     }
 
-    /// Takes the encoded frames.
     pub fn take(&mut self) -> Parcel {
         seal(&mut self.arena, &mut self.parcel);
         std::mem::take(&mut self.parcel)
@@ -189,7 +187,6 @@ pub fn whole(message: &impl prost::Message) -> Vec<u8> {
     out
 }
 
-/// Splits a byte stream into frames.
 #[derive(Debug)]
 pub struct Splitter {
     buffer: BytesMut,

@@ -129,7 +129,6 @@ struct Outbox {
     encoder: Encoder,
 }
 
-/// The current and removed members.
 #[derive(Clone)]
 struct Roster {
     members: Arc<Vec<Member>>,
@@ -231,10 +230,8 @@ impl PeersHandle {
     }
 }
 
-/// The running peer thread.
 pub struct Peers {
     handle: PeersHandle,
-    addresses: Vec<SocketAddr>,
     thread: JoinHandle<()>,
 }
 
@@ -245,7 +242,6 @@ pub struct PeerListener {
 }
 
 impl PeerListener {
-    /// Binds `url`.
     pub fn bind(url: &Url) -> io::Result<PeerListener> {
         Ok(PeerListener { listener: Listener::bind(url)?, secure: url.is_secure() })
     }
@@ -265,8 +261,6 @@ impl Peers {
         node: Arc<dyn PeerNode>,
         http: Arc<dyn PeerHttp>,
     ) -> io::Result<Peers> {
-        let addresses =
-            listeners.iter().filter_map(|listener| listener.address().transpose()).collect::<io::Result<_>>()?;
         let shared = handle.clone();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -287,16 +281,12 @@ impl Peers {
             runtime.shutdown_background();
         };
         let thread = std::thread::Builder::new().name("cetera-peers".into()).spawn(run)?;
-        Ok(Peers { handle, addresses, thread })
+        Ok(Peers { handle, thread })
     }
 
     /// Returns the handle that the thread was started with.
     pub fn handle(&self) -> &PeersHandle {
         &self.handle
-    }
-
-    pub fn addresses(&self) -> &[SocketAddr] {
-        &self.addresses
     }
 
     /// Waits briefly for the queues to drain, then closes every connection.

@@ -129,7 +129,6 @@ impl PeerNumbers {
         Arc::clone(peers.entry(member).or_insert_with(|| Arc::new(PeerCounters::new())))
     }
 
-    /// Appends the metrics in Prometheus text format.
     pub fn render(&self, published: &Published, out: &mut String) {
         let local = published.member_id;
         let pair = |remote: u64| format!("Local=\"{local:x}\",Remote=\"{remote:x}\"");

@@ -56,7 +56,6 @@ pub struct Options {
     pub log_calls: bool,
 }
 
-/// The routes of a listener.
 #[derive(Copy, Clone, Eq, PartialEq)]
 enum Serving {
     CallsAndPages,

@@ -130,7 +130,6 @@ pub enum ProposeError {
     Dropped,
 }
 
-/// One member's view of a Raft group.
 pub struct Group {
     raw: RawNode<MemoryLog>,
     outbox: Outbox,
@@ -289,7 +288,6 @@ impl Group {
         !self.released.is_empty() || self.raw.has_ready()
     }
 
-    /// Returns the pending work, if any.
     pub fn ready(&mut self) -> Option<Ready> {
         if !self.has_ready() {
             return None;

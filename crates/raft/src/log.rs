@@ -58,15 +58,12 @@ pub struct MemoryLog {
     offers: BTreeMap<u64, Snapshot>,
 }
 
-/// Requests from the library that could not be served immediately.
 #[derive(Debug, Default)]
 struct PendingRequests {
     fetches: Vec<FetchRequest>,
-    /// Members that need a snapshot.
     snapshots: Vec<u64>,
 }
 
-/// A request to read entries from disk.
 #[derive(Debug)]
 struct FetchRequest {
     low: u64,

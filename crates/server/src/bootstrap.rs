@@ -101,9 +101,6 @@ impl Running {
 }
 
 /// Opens the data directory and starts the node, which may not have a leader yet. Outgoing messages go to `peers`.
-///
-/// # Errors
-/// Returns a one-line description of why the member cannot start.
 pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<Running, String> {
     let vfs = &machine.vfs;
     let dir: PathBuf = std::path::absolute(&config.data_dir).map_err(|error| error.to_string())?;

@@ -35,7 +35,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 
-pub use self::message::{Assembler, percent_encode, timeout_ms};
+pub use self::message::Assembler;
 pub(crate) use cetera_net::grpc as message;
 pub use cetera_services::memory;
 
@@ -174,7 +174,6 @@ impl Frontend {
         self.inner.borrow_mut().push(Inbound::Drained { call });
     }
 
-    /// Ends a call with an error and cancels it in the services.
     pub(crate) fn reject(&self, call: CallId, status: Status) {
         self.end(call, status.code, |open| open.abort(status));
     }
@@ -451,7 +450,7 @@ pub(crate) mod internals {
     pub(crate) use super::Frontend;
     pub(crate) use super::http1::serve as serve_http1;
     pub(crate) use super::http2::{Http2Options, serve as serve_http2};
-    pub(crate) use super::message::{Assembler, percent_encode, timeout_ms};
+    pub(crate) use super::message::Assembler;
     pub(crate) use super::pings::Scanner;
     pub(crate) use super::rewind::{Protocol, peek};
 }

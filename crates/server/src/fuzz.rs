@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use cetera_net::grpc::{percent_encode, timeout_ms};
 use cetera_node::published::Published;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::Runtime;
@@ -202,18 +203,8 @@ pub fn messages(max: usize, encoding: Option<&str>, chunks: &[Bytes]) -> (Vec<By
     (found, None, assembler.is_between_messages())
 }
 
-/// Counts the pings in a client's bytes.
 pub fn pings(chunks: &[Bytes]) -> u32 {
     let mut scanner = Scanner::for_client();
     chunks.iter().for_each(|chunk| scanner.scan(chunk));
     scanner.take()
-}
-
-pub fn timeout_ms(value: &[u8]) -> Option<u64> {
-    internals::timeout_ms(value)
-}
-
-/// Encodes text for `grpc-message`.
-pub fn percent_encode(text: &str) -> String {
-    internals::percent_encode(text)
 }

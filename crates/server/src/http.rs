@@ -42,9 +42,7 @@ pub(crate) struct Endpoints {
     pub(crate) command_line: Arc<Vec<String>>,
     /// `--cors` and `--host-whitelist`.
     pub(crate) access: Arc<Access>,
-    /// `--enable-grpc-gateway`.
     pub(crate) gateway: bool,
-    /// `--console`.
     pub(crate) console: Mode,
     pub(crate) client_cert_auth: bool,
 }

@@ -33,7 +33,6 @@ use crate::config::MetricsConfig;
 
 pub static METRICS: Metrics = Metrics::new();
 
-/// All metrics except the per-thread [`FrontendCounters`].
 #[derive(Debug)]
 pub struct Metrics {
     leader: AtomicU64,
@@ -153,7 +152,6 @@ impl Metrics {
         self.put_bytes.fetch_add(put_bytes as u64, Ordering::Relaxed);
     }
 
-    /// Records a batch handled by the services.
     pub fn served(&self, counts: &Counts) {
         let add = |counter: &AtomicU64, count: u64| {
             if count > 0 {

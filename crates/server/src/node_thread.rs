@@ -111,7 +111,6 @@ pub struct NodeShell {
     pub logins: Arc<Logins>,
 }
 
-/// Starts the threads of a node.
 pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeThreads)> {
     let (work, workers) = work::queues(shell.response_threads);
     let handle = NodeHandle::new(node.published(), work, shell.peers.clone(), shell.logins);

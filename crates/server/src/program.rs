@@ -89,7 +89,6 @@ fn is_called_etcd() -> bool {
     std::env::args_os().next().is_some_and(|path| std::path::Path::new(&path).file_name() == Some("etcd".as_ref()))
 }
 
-/// Writes to stdout, ignoring a closed pipe.
 fn print(text: &str) {
     use std::io::Write as _;
     let _ = std::io::stdout().write_all(redact_keys(text).as_bytes());

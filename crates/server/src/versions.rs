@@ -40,7 +40,6 @@ pub fn json(published: &Published) -> String {
     format!("{{\"etcdserver\":\"{VERSION}\",\"etcdcluster\":\"{cluster}\",\"storage\":\"{storage}\"}}")
 }
 
-/// Starts the monitor thread, which exits with the node.
 pub fn monitor(proposer: Proposer, feature_level_wanted: u64) -> io::Result<JoinHandle<()>> {
     let monitor = Monitor { proposer, wanted: feature_level_wanted.min(KNOWN_FEATURE_LEVEL), seen: Arc::from("") };
     std::thread::Builder::new().name("cetera-versions".into()).spawn(move || monitor.run())

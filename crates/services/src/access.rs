@@ -41,7 +41,6 @@ pub trait NodeAccess {
     fn subscribe_changes(&self, frontend: u16, wanted: bool);
     /// Returns whether free disk space has fallen below the reserve.
     fn disk_low(&self) -> bool;
-    /// Returns whether a peer has reported that this member was removed from the cluster.
     fn is_removed(&self) -> bool {
         false
     }
@@ -71,7 +70,6 @@ pub trait NodeAccess {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 
-    /// Adds the counts of one batch to this member's metrics.
     fn count(&self, counts: &Counts) {
         let _ = counts;
     }

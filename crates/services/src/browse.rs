@@ -78,7 +78,7 @@ impl<N: NodeAccess> Service<N> for Browse {
 
     fn full(&mut self, _: &mut Context<N>, call: CallId) {
         if let Some(search) = self.searches.get_mut(&call) {
-            search.pause();
+            search.paused = true;
         }
     }
 

@@ -24,7 +24,6 @@ struct Credentials {
     peer: Option<Arc<PeerIdentity>>,
 }
 
-/// The user on whose behalf an RPC runs.
 #[derive(Clone, Debug)]
 pub(crate) struct User {
     /// Empty for an anonymous caller.

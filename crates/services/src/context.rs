@@ -90,7 +90,6 @@ impl<N: NodeAccess> Context<N> {
         }
     }
 
-    /// Loads the latest published state.
     pub(crate) fn refresh(&mut self) {
         self.published = self.node.published();
         self.is_removed = self.node.is_removed();
@@ -140,7 +139,6 @@ impl<N: NodeAccess> Context<N> {
         Ticket { frontend: self.frontend, slot: call.0 }
     }
 
-    /// Suspends an RPC until the reply to its ticket arrives.
     pub(crate) fn wait(&mut self, call: CallId, wait: impl Into<Wait>) {
         self.calls.insert(call, State::Waiting(wait.into()));
     }
@@ -151,7 +149,6 @@ impl<N: NodeAccess> Context<N> {
         self.wait(call, wait);
     }
 
-    /// Marks an RPC as a stream owned by `service`.
     pub(crate) fn stream(&mut self, call: CallId, service: ServiceId) {
         self.calls.insert(call, State::Stream(service));
     }
@@ -232,7 +229,6 @@ pub(crate) fn respond(call: CallId, slices: Vec<Bytes>, out: &mut Vec<Outbound>)
     out.push(Outbound::Finish { call, status: ok() });
 }
 
-/// Decodes the request of a unary RPC.
 pub(crate) fn decode<M: prost::Message + Default>(body: Bytes) -> Result<M, Status> {
     M::decode(body).map_err(|error| malformed(&error))
 }

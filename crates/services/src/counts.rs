@@ -48,7 +48,6 @@ impl WatchCounts {
     }
 }
 
-/// RPC counters for all clients that report one API version.
 #[derive(Debug, Default)]
 pub struct ClientCalls {
     pub unary: AtomicU64,

@@ -35,7 +35,6 @@ use crate::watch::WatchService;
 const HELD_MESSAGES_MAX: usize = 64;
 const HELD_BYTES_MAX: usize = 64 << 10;
 
-/// The services of one frontend thread.
 pub struct RpcServices<N> {
     cx: Context<N>,
     admission: Admission,
@@ -171,7 +170,6 @@ impl<N: NodeAccess> RpcServices<N> {
         }
     }
 
-    /// Handles the request of an RPC that takes a single request.
     fn request(&mut self, call: Call, body: Bytes) {
         let id = call.id;
         let allowed = required_permission(call.method).map_or(Ok(()), |need| self.cx.check(&call.caller, need));

@@ -31,7 +31,6 @@ pub(crate) struct Election {
     pending: IdMap<(CallId, Operation)>,
 }
 
-/// A request that needs a single internal RPC.
 #[derive(Copy, Clone)]
 enum Operation {
     Proclaim,

@@ -30,3 +30,21 @@ impl RequestIds {
         (self.next_id() & i64::MAX as u64) as i64
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// ID-5, L-1.
+    #[test]
+    fn ids_count_up_within_their_member() {
+        let ids = RequestIds::new(0x9abc_2345_6789_ab01);
+        assert_eq!(ids.next_id(), 0x9abc_a345_6789_ab01);
+        assert_eq!(ids.next_id(), 0x9abc_a345_6789_ab02);
+        assert_eq!(ids.next_lease_id(), 0x1abc_a345_6789_ab03);
+        // The counter wraps without affecting the member bits.
+        let ids = RequestIds::new(1 << 48 | SUFFIX);
+        assert_eq!(ids.next_id(), 1 << 48 | SUFFIX);
+        assert_eq!(ids.next_id(), 1 << 48 | FRONTEND_REQUEST_BIT);
+    }
+}

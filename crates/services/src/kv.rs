@@ -59,7 +59,7 @@ impl<N: NodeAccess> Service<N> for Kv {
 
     fn full(&mut self, _: &mut Context<N>, call: CallId) {
         if let Some(stream) = self.streams.get_mut(&call) {
-            stream.pause();
+            stream.paused = true;
         }
     }
 
@@ -93,12 +93,10 @@ impl Kv {
         self.range_bytes = 0;
     }
 
-    /// Returns whether there is queued work that no event will trigger.
     pub(crate) fn pending(&self) -> bool {
         !self.ranges.is_empty() || !self.ready_streams.is_empty()
     }
 
-    /// Performs a bounded amount of the queued work.
     pub(crate) fn turn<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.serve_ranges(cx);
         self.serve_streams(cx);

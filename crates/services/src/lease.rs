@@ -76,7 +76,6 @@ impl<N: NodeAccess> Service<N> for Lease {
         }
     }
 
-    /// Opens a LeaseKeepAlive stream.
     fn open(&mut self, cx: &mut Context<N>, call: Call) {
         cx.stream(call.id, ServiceId::Lease);
         self.streams.insert(call.id, KeepAlive { caller: call.caller, ..KeepAlive::default() });

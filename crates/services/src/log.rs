@@ -12,7 +12,6 @@ pub enum Level {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct LogLine {
     pub level: Level,
-    /// A constant description of the event.
     pub message: &'static str,
     /// Details, as name-value pairs.
     pub fields: Vec<(&'static str, String)>,

@@ -65,7 +65,6 @@ pub struct Logins {
     /// Write-locked only when tokens are issued or revoked, so frontend threads do not block each other.
     simple: RwLock<SimpleTokens>,
     pub(crate) passwords: Passwords,
-    /// Signed tokens whose signature has been verified.
     signed: VerifiedCache,
     secret: Secret,
     counter: AtomicU64,

@@ -76,7 +76,7 @@ impl<N: NodeAccess> Service<N> for Maintenance {
 
     fn full(&mut self, _: &mut Context<N>, call: CallId) {
         if let Some(stream) = self.snapshots.get_mut(&call) {
-            stream.pause();
+            stream.paused = true;
         }
     }
 

@@ -7,7 +7,6 @@ use cetera_proto::services::{self, Kind};
 
 use crate::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services, Status};
 
-/// A frontend that owns the services and records their responses.
 pub struct MemoryFrontend<S> {
     services: S,
     queue: Vec<Inbound>,

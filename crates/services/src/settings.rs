@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::ids::RequestIds;
 
-/// Settings shared by the services of all frontend threads.
 #[derive(Debug)]
 pub struct Settings {
     /// `--max-request-bytes` (G-3).
@@ -17,7 +16,6 @@ pub struct Settings {
     pub heartbeat_ms: u64,
     /// `--election-timeout` in milliseconds.
     pub election_ms: u64,
-    /// `--strict-reconfig-check`.
     pub strict_reconfig_check: bool,
     /// `--max-learners` (C-3).
     pub max_learners: usize,

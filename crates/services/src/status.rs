@@ -16,7 +16,6 @@ macro_rules! errors {
         }
 
         impl Error {
-            /// Returns the gRPC code and the message.
             pub fn row(self) -> (Code, &'static str) {
                 match self {
                     $(Error::$name => (Code::$code, $text),)*
@@ -29,7 +28,6 @@ macro_rules! errors {
     };
 }
 
-/// gRPC's status codes.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 #[repr(u32)]
 pub enum Code {
@@ -258,7 +256,6 @@ pub fn ok() -> Status {
     Status { code: Code::Ok as u32, message: String::new() }
 }
 
-/// Returns a status that is not in etcd's table.
 pub fn other(code: Code, message: impl Into<String>) -> Status {
     Status { code: code as u32, message: message.into() }
 }

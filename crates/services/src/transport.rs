@@ -49,7 +49,6 @@ pub struct PeerIdentity {
     pub common_name: Option<String>,
 }
 
-/// An event from the frontend to the services.
 #[derive(Debug)]
 pub enum Inbound {
     Open {
@@ -58,18 +57,24 @@ pub enum Inbound {
         method: &'static Method,
         metadata: CallMetadata,
     },
-    /// One request message, without gRPC framing.
-    Message { call: CallId, body: Bytes },
-    /// The client has finished sending.
-    HalfClose { call: CallId },
+    Message {
+        call: CallId,
+        body: Bytes,
+    },
+    HalfClose {
+        call: CallId,
+    },
     /// The client has gone or its deadline has passed. The services must stop sending and release everything that the
     /// RPC holds.
-    Cancel { call: CallId },
+    Cancel {
+        call: CallId,
+    },
     /// The RPC's unsent output has fallen below [`STREAM_BUDGET_BYTES`] after a call to [`Services::full`].
-    Drained { call: CallId },
+    Drained {
+        call: CallId,
+    },
 }
 
-/// An event from the services to the frontend.
 #[derive(Debug)]
 pub enum Outbound {
     /// One response message. The frontend adds gRPC framing.

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-/// An `http`, `https`, `unix` or `unixs` URL.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Url {
     /// Scheme in lower case.

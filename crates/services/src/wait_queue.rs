@@ -67,7 +67,6 @@ pub(crate) struct WaitQueue {
     cleanup_bytes: usize,
 }
 
-/// The parameters with which an RPC joins the queue.
 pub(crate) struct JoinParams<'a> {
     pub(crate) name: &'a [u8],
     /// If 0, a new lease is granted.
@@ -125,7 +124,6 @@ struct Enqueued {
     header: ResponseHeader,
 }
 
-/// A request that cleans up after an abandoned RPC.
 struct Cleanup {
     method: MethodId,
     request: Bytes,

@@ -260,11 +260,6 @@ impl StateRestore {
         }
     }
 
-    /// Returns the index of the checkpoint's last entry, once the META chunk has been read.
-    pub fn applied_index(&self) -> Option<u64> {
-        self.meta.as_ref().map(|meta| meta.applied_index)
-    }
-
     /// Builds the state. `open` must open the revision log with the recorded manifest.
     pub fn finish(
         self,

@@ -1,5 +1,4 @@
-//! Computes member, cluster and request IDs as etcd does. The caller supplies the time; this module never reads a
-//! clock.
+//! Computes member and cluster IDs as etcd does. The caller supplies the time; this module never reads a clock.
 
 use sha1::{Digest, Sha1};
 
@@ -35,41 +34,6 @@ fn first_eight(sha: Sha1) -> u64 {
     u64::from_be_bytes(sum[..8].try_into().expect("the slice is eight bytes long"))
 }
 
-/// Generates request IDs (ID-5; etcd `idutil.Generator`). An ID has 16 bits of the member ID, 40 bits of the
-/// generator's creation time, and an 8-bit counter that overflows into the time. IDs are unique across members and
-/// restarts as long as a member uses fewer than 256 per millisecond on average.
-#[derive(Clone, Debug)]
-pub struct RequestIds {
-    prefix: u64,
-    suffix: u64,
-}
-
-const SUFFIX_BITS: u32 = 48;
-const COUNTER_BITS: u32 = 8;
-const SUFFIX_MASK: u64 = (1 << SUFFIX_BITS) - 1;
-
-impl RequestIds {
-    /// Creates a generator for a member. `now_ms` is the Unix time in milliseconds.
-    pub fn new(member_id: u64, now_ms: u64) -> Self {
-        Self { prefix: member_id << SUFFIX_BITS, suffix: (now_ms << COUNTER_BITS) & SUFFIX_MASK }
-    }
-
-    pub fn next_id(&mut self) -> u64 {
-        self.suffix = self.suffix.wrapping_add(1) & SUFFIX_MASK;
-        self.prefix | self.suffix
-    }
-
-    /// Returns the next lease ID (L-1), which is a request ID with its top bit cleared. It is never 0.
-    pub fn next_lease_id(&mut self) -> i64 {
-        loop {
-            let id = (self.next_id() & (i64::MAX as u64)) as i64;
-            if id != 0 {
-                return id;
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,26 +63,5 @@ mod tests {
     fn time_makes_added_members_differ() {
         let url = urls(&["http://a:2380"]);
         assert_ne!(member_id(&url, "", Some(1)), member_id(&url, "", Some(2)));
-    }
-
-    /// ID-5, L-1.
-    #[test]
-    fn request_ids_count_up_inside_their_member() {
-        let mut ids = RequestIds::new(0xabcd_1234_5678_9abc, 0x0123_4567_89ab);
-        assert_eq!(ids.next_id(), 0x9abc_2345_6789_ab01);
-        assert_eq!(ids.next_id(), 0x9abc_2345_6789_ab02);
-        assert_eq!(ids.next_lease_id(), 0x1abc_2345_6789_ab03);
-        // The counter overflows into the time, and the time wraps without affecting the member bits.
-        let mut ids = RequestIds::new(1, (1 << 40) - 1);
-        for _ in 0..255 {
-            ids.next_id();
-        }
-        assert_eq!(ids.next_id(), 1 << 48);
-    }
-
-    #[test]
-    fn no_lease_has_id_zero() {
-        let mut ids = RequestIds { prefix: 1 << 63, suffix: SUFFIX_MASK };
-        assert_eq!(ids.next_lease_id(), 1);
     }
 }

@@ -225,9 +225,6 @@ impl CheckpointReader {
     }
 
     /// Opens and verifies a checkpoint file under any name. `index` and `log` are the values it will be published with.
-    ///
-    /// # Errors
-    /// A read failed, or the file is corrupt, is for another index or has a newer format.
     pub fn open(vfs: &Arc<dyn Vfs>, path: &Path, index: u64, log: u32) -> Result<Self, CheckpointError> {
         check(vfs, path, index, log)
     }

@@ -130,7 +130,6 @@ impl DataDir {
         self.member.join(log_name(number))
     }
 
-    /// Returns the numbers of the existing revision logs in ascending order.
     pub fn logs(&self, vfs: &dyn Vfs) -> Result<Vec<u32>, DataDirError> {
         logs(vfs, &self.member)
     }

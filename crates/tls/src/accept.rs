@@ -46,9 +46,6 @@ impl Acceptor {
     }
 
     /// Performs the handshake. `from` is the client's IP address, if it has one.
-    ///
-    /// # Errors
-    /// Returns the reason for the failure, for logging.
     pub async fn accept<S>(&self, stream: S, from: Option<IpAddr>) -> Result<Accepted<S>, String>
     where
         S: AsyncRead + AsyncWrite + Unpin,

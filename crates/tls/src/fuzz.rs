@@ -28,18 +28,11 @@ pub fn certificate(der: &[u8], authority: &[u8]) -> Result<Judged, String> {
     Ok(Judged { is_trusted: path.check(&cert).is_ok(), signed: cert.signed().to_vec() })
 }
 
-/// Returns the number of certificates in a file.
-///
-/// # Errors
-/// Fails if the file is malformed or has no certificates.
 pub fn certificates(file: &[u8]) -> Result<usize, String> {
     keypair::certificates(Path::new("file"), file).map(|found| found.len())
 }
 
 /// Returns the length of a key pair's chain.
-///
-/// # Errors
-/// Fails if either file is malformed or the key does not match.
 pub fn key_pair(certificates: &[u8], key: &[u8]) -> Result<usize, String> {
     let provider = aws_lc_rs::default_provider();
     let pair = KeyPair::read((Path::new("certificate"), certificates), (Path::new("key"), key), &provider)?;

@@ -34,10 +34,6 @@ impl Block {
     }
 }
 
-/// Reads a file.
-///
-/// # Errors
-/// Fails if the file is unreadable or too large.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let named = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let length = std::fs::metadata(path).map_err(|error| named(&error))?.len();

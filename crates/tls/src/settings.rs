@@ -16,19 +16,15 @@ pub enum Port {
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     pub port: Port,
-    /// `--cert-file`.
     pub cert: String,
-    /// `--key-file`.
     pub key: String,
     /// `--client-cert-file`, for outbound connections. Defaults to `cert`.
     pub client_cert: String,
-    /// `--client-key-file`.
     pub client_key: String,
     /// `--trusted-ca-file`. Setting it also requires clients to present a certificate.
     pub ca: String,
     /// `--client-cert-auth`: requires client certificates. Without `ca`, the system's CAs verify them.
     pub client_cert_auth: bool,
-    /// `--client-crl-file`.
     pub crl: String,
     /// `--peer-cert-allowed-cn`.
     pub allowed_common_names: Vec<String>,
@@ -37,11 +33,8 @@ pub struct Settings {
     /// Whether a client's certificate must cover its source address. Peers require this unless
     /// `--peer-skip-client-san-verification` is set.
     pub check_address: bool,
-    /// `--cipher-suites`.
     pub cipher_suites: Vec<String>,
-    /// `--tls-min-version`.
     pub min_version: String,
-    /// `--tls-max-version`.
     pub max_version: String,
     /// `--auto-tls`: generates a certificate if `cert` is empty.
     pub generated: Option<Generated>,

@@ -199,7 +199,6 @@ impl Tls {
         Ok((name, Arc::new(config), check))
     }
 
-    /// Performs the client handshake on `stream`.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,
@@ -209,7 +208,6 @@ impl Tls {
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| explained(error, &check))
     }
 
-    /// Performs the client handshake on a blocking `stream`.
     pub fn connect_blocking<S: io::Read + io::Write>(
         &self,
         host: &str,

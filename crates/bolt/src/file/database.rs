@@ -5,7 +5,6 @@ use super::format::{META, META_BYTES, Meta, PAGE_HEADER, page_sizes, u16_at, u32
 use super::page::Place;
 use super::{BUCKETS_MAX, Entries, Entry, Flaw, ReadAt, ReadError};
 
-/// The root of a bucket's tree.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Root {
     Page(u64),
@@ -43,10 +42,6 @@ impl<S: ReadAt> Database<S> {
         }
         (database.seen, database.buckets) = (directory.into_seen(), buckets);
         Ok(database)
-    }
-
-    pub fn buckets(&self) -> impl Iterator<Item = &[u8]> {
-        self.buckets.iter().map(|(name, _)| &name[..])
     }
 
     /// Returns the entries of a bucket, or `None` if the bucket does not exist.

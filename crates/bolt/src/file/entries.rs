@@ -65,7 +65,6 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         Ok(Some(Entry { key, value }))
     }
 
-    /// Returns the name and root of the next bucket in a directory.
     pub(super) fn next_bucket(&mut self) -> Result<Option<(Vec<u8>, Root)>, ReadError> {
         let Some(element) = self.advance()? else { return Ok(None) };
         let page = &self.pages[self.pages.len() - 1];

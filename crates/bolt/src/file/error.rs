@@ -18,7 +18,6 @@ pub enum ReadError {
         /// The actual file type, if it was recognized.
         is: Option<&'static str>,
     },
-    /// The file is truncated.
     CutOff {
         /// Length of the file.
         bytes: u64,
@@ -156,7 +155,6 @@ impl fmt::Display for Flaw {
 #[derive(Debug)]
 pub enum WriteError {
     Io(io::Error),
-    /// An entry was added before any bucket.
     NoBucket,
     /// A key or bucket name is not greater than the previous one.
     Order(Vec<u8>),

@@ -15,7 +15,6 @@ pub(super) struct Place {
     pub(super) bytes: u64,
 }
 
-/// A page whose elements are read sequentially.
 #[derive(Debug)]
 pub(super) struct Page {
     /// The page ID for error messages. An inline page uses the ID of the page that contains it.

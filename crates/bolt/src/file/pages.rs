@@ -44,7 +44,6 @@ pub(super) struct Pages<W> {
     last_key: Vec<u8>,
 }
 
-/// The root of a finished tree.
 pub(super) enum Root {
     Page(u64),
     /// The length and contents of a tree that is small enough to be stored inline in the bucket's entry.
@@ -174,7 +173,6 @@ impl<W: Write> Pages<W> {
     }
 }
 
-/// A leaf that is being filled.
 #[derive(Default)]
 struct Leaf {
     count: usize,

@@ -144,7 +144,6 @@ impl Planner {
     }
 }
 
-/// Writes a file according to a plan.
 pub struct Writer<W> {
     buckets: Buckets<W>,
     plan: Plan,

@@ -36,7 +36,6 @@ impl Planner {
     }
 }
 
-/// A snapshot whose length is known.
 pub struct Plan {
     tables: Arc<Tables>,
     plan: file::Plan,
@@ -57,7 +56,6 @@ impl Plan {
     }
 }
 
-/// Writes the records of a planned snapshot.
 pub struct Writer<W> {
     tables: Arc<Tables>,
     writer: file::Writer<Summed<W>>,

@@ -15,7 +15,6 @@ use super::status::StatusClient;
 /// The default line count of `logs`.
 const LOG_LINES: usize = 20;
 
-/// The output of `help`.
 pub(super) const COMMANDS: &str = "\
   status          show each member's state and role
   kill N          kill a member (SIGKILL)

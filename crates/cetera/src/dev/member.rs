@@ -15,7 +15,6 @@ use super::plan::{self, Place, Plan};
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The last observed state of a member's process.
 #[derive(Debug)]
 pub(super) enum Process {
     Running(Child),

@@ -20,7 +20,6 @@ const FILE: &str = "cetera-dev";
 /// The first line of that file.
 const FORMAT: &str = "cetera dev 1";
 
-/// The name and addresses of one member.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Place {
     pub(super) name: String,

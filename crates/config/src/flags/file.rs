@@ -67,9 +67,6 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
 
 impl Values {
     /// Replaces all values with those in `--config-file`, if that flag is set.
-    ///
-    /// # Errors
-    /// Fails if the file is unreadable, is not YAML or JSON, or has an invalid value.
     pub fn replace_by_file(&mut self, notes: &mut Vec<Note>) -> Result<(), Stop> {
         let path = self.text("config-file").to_string();
         if path.is_empty() {

@@ -11,7 +11,6 @@ const fn flag(name: &'static str, kind: Kind, default: &'static str, effect: Eff
 /// A group of flags in `--help-all`.
 pub struct Section {
     pub title: &'static str,
-    /// The flags, in display order.
     pub flags: &'static [Flag],
 }
 

@@ -4,8 +4,8 @@ use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::Exit;
-use crate::go;
 use crate::printer::Output;
+use cetera_go as go;
 use cetera_proto::etcdserverpb::DeleteRangeRequest;
 use std::time::Duration;
 

@@ -4,9 +4,9 @@ use super::{MAINTENANCE, alarm};
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::{ERROR, Exit};
-use crate::go::format_duration;
 use crate::printer::{Health, Output};
 use cetera_etcd::{Client, Code};
+use cetera_go::format_duration;
 use cetera_proto::etcdserverpb::{AlarmType, HashKvRequest, StatusRequest};
 use std::time::Instant;
 

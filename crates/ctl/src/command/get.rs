@@ -127,7 +127,7 @@ pub(super) fn is_serializable(consistency: &str) -> Result<bool, Exit> {
         "s" => Ok(true),
         "l" => Ok(false),
         other => {
-            let quoted = crate::go::quote(other.as_bytes());
+            let quoted = cetera_go::quote(other.as_bytes());
             Err(Exit::new(BAD_FEATURE, format!("unknown consistency flag {quoted}")))
         }
     }

@@ -4,9 +4,9 @@ use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_CONNECTION, ERROR, Exit};
-use crate::go;
 use crate::printer::Output;
 use cetera_etcd::{Error, Header, LeaseLost, Renewal};
+use cetera_go as go;
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
     ResponseHeader,

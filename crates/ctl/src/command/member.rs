@@ -5,8 +5,8 @@ use super::get::is_serializable;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::go;
 use crate::printer::Output;
+use cetera_go as go;
 use cetera_proto::etcdserverpb::{
     MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };

@@ -4,8 +4,8 @@ use super::MAINTENANCE;
 use crate::cli::{Command, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::go;
 use crate::printer::Output;
+use cetera_go as go;
 use cetera_proto::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 
 pub(super) const COMMAND: Command = Command {

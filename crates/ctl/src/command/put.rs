@@ -4,8 +4,8 @@ use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::Session;
 use crate::exit::Exit;
-use crate::go;
 use crate::printer::Output;
+use cetera_go as go;
 use cetera_proto::etcdserverpb::PutRequest;
 use std::io::Read;
 

@@ -3,10 +3,10 @@
 mod compare;
 
 use super::{KEY_VALUE, del, get, put};
+use crate::argify::argify;
 use crate::cli::{Command, Flag, Invocation, parse_line, print};
 use crate::connect::Session;
 use crate::exit::{Exit, INVALID_INPUT};
-use crate::go::argify;
 use crate::printer::Output;
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};

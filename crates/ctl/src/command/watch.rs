@@ -4,13 +4,14 @@ mod words;
 
 use super::KEY_VALUE;
 use super::lock::{cannot_run, exit_text};
+use crate::argify::argify;
 use crate::cli::{Command, Flag, Invocation, Values, parse_line, print};
 use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
-use crate::go::{argify, quote};
 use crate::printer::{Format, Output};
 use cetera_etcd::Client;
 use cetera_etcd::raw::RawWatcher;
+use cetera_go::quote;
 use cetera_proto::etcdserverpb::{MemberListRequest, WatchCreateRequest, WatchResponse};
 use cetera_proto::mvccpb::Event;
 use cetera_proto::mvccpb::event::EventType;

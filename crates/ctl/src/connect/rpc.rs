@@ -3,10 +3,11 @@
 //! The commands bypass the client's typed API because the output formats print every field of the wire messages.
 
 use crate::exit::Exit;
-use crate::{go, log};
+use crate::log;
 use bytes::Bytes;
 use cetera_etcd::raw::{RawWatcher, RetryPolicy, Status};
 use cetera_etcd::{Client, Code, FailedAttempt, prefix_end};
+use cetera_go as go;
 use cetera_proto::ceterapb::{FoldersRequest, FoldersResponse};
 use cetera_proto::etcdserverpb::alarm_request::AlarmAction;
 use cetera_proto::etcdserverpb::request_op::Request as Op;
@@ -107,7 +108,6 @@ pub(crate) async fn call<R: Request>(client: &Client, request: &R) -> Result<R::
     Ok(client.call_raw(R::METHOD, retry, request).await?)
 }
 
-/// Reads a single key.
 pub(crate) async fn get(client: &Client, key: impl Into<Bytes>) -> Result<pb::RangeResponse, Error> {
     call(client, &pb::RangeRequest { key: key.into(), ..Default::default() }).await
 }

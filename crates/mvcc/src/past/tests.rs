@@ -109,29 +109,23 @@ fn a_split_list_is_two() {
 fn relocate_changes_what_it_is_told_to() {
     for count in 1..40 {
         for target in 1..=count {
-            let mut moved = list(count);
-            let before = Arc::clone(&moved);
-            assert!(moved.relocate_one(Revision::new(3 * target, 0), location(77)));
-            moved.check_invariants();
-            let mut together = Arc::clone(&before);
-            let changed = together.relocate(&mut |r, from| {
+            let before = list(count);
+            let mut moved = Arc::clone(&before);
+            let changed = moved.relocate(&mut |r, from| {
                 assert_eq!(from, location(r.main as u32));
                 (r.main == 3 * target).then_some(location(77))
             });
             assert_eq!(changed, 1);
-            for list in [&moved, &together] {
-                assert_eq!(list.count(), before.count());
-                for (new, old) in list.iter().zip(before.iter()) {
-                    let at = if old.modified.main == 3 * target { location(77) } else { old.location };
-                    assert_eq!(new, KeyRevision { location: at, ..old });
-                }
+            moved.check_invariants();
+            assert_eq!(moved.count(), before.count());
+            for (new, old) in moved.iter().zip(before.iter()) {
+                let at = if old.modified.main == 3 * target { location(77) } else { old.location };
+                assert_eq!(new, KeyRevision { location: at, ..old });
             }
             assert_eq!(before.at_or_before(3 * target).expect("there").newest(), revision(3 * target, 0));
         }
     }
     let mut list = list(9);
-    assert!(!list.relocate_one(Revision::new(4, 0), location(1)));
-    assert!(!list.relocate_one(Revision::new(3, 1), location(1)));
     assert_eq!(list.relocate(&mut |_, _| None), 0);
     assert_eq!(list.relocate(&mut |r, _| (r.main > 10).then_some(location(1))), 6);
     assert_eq!(list.iter().filter(|r| r.location == location(1)).count(), 6);

@@ -62,7 +62,7 @@ fn a_transaction_reads_its_own_writes_and_nobody_else_does() {
         let old = RangeQuery { key: b"a", end: b"z", revision: 2, ..Default::default() };
         assert_eq!(txn.range(&old, &mut out).unwrap().count, 1);
         assert_eq!(RangeResponse::decode(&out[..]).unwrap().kvs[0].key, b"a"[..]);
-        assert!(matches!(txn.check_revision(4), Err(MvccError::FutureRevision)));
+        assert!(matches!(txn.range(&RangeQuery { revision: 4, ..old }, &mut out), Err(MvccError::FutureRevision)));
     });
     assert_eq!(range(&before, &RangeQuery { key: b"a", end: b"z", ..Default::default() }).kvs[0].key, b"a"[..]);
     assert_eq!(before.revision(), 2);

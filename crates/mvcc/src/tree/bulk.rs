@@ -33,7 +33,6 @@ impl Builder {
         self.leaf.insert(self.leaf.entries.len(), key, entry);
     }
 
-    /// Builds the inner nodes and returns the root.
     pub(super) fn finish(mut self) -> Child {
         self.finish_leaf();
         let mut level = self.done;

@@ -65,11 +65,6 @@ impl KeyEntry {
         Revision::new(self.main, i64::from(self.sub))
     }
 
-    /// Returns the main revision at which the key was created, or 0 for a tombstone.
-    pub fn created(&self) -> i64 {
-        self.created
-    }
-
     /// Returns the number of puts since creation, or 0 for a tombstone.
     pub fn version(&self) -> i64 {
         self.version
@@ -91,7 +86,6 @@ impl KeyEntry {
         KeyRevision { modified: self.modified(), created: self.created, version: self.version, location: self.location }
     }
 
-    /// Iterates over all revisions, newest first.
     pub fn revisions(&self) -> impl Iterator<Item = KeyRevision> + '_ {
         std::iter::once(self.newest()).chain(self.past.iter().flat_map(|past| past.iter()))
     }
@@ -160,16 +154,6 @@ impl KeyEntry {
         let newest = self.revision_at(compacted)?;
         let deleted_at_watermark = self.not_newer_than(compacted, newest).any(|r| r.is_tombstone());
         (!newest.is_tombstone() && !deleted_at_watermark).then_some(newest.modified)
-    }
-
-    /// Sets the location of one revision to `to`. Returns false if the key has no such revision. This is cheap for the
-    /// newest revision; see [`Past::relocate_one`] for older ones.
-    pub fn relocate_one(&mut self, revision: Revision, to: Location) -> bool {
-        if self.modified() == revision {
-            self.location = to;
-            return true;
-        }
-        self.past.as_mut().is_some_and(|past| past.relocate_one(revision, to))
     }
 
     /// Calls `change` for each revision, newest first, and stores any new location that it returns. Returns the number

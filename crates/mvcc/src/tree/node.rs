@@ -22,7 +22,6 @@ pub(super) enum Node {
     Inner(Inner),
 }
 
-/// Keys and their entries, in parallel arrays.
 #[derive(Debug)]
 pub(super) struct Leaf {
     pub(super) keys: Keys<LEAF_MAX>,

@@ -19,7 +19,6 @@ pub struct Records {
     pub bytes: u64,
 }
 
-/// The sums that the tree stores for each child.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct Sums {
     pub(super) live: Totals,

@@ -12,7 +12,6 @@ use cetera_state::State;
 use super::verified::Confirmation;
 use crate::limits;
 
-/// Recent state hashes of this member and its peers.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     /// This member's hashes for each sampling interval, oldest first.

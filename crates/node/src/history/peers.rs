@@ -20,7 +20,6 @@ const CONFLICTS_MAX: usize = 64;
 /// What to do with a message from another member.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Admission {
-    /// The sender shares this history.
     Accept,
     /// The sender belongs to another history, or has not shown yet that it belongs to this one.
     Ignore,
@@ -143,7 +142,6 @@ impl Peers {
         }
     }
 
-    /// Records that `member` belongs to another history.
     pub(crate) fn reject(&mut self, member: u64, conflict: Conflict, now_ms: u64) {
         if self.conflicts.len() < CONFLICTS_MAX || self.is_foreign(member) {
             self.conflicts.insert(member, (conflict, now_ms));

@@ -15,7 +15,6 @@ use crate::event::{LeaseQuery, Rejection, Reply, Ticket};
 use crate::limits;
 use crate::read::LeaseRequest;
 
-/// Requests in flight to the leader.
 #[derive(Debug)]
 pub(super) struct Forwarder {
     next: u64,

@@ -130,7 +130,6 @@ impl Lessor {
         self.insert(lease, (ttl, recorded.max(0), Some(left)), now_ms, now_ms + ttl_ms(left) + extend_ms);
     }
 
-    /// Stops tracking deadlines.
     pub(super) fn demote(&mut self) {
         self.primary_in = None;
         if is_planted(Bug::LeaseEarlyAfterLeaderChange) {
@@ -141,7 +140,6 @@ impl Lessor {
         self.record_wheel.clear();
     }
 
-    /// Returns whether this member tracks deadlines.
     pub(super) fn is_primary(&self) -> bool {
         self.primary_in.is_some()
     }

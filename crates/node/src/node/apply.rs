@@ -129,7 +129,6 @@ impl Node {
         Ok(())
     }
 
-    /// Responds to the membership changes that are now durable on this member.
     pub(super) fn reply_to_changes(&mut self, effects: &mut Effects) {
         while let Some((id, reply)) = self.writes.next_durable() {
             effects.replies.extend(self.proposals.take_waiter(id).map(|ticket| (ticket, reply)));

@@ -41,7 +41,6 @@ impl NodeConfig {
     }
 }
 
-/// What the node needs to know about its durable state.
 pub(crate) struct Disk {
     pub(crate) wal: WalReader,
     /// The history that the data belongs to, and the file that records it.

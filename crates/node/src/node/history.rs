@@ -23,7 +23,6 @@ impl Node {
         }
     }
 
-    /// Sends a message that carries only the stamp.
     pub(super) fn greet(&self, to: u64, effects: &mut Effects) {
         effects.messages.push(self.message(to, None));
     }

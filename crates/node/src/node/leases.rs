@@ -122,7 +122,6 @@ impl Node {
         taken
     }
 
-    /// Handles a change of leadership after which this member is not the leader.
     pub(super) fn on_step_down(&mut self, effects: &mut Effects) {
         if is_planted(Bug::RevokeByOldLeader) {
             return;

@@ -54,7 +54,6 @@ impl Waiters {
         Some(waiter.ticket)
     }
 
-    /// Takes the waiters that have timed out, each with its error.
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Ticket, Rejection)> {
         let mut due = Vec::new();
         while let Some(&Deadline { at_ms, id, rejection, .. }) = self.deadlines.front() {
@@ -77,12 +76,10 @@ impl Waiters {
         all
     }
 
-    /// Returns whether a request is local and still pending.
     pub(super) fn contains(&self, id: u64) -> bool {
         self.waiting.contains_key(&id)
     }
 
-    /// Returns the total size of the proposals in flight.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -38,7 +38,6 @@ type LogId = [u64; 3];
 /// The number of a start, and its nonce.
 type Stamp = [u64; 2];
 
-/// The contents of [`WAL_ID_FILE`].
 struct Binding {
     log: LogId,
     /// The log has at least this epoch.
@@ -47,7 +46,6 @@ struct Binding {
     stamps: [Stamp; 2],
 }
 
-/// The contents of [`OWNER_FILE`].
 struct Owner {
     stamp: Stamp,
     data_dir: PathBuf,

@@ -7,7 +7,6 @@ const SLICE_DELAY_MAX: Duration = Duration::from_millis(1);
 
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The node thread's timers.
 pub(super) struct Due {
     tick: Duration,
     disk_check: Duration,

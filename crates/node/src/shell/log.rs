@@ -32,7 +32,6 @@ pub struct LogWriter {
     prepare_from_ms: u64,
 }
 
-/// How writes are made durable.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum DiskSteps {
     /// Combine the last write with the fsync where the file system supports it, which is faster than two operations.
@@ -141,7 +140,6 @@ impl LogWriter {
         Written { event, prepare, synced: must_sync, error }
     }
 
-    /// Returns whether the log has failed and accepts no more writes.
     pub fn has_failed(&self) -> bool {
         self.failed
     }

@@ -20,7 +20,6 @@ pub struct Options {
     pub reserve_bytes: u64,
 }
 
-/// The node and the state of its turns.
 pub struct Stepper {
     node: Node,
     options: Options,

@@ -41,7 +41,6 @@ pub(crate) struct OutgoingSnapshots {
     count: u64,
 }
 
-/// A fenced member that needs a replacement state.
 struct Replacing {
     /// The lowest acceptable snapshot index.
     floor: u64,

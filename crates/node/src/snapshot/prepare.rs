@@ -89,7 +89,6 @@ fn names(manifest: &LogManifest, files: &[SnapshotFile]) -> bool {
 }
 
 impl PreparedSnapshot {
-    /// Returns the applied index of the checkpoint.
     pub fn index(&self) -> u64 {
         self.index
     }
@@ -114,7 +113,6 @@ impl PreparedSnapshot {
         &self.message
     }
 
-    /// Returns the sender's history.
     pub(crate) fn history(&self) -> Option<&HistoryStamp> {
         self.history.as_ref()
     }

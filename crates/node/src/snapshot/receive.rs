@@ -143,7 +143,6 @@ impl SnapshotReceiver {
     }
 }
 
-/// Validates a header and returns its message.
 fn check(header: &SnapshotHeader) -> Result<raftpb::Message, SnapshotError> {
     let invalid = SnapshotError::Invalid;
     let message = header.message.clone().ok_or(invalid("header has no Raft message"))?;

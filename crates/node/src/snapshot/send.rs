@@ -48,7 +48,6 @@ impl SnapshotSend {
         id_of(&self.files, self.resync)
     }
 
-    /// Returns the header, which is sent before the chunks.
     pub fn header(&self) -> SnapshotHeader {
         SnapshotHeader {
             id: self.id(),
@@ -64,9 +63,6 @@ impl SnapshotSend {
     }
 
     /// Reads the chunk of up to [`CHUNK_BYTES_MAX`] at `at`, or returns `None` at the end. Blocks on the disk.
-    ///
-    /// # Errors
-    /// The disk failed, or a file is shorter than expected.
     pub fn chunk(&self, at: SnapshotPosition) -> io::Result<Option<SnapshotChunk>> {
         let at = skip_ended(at, self.files.files.iter().map(|(file, _)| file.bytes));
         let Some((of, file)) = self.files.files.get(at.file as usize) else { return Ok(None) };

@@ -25,7 +25,6 @@ pub struct Origin {
     pub term: u64,
 }
 
-/// The encoded fields of a response, except for its events.
 #[derive(Debug, Default)]
 pub(super) struct Head(Vec<u8>);
 

@@ -51,7 +51,6 @@ impl Default for Intervals {
 }
 
 impl Intervals {
-    /// Returns the value of this exact range.
     pub(super) fn get(&self, start: &[u8], end: &End) -> Option<u32> {
         let mut at = self.root;
         while at != NONE {

@@ -38,7 +38,6 @@ struct Chunk {
     events: Bytes,
 }
 
-/// Changes to send to the watchers of one group.
 #[derive(Copy, Clone)]
 pub(super) struct Pass<'a> {
     pub(super) group: u8,
@@ -46,7 +45,6 @@ pub(super) struct Pass<'a> {
     pub(super) revision: HeaderRevision,
 }
 
-/// Encodes the events of a pass.
 struct Encoder<'a> {
     pass: Pass<'a>,
     view: &'a View,

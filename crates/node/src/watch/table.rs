@@ -52,7 +52,6 @@ pub(super) struct Watcher {
 
 #[derive(Debug, Default)]
 pub(super) struct Stream {
-    /// Watcher slots by watch ID.
     pub(super) watchers: BTreeMap<i64, u32>,
     /// The first candidate for the next automatically assigned ID.
     pub(super) next_id: i64,

@@ -16,7 +16,6 @@ pub(super) enum Keys {
     Span(Bytes, End),
 }
 
-/// One key or range and its watchers.
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) keys: Arc<Keys>,

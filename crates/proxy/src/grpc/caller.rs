@@ -51,7 +51,6 @@ impl Callers {
         Callers { client, known: Mutex::default() }
     }
 
-    /// Returns a client that uses the token in `headers`.
     pub(super) fn client(&self, headers: &HeaderMap) -> Client {
         self.client_for(&Key::of(headers))
     }

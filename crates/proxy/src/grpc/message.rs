@@ -145,7 +145,6 @@ fn status(end: &Result<(), Status>) -> HeaderMap {
 
 pub(super) struct Answers(mpsc::Sender<Frame<Bytes>>);
 
-/// The client has disconnected.
 #[derive(Debug)]
 pub(super) struct Gone;
 
@@ -165,7 +164,6 @@ impl Answers {
         let _ = self.0.send(Frame::trailers(status(&end))).await;
     }
 
-    /// Waits until the client disconnects.
     pub(super) async fn gone(&self) {
         self.0.closed().await;
     }

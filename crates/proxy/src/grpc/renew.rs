@@ -53,7 +53,6 @@ impl Renewals {
     }
 }
 
-/// Serves one client's LeaseKeepAlive stream.
 pub(super) async fn serve(caller: Arc<Caller>, mut requests: Requests, answers: Answers) {
     let asks = caller.renewals.asks();
     let (answer, mut renewed) = mpsc::channel(ASKS_MAX);

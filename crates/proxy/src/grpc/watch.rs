@@ -27,7 +27,6 @@ struct Range {
     end: Bytes,
 }
 
-/// A caller's upstream watches.
 pub(super) struct Shares {
     client: Client,
     /// Joinable watches, oldest first.

@@ -8,7 +8,6 @@ use super::{Group, Role};
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum CommitNotice {
-    /// The current commit index has been sent.
     Sent,
     /// The commit index advanced, but no request on another member is known to be waiting for it.
     MayWait,
@@ -46,7 +45,6 @@ impl Group {
         }
     }
 
-    /// Records that an append carried the commit index to all followers.
     pub(super) fn mark_commit_sent(&mut self) {
         self.sent_commit.term = self.term();
         self.sent_commit.commit = self.committed();

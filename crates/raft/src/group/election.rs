@@ -25,7 +25,6 @@ impl Group {
         self.raw.raft.lead_transferee
     }
 
-    /// Returns whether a leader is known and no leadership transfer is in progress.
     pub fn takes_proposals(&self) -> bool {
         self.leader() != raft::INVALID_ID && self.transferring_to().is_none()
     }

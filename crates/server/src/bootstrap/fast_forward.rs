@@ -16,7 +16,6 @@ const TICKS_LEFT: usize = 2;
 
 /// Waits for peer connections and then advances the election timer.
 pub struct FastForward {
-    /// The deadline, or `None` once finished.
     until: Option<Instant>,
     election_ticks: usize,
     tick: Duration,

@@ -54,7 +54,6 @@ enum Sink {
     Local(LocalSink),
 }
 
-/// Framed output that the connection cannot accept yet.
 struct Queue {
     pieces: VecDeque<Bytes>,
     bytes: usize,
@@ -222,7 +221,6 @@ impl Call {
         !self.has_companion && !self.queue.is_empty()
     }
 
-    /// Ends the call after its queued output is sent.
     pub(crate) fn finish(&mut self, status: Status) -> Sent {
         self.finished = true;
         if !self.queue.is_empty() {
@@ -325,7 +323,6 @@ fn trailers_only(status: &Status, http: StatusCode) -> Response<()> {
     response
 }
 
-/// Rejects a request that has not been registered as a call.
 pub(crate) fn reject(mut respond: SendResponse<Bytes>, http: StatusCode, status: &Status) {
     if respond.send_response(trailers_only(status, http), true).is_err() {
         respond.send_reset(Reason::CANCEL);

@@ -145,7 +145,6 @@ async fn keepalive<T: AsyncWrite + Unpin>(
     }
 }
 
-/// The parsed request headers.
 struct Head {
     method: &'static Method,
     metadata: CallMetadata,

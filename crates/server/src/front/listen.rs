@@ -28,7 +28,6 @@ const UNSENT_BYTES_MAX: u32 = 256 << 10;
 /// Backoff after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A listener that is bound but not yet accepting.
 pub struct Bound {
     listener: Listener,
     serving: Serving,

@@ -80,7 +80,6 @@ pub(crate) struct Load {
     pub(crate) sent: Cell<bool>,
 }
 
-/// Enforces the ping policy on one connection.
 #[derive(Debug)]
 pub(crate) struct Guard {
     min_time: Duration,

@@ -99,11 +99,8 @@ pub struct FrontendOptions {
     pub threads: usize,
     pub max_message_bytes: usize,
     pub max_concurrent_streams: u32,
-    /// `--grpc-keepalive-min-time`.
     pub keepalive_min_time: Duration,
-    /// `--grpc-keepalive-interval`.
     pub keepalive_interval: Option<Duration>,
-    /// `--grpc-keepalive-timeout`.
     pub keepalive_timeout: Duration,
 }
 

@@ -12,7 +12,6 @@ const REQUEST_BUCKETS: usize = 14;
 /// Buckets of `grpc_server_handling_seconds`: the Go Prometheus client's defaults.
 const HANDLING_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
-/// The latencies of one method.
 #[derive(Debug, Default)]
 pub(super) struct Durations {
     /// Failures, then successes.

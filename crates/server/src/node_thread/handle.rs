@@ -47,7 +47,6 @@ pub trait MailBox: Send + Sync {
     fn wants_changes(&self) -> bool;
 }
 
-/// A cheaply cloneable handle to the node.
 #[derive(Clone)]
 pub struct NodeHandle(Arc<Shared>);
 
@@ -178,7 +177,6 @@ impl NodeHandle {
         &self.0.logins
     }
 
-    /// Returns whether a peer has reported that this member was removed.
     pub fn is_removed(&self) -> bool {
         self.0.peers.is_removed()
     }
@@ -434,7 +432,6 @@ impl NodeHandle {
     }
 }
 
-/// Releases blocked threads when the node thread exits, even by panic.
 struct ExitGuard(NodeHandle);
 
 impl Drop for ExitGuard {

@@ -22,7 +22,6 @@ const LINES_PER_SECOND: u32 = 10;
 const KEYS_MAX: usize = 8;
 const KEY_BYTES_MAX: usize = 256;
 
-/// Work that delays concurrent requests.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Activity {
     Sync,
@@ -70,7 +69,6 @@ impl History {
     }
 }
 
-/// Records an activity that has just finished.
 pub(crate) fn record(activity: Activity, took: Duration) {
     if took >= RECORD_THRESHOLD {
         HISTORY.lock().unwrap_or_else(PoisonError::into_inner).add(activity, Instant::now(), took);
@@ -79,9 +77,7 @@ pub(crate) fn record(activity: Activity, took: Duration) {
 
 /// The thresholds and rate limit of one frontend thread.
 pub(crate) struct Slow {
-    /// `--warning-apply-duration`.
     apply: Duration,
-    /// `--warning-unary-request-duration`.
     unary: Duration,
     second: Cell<u64>,
     logged: Cell<u32>,

@@ -32,7 +32,7 @@ pub(super) struct Search {
     rest: Arc<Mutex<SearchCursor>>,
     job_running: bool,
     /// Set while the stream is over its output budget.
-    paused: bool,
+    pub(super) paused: bool,
 }
 
 /// The remaining work of a search.
@@ -43,12 +43,6 @@ struct SearchCursor {
     next: Option<Vec<u8>>,
     /// Number of further matches allowed.
     limit: usize,
-}
-
-impl Search {
-    pub(super) fn pause(&mut self) {
-        self.paused = true;
-    }
 }
 
 impl SearchCursor {

@@ -25,7 +25,6 @@ pub fn may_promote(node: &impl NodeAccess, published: &Published, strict: bool, 
     cluster.may_promote(id, &matched)
 }
 
-/// Builds the log entry that promotes `member`.
 pub fn promotion(request_id: u64, member: u64) -> ConfChange {
     let r#type = ConfChangeType::ConfChangeAddNode as i32;
     ConfChange { id: request_id, r#type, node_id: member, context: write_promotion(member).into() }

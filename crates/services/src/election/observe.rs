@@ -32,7 +32,6 @@ struct Observer {
     prefix: Bytes,
     stage: Stage,
     internal_call: CallId,
-    /// Set while the client's stream is over its output budget.
     is_full: bool,
 }
 
@@ -86,7 +85,6 @@ impl Observers {
         None
     }
 
-    /// Removes the observer of this RPC, if there is one.
     pub(super) fn end<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         if let Some(observer) = self.open.remove(&call) {
             self.client_calls.remove(&observer.internal_call);
@@ -166,7 +164,6 @@ impl Observer {
         Ok(())
     }
 
-    /// Reports a new leader and starts to watch its proclamations.
     fn follow<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, header: ResponseHeader, leader: KeyValue) {
         self.watch(cx, Stage::Following, leader.key.clone(), Bytes::new(), header.revision + 1);
         send_leader(cx, call, header, leader);

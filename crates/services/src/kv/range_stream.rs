@@ -31,8 +31,7 @@ pub(super) struct RangeStream {
     limit: i64,
     sent: i64,
     chunk_keys: i64,
-    /// Set while the stream is over its output budget.
-    paused: bool,
+    pub(super) paused: bool,
 }
 
 /// Encodes a `RangeStreamResponse` whose field 1 is the range response made of `head` and `body`.
@@ -146,10 +145,6 @@ impl Kv {
 }
 
 impl RangeStream {
-    pub(super) fn pause(&mut self) {
-        self.paused = true;
-    }
-
     /// Sends one chunk. Returns its size, or `None` if it was the last.
     fn next_chunk<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) -> Result<Option<usize>, Status> {
         self.rest.limit = self.chunk_keys.min(self.limit - self.sent);

@@ -16,7 +16,6 @@ pub(crate) const PASSWORD_BYTES_MAX: usize = 72;
 /// Dummy salt and hash for users that do not exist. Comparing with it takes the usual time and never succeeds.
 const DUMMY_HASH: &str = ".....................................................";
 
-/// The password hasher and its cache of successful verifications.
 pub(crate) struct Passwords {
     cost: u32,
     key: Secret,

@@ -9,7 +9,6 @@ use sha2::Sha256;
 /// An HMAC digest. It cannot be computed without the secret, and does not reveal its input.
 pub(crate) type Digest = [u8; 32];
 
-/// An initialized HMAC key.
 #[derive(Clone)]
 pub(crate) struct Secret(Hmac<Sha256>);
 

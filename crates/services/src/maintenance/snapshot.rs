@@ -31,13 +31,7 @@ pub(super) struct SnapshotStream {
     /// Whether a piece is being generated.
     job_running: bool,
     /// Set while the stream is over its output budget.
-    paused: bool,
-}
-
-impl SnapshotStream {
-    pub(super) fn pause(&mut self) {
-        self.paused = true;
-    }
+    pub(super) paused: bool,
 }
 
 impl Maintenance {

@@ -69,7 +69,6 @@ impl Framed {
         self.bytes
     }
 
-    /// Returns the bytes to send.
     pub fn into_pieces(mut self) -> Vec<Bytes> {
         self.seal();
         self.pieces

@@ -26,18 +26,9 @@ pub struct JwtOptions {
     pub public_key: Option<String>,
     /// `priv-key`: the PEM file with the signing key. For HMAC, the file's raw bytes are the key.
     pub private_key: Option<String>,
-    /// `ttl`.
     pub ttl: Duration,
     /// Unrecognized options, for which etcd logs a warning.
     pub unknown: Vec<String>,
-}
-
-impl JwtOptions {
-    /// Returns whether this member can only verify tokens. In that case they are signed elsewhere, and logins fail
-    /// here.
-    pub fn is_verify_only(&self) -> bool {
-        self.private_key.is_none()
-    }
 }
 
 /// A signing algorithm, as named in a token's header.
@@ -191,9 +182,7 @@ mod tests {
             unknown: vec!["extra".into()],
         };
         assert_eq!(all, TokenOptions::Jwt(want.clone()));
-        assert!(!want.is_verify_only());
         want = JwtOptions { private_key: None, ttl: JWT_TTL_DEFAULT, unknown: vec![], ..want };
-        assert!(want.is_verify_only());
         assert_eq!(parse("jwt,pub-key=/a b.pem,priv-key=,sign-method=RS256,ttl="), Ok(TokenOptions::Jwt(want)));
     }
 

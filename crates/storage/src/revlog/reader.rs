@@ -63,11 +63,6 @@ impl LogReader {
         Ok(())
     }
 
-    /// Returns the revision of the last record, or `0.0` if the log is empty.
-    pub fn last(&self) -> Revision {
-        self.last
-    }
-
     /// Verifies the checksums of at least the newest `budget` bytes. Returns the number of bytes read.
     pub fn verify(&self, budget: u64) -> Result<u64, LogError> {
         let mut checked = 0;

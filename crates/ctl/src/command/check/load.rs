@@ -17,7 +17,6 @@ use tokio::time::{Instant, interval, sleep_until};
 const CATCH_UP: Duration = Duration::from_millis(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The keys and values to write.
 pub(super) struct Load {
     pub(super) prefix: String,
     /// The key length, excluding the prefix.
@@ -69,7 +68,6 @@ impl Outcome {
     }
 }
 
-/// The write schedule that all clients share.
 struct Schedule {
     start: Instant,
     next: Instant,

@@ -1,8 +1,8 @@
 //! Writes JSON objects field by field.
 
-use crate::go::json_string;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cetera_go::json_string;
 use std::fmt::Display;
 
 /// A JSON object under construction.
@@ -10,7 +10,6 @@ pub(super) struct Object {
     text: String,
 }
 
-/// Returns the JSON object that `fill` writes.
 pub(super) fn object(fill: impl FnOnce(&mut Object)) -> String {
     let mut object = Object { text: String::from("{") };
     fill(&mut object);

@@ -137,11 +137,8 @@ fn hash_counts_the_kept_put_but_no_tombstone_at_the_watermark() {
 fn relocation_reaches_all_revisions() {
     let mut entry = entry(&[(2, 0, true), (3, 0, true), (5, 0, false), (6, 0, true)]);
     let to = |n| Location { segment: 9, offset: n, len: 1 };
-    assert!(entry.relocate_one(Revision::new(6, 0), to(6)));
-    assert!(entry.relocate_one(Revision::new(2, 0), to(2)));
-    assert!(!entry.relocate_one(Revision::new(4, 0), to(4)));
     let changed = entry.relocate(&mut |r, from| (from.segment == 0).then_some(to(r.main as u32)));
-    assert_eq!(changed, 2);
+    assert_eq!(changed, 4);
     assert!(entry.revisions().all(|r: KeyRevision| r.location == to(r.modified.main as u32)));
 }
 

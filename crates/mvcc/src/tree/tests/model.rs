@@ -98,7 +98,10 @@ fn run(seed: u64, steps: u64, space: u64, check_every: u64) {
             assert_eq!(former.map(|e| e.newest()), model.insert(key.clone(), revision));
         } else if random.below(4) == 0 {
             let location = Location { segment: 2, offset: step as u32, len: step as u32 % 900 };
-            let change = |e: &mut KeyEntry| e.relocate_one(e.modified(), location);
+            let change = |e: &mut KeyEntry| {
+                let newest = e.modified();
+                e.relocate(&mut |revision, _| (revision == newest).then_some(location)) == 1
+            };
             let found = tree.update(&key, change);
             assert_eq!(found, model.get(&key).map(|_| true));
             model.entry(key.clone()).and_modify(|r| r.location = location);

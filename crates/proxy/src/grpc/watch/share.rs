@@ -23,7 +23,6 @@ const KEPT_ANSWERS: usize = 1_024;
 
 pub(super) type WatchId = i64;
 
-/// An upstream watch.
 pub(super) struct Share {
     state: Mutex<State>,
     /// Signaled when the sole reader advances or any reader leaves.

@@ -23,7 +23,6 @@ pub(crate) enum Wait {
     Compared { log_in: Box<LogIn>, _awaited: Arc<()> },
 }
 
-/// An RPC and its encoded request.
 pub(crate) struct AuthCall {
     pub(crate) call: Call,
     pub(crate) body: Bytes,
@@ -36,7 +35,6 @@ impl std::fmt::Debug for AuthCall {
     }
 }
 
-/// A login in progress.
 pub(crate) struct LogIn {
     pub(crate) call: Call,
     pub(crate) name: String,

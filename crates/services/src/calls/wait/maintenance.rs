@@ -15,7 +15,6 @@ pub(crate) enum Wait {
     Snapshot,
 }
 
-/// A decoded, well-formed Downgrade request.
 #[derive(Debug)]
 pub(crate) struct Downgrade {
     pub(crate) call: Call,

@@ -24,7 +24,6 @@ const WRITTEN_BYTES: u64 = 512 << 10;
 /// Bytes of the file per message (`snapshotSendBufferSize`).
 const MESSAGE_BYTES: usize = 32 << 10;
 
-/// An incremental generator of a snapshot file.
 pub(super) struct SnapshotFile {
     stage: Stage,
     /// The storage version, which every message reports.
