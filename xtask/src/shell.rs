@@ -1,6 +1,6 @@
 //! Runs other programs and locates the workspace's directories.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -34,6 +34,25 @@ pub(crate) fn run(command: &mut Command) -> Result {
         .map_err(|error| format!("{}: {error}", command.get_program().to_string_lossy()))?;
     say(&format!("  took {:.0} s\n", started.elapsed().as_secs_f64()));
     if status.success() { Ok(()) } else { Err(format!("`{}` failed: {status}", shown.join(" "))) }
+}
+
+/// Runs a program like [`run`], but returns its output, so that it does not interleave with a concurrent step's.
+pub(crate) fn run_captured(command: &mut Command) -> (String, Result) {
+    let shown = format!("{command:?}");
+    let mut text = format!("$ {shown}\n").into_bytes();
+    let status = std::io::pipe().and_then(|(mut reader, writer)| {
+        let mut child = as_from_a_shell(command).stdout(writer.try_clone()?).stderr(writer).spawn()?;
+        // Close this process's copies of the pipe, or the read would never end.
+        command.stdout(Stdio::null()).stderr(Stdio::null());
+        reader.read_to_end(&mut text)?;
+        child.wait()
+    });
+    let result = match status {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(format!("`{shown}` failed: {status}")),
+        Err(error) => Err(format!("{shown}: {error}")),
+    };
+    (String::from_utf8_lossy(&text).into_owned(), result)
 }
 
 /// Removes the variables that cargo sets for xtask itself. Some dependencies' build scripts read them, so alternating

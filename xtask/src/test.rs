@@ -19,17 +19,9 @@ pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 /// The number of simulator seeds for each cluster size.
 const SIM_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "100"), ("5", "50")];
 
-/// The binaries that the end-to-end steps run. Including one test target makes cargo resolve the same features as it
-/// did for the tests, so that no dependency is compiled twice.
-const BINARIES: [&str; 7] = [
-    "--bin=cetera",
-    "--bin=cetera-faults",
-    "--bin=cetera-parity",
-    "--bin=crash",
-    "--bin=chaos",
-    "--bin=clients",
-    "--test=endings",
-];
+/// The packages that only `--all` builds and tests.
+const SLOW_PACKAGES: [&str; 4] =
+    ["--exclude=cetera-chaos", "--exclude=cetera-check", "--exclude=cetera-cron", "--exclude=cetera-fuzz"];
 
 pub(crate) fn run(args: &[String]) -> Result {
     match args {
@@ -42,7 +34,7 @@ pub(crate) fn run(args: &[String]) -> Result {
 /// Runs the tests that need only Rust.
 fn quick() -> Result {
     check::repository()?;
-    rust_tests(None)?;
+    rust_tests(&[&WORKSPACE[..], &SLOW_PACKAGES].concat(), None)?;
     say(
         "The Rust tests passed. `./scripts/test --all` adds lints, real etcd, Go, browser, simulator and chaos runs.\n",
     );
@@ -61,7 +53,7 @@ fn all() -> Result {
     console::page(false)?;
     let etcd = join(etcd)?.trim().to_owned();
     let simulator = spawn(simulate);
-    rust_tests(Some(&etcd))?;
+    rust_tests(&WORKSPACE, Some(&etcd))?;
 
     let server = binary("cetera");
     tool("crash", &["--server", &server, "--rounds", "6"])?;
@@ -83,15 +75,25 @@ fn all() -> Result {
 }
 
 /// Runs `cargo test` and the recorded scripts. Given the directory of etcd's binaries, includes the tests that need them.
-fn rust_tests(etcd: Option<&str>) -> Result {
-    let mut tests = Command::new(env!("CARGO"));
-    tests.current_dir(shell::root()).args(["test", "--no-fail-fast"]).args(WORKSPACE);
-    if let Some(etcd) = etcd {
-        tests.args(["--", "--include-ignored"]).env("REAL_ETCD", etcd);
-    }
-    shell::run(&mut tests)?;
-    shell::cargo(&[&["build", "--quiet"], &WORKSPACE[..], &BINARIES].concat(), &[])?;
-    tool("cetera-parity", &["check", "--server", &binary("cetera")])
+fn rust_tests(packages: &[&str], etcd: Option<&str>) -> Result {
+    let cargo_test = |targets: &[&str]| {
+        let mut command = Command::new(env!("CARGO"));
+        command.current_dir(shell::root()).args(["test", "--no-fail-fast"]).args(packages).args(targets);
+        if let Some(etcd) = etcd {
+            command.args(["--", "--include-ignored"]).env("REAL_ETCD", etcd);
+        }
+        command
+    };
+    shell::cargo(&[&["build", "--lib", "--bins", "--tests"], packages].concat(), &[])?;
+    // The integration tests mostly wait, so the other tests run at the same time.
+    let mut parity = Command::new(binary("cetera-parity"));
+    parity.current_dir(shell::root()).args(["check", "--server", &binary("cetera")]);
+    let mut others = [cargo_test(&["--lib", "--bins"]), cargo_test(&["--doc"]), parity];
+    let others = spawn(move || others.iter_mut().map(shell::run_captured).collect::<Vec<_>>());
+    let integration = shell::run(&mut cargo_test(&["--test=*"]));
+    let (outputs, results): (Vec<_>, Vec<_>) = others.join().expect("a step panicked").into_iter().unzip();
+    say(&outputs.concat());
+    results.into_iter().collect::<Result>().and(integration)
 }
 
 /// Runs the chaos test with every kind of fault. It needs network namespaces, so users other than root get a user

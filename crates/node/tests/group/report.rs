@@ -267,6 +267,7 @@ fn with_one_silent_two_that_differ_wait_for_it_for_a_while() {
 }
 
 #[test]
+#[ignore = "slow: run ./scripts/test --all"]
 fn one_that_went_wrong_and_is_gone_stops_nobody() {
     // At some of these moments it has told of a state that nobody else has, and not yet that it serves nobody.
     for ticks in 0..25 {
