@@ -31,8 +31,14 @@ impl Terminal {
         let mut command = etcdctl(server, args);
         command.stdin(duplicate()).stderr(duplicate()).stdout(Stdio::null());
         let terminal = duplicate();
-        // SAFETY: the closure only makes two system calls, both async-signal-safe.
-        unsafe { command.pre_exec(move || Ok(setsid().and_then(|_| ioctl_tiocsctty(&terminal))?)) };
+        // SAFETY: the closure only makes three system calls, all async-signal-safe.
+        unsafe {
+            command.pre_exec(move || {
+                // A shell starts background jobs with SIGINT ignored, and child processes inherit that.
+                libc::signal(libc::SIGINT, libc::SIG_DFL);
+                Ok(setsid().and_then(|_| ioctl_tiocsctty(&terminal))?)
+            })
+        };
         Terminal { child: command.spawn().expect("start etcdctl"), master: master.into(), slave }
     }
 
