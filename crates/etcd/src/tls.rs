@@ -116,6 +116,7 @@ impl Tls {
         let name = self.server_name.as_deref().unwrap_or(host);
         let name =
             ServerName::try_from(name.to_string()).map_err(|_| format!("{name:?} is not a valid server name"))?;
+        #[allow(deprecated)] // Newer rustls releases deprecate this provider because it lacks post-quantum algorithms.
         let provider = Arc::new(ring::default_provider());
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()

@@ -58,7 +58,11 @@ impl fmt::Display for DataDirError {
                 dir.display()
             ),
             Self::NotOurs { dir, found } => {
-                write!(f, "{}: not a Cetera data directory (found {found}); nothing was changed", dir.display())
+                write!(f, "{}: not a Cetera data directory (found {found}); nothing was changed", dir.display())?;
+                if found.ends_with("member/snap") {
+                    f.write_str(". To migrate from etcd, save a snapshot and run `cetera util snapshot restore`")?;
+                }
+                Ok(())
             }
             Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
         }
