@@ -38,11 +38,8 @@ impl Server {
 
     /// `others` goes behind this member in the initial cluster.
     fn spawn_with(data: &Path, level: &str, others: &str) -> Server {
-        let bind = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let (first, second) = (bind(), bind());
-        let [client, peer] =
-            [&first, &second].map(|listener| format!("http://{}", listener.local_addr().expect("bound")));
-        drop((first, second));
+        let ports = cetera_testbed::process::Place::alone().expect("free ports");
+        let [client, peer] = [ports.client, ports.peer].map(|address| format!("http://{address}"));
         let mut child = Command::new(CETERA)
             .args(["--name", "one", "--log-level", level, "--data-dir"])
             .arg(data)

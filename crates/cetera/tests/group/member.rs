@@ -1,7 +1,6 @@
 //! A member as a process of its own, told apart from the others by its name and its free ports.
 
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
@@ -24,10 +23,8 @@ pub(crate) struct Place {
 
 impl Place {
     pub(crate) fn new(name: &'static str, dir: &Path) -> Place {
-        let bind = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let (first, second) = (bind(), bind());
-        let [client, peer] =
-            [&first, &second].map(|listener| format!("http://{}", listener.local_addr().expect("bound")));
+        let ports = cetera_testbed::process::Place::alone().expect("free ports");
+        let [client, peer] = [ports.client, ports.peer].map(|address| format!("http://{address}"));
         Place { binary: CETERA, name, client, peer, data: dir.join(name) }
     }
 

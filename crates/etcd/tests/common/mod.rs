@@ -3,11 +3,10 @@
 #![allow(dead_code, unreachable_pub)] // Each test program needs its part.
 
 use cetera_etcd::Client;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 
 /// Runs a program until its standard input closes, as it does when the tests end, however they do.
@@ -137,8 +136,16 @@ impl Gate {
 
 /// Ports that nobody listens on.
 pub fn free_ports(count: usize) -> Vec<u16> {
-    let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-    listeners.iter().map(|listener| listener.local_addr().expect("an address").port()).collect()
+    let reserve = |_| -> std::io::Result<u16> {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(([127, 0, 0, 1], 0).into())?;
+        let port = socket.local_addr()?.port();
+        // While the socket stays bound, a server can listen on the port, but the kernel assigns it to no other socket.
+        std::mem::forget(socket);
+        Ok(port)
+    };
+    (0..count).map(reserve).collect::<std::io::Result<_>>().expect("free ports")
 }
 
 /// Waits for a condition that comes about by itself, 30 s at most.
