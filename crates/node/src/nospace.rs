@@ -69,7 +69,7 @@ mod tests {
         assert!(!monitor.has_stayed_below(899, 10) && !monitor.has_stayed_below(899, 9 + HOLD_MS));
         assert!(!monitor.has_stayed_below(900, 10 + HOLD_MS), "full again");
         assert!(!monitor.has_stayed_below(0, 20) && monitor.has_stayed_below(0, 20 + HOLD_MS));
-        assert!(!monitor.has_stayed_below(0, 21 + HOLD_MS), "the entry is under way");
+        assert!(!monitor.has_stayed_below(0, 21 + HOLD_MS), "the entry is in flight");
         assert!(monitor.has_stayed_below(0, 21 + 2 * HOLD_MS), "it was lost");
         monitor.forget();
         assert!(!monitor.has_stayed_below(0, 22 + 3 * HOLD_MS), "another alarm");

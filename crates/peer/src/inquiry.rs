@@ -185,6 +185,6 @@ mod tests {
         }
         let before = [member(8, &["http://c"]), member(9, &["http://c"])];
         assert!(inquiry.replaces(0xd, &before));
-        assert!(!Inquiry::new(2, 0xc, &initial_members, false).replaces(0xd, &before), "nobody has decided that");
+        assert!(!Inquiry::new(2, 0xc, &initial_members, false).replaces(0xd, &before), "no replacement was decided");
     }
 }

@@ -443,7 +443,7 @@ mod tests {
         }
         assert_eq!(log.take_fetch_requests(|_, _| true), [5]);
         assert!(fetch(&log, 5).is_err());
-        assert!(log.take_fetch_requests(|_, _| true).is_empty(), "a read is under way");
+        assert!(log.take_fetch_requests(|_, _| true).is_empty(), "a read is in flight");
         let entry = |index| Entry { index, term: 1, data: vec![8; 1 << 20].into(), ..Default::default() };
         assert_eq!(log.fetched(5, Some((5..9).map(entry).collect())).len(), 4);
         let indexes: Vec<u64> = fetch(&log, 6).unwrap().iter().map(|entry| entry.index).collect();
@@ -455,7 +455,7 @@ mod tests {
         log.free_sent_entries([3, 9].into_iter());
         assert_eq!(log.fetched.iter().map(|chunk| chunk.entries.capacity()).sum::<usize>(), 0);
         assert_eq!(log.read_before(9), Some(5), "where they began is known all the same");
-        assert!(fetch(&log, 8).is_err(), "whoever is set back has them read again");
+        assert!(fetch(&log, 8).is_err(), "a rewind reads the entries again");
         assert_eq!(log.take_fetch_requests(|_, low| low == 8), [8]);
         assert_eq!(log.fetched(8, Some(vec![entry(8)])).len(), 1);
         assert!(fetch(&log, 8).is_ok());

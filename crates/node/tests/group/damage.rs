@@ -53,7 +53,7 @@ fn compare(cluster: &mut Cluster, at: usize) -> u64 {
 fn a_read_that_finds_damage_has_it_mended() {
     let (mut cluster, _, faulty) = corrupt();
     cluster.tick(2 * REPORTS);
-    assert!(!is_fenced(&cluster, faulty), "nobody looked");
+    assert!(!is_fenced(&cluster, faulty), "the corruption has not been read yet");
     assert!(cluster.published(faulty).view.kv(b"victim", 0).is_err());
     cluster.lose_snapshots = true;
     cluster.tick(REPORTS);

@@ -171,7 +171,7 @@ fn a_leader_that_slept_reads_nothing_old() {
     cluster.hosts[leader].paused = false;
     let read = cluster.read(leader);
     cluster.tick_one(leader);
-    assert!(cluster.reply(leader, read).is_none(), "nobody has confirmed that it still leads");
+    assert!(cluster.reply(leader, read).is_none(), "its leadership is not confirmed");
     cluster.settle();
     cluster.tick(10);
     assert!(matches!(cluster.reply(leader, read), Some(Reply::Read)));

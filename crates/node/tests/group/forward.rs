@@ -40,7 +40,7 @@ fn what_nobody_could_apply_stays_out_of_the_log() {
 fn a_proposal_waits_for_a_leader_and_then_goes_its_way() {
     let mut cluster = Cluster::new(3);
     let early: Vec<u64> = (0..3).map(|n| cluster.put(1, "a", &format!("{n}"))).collect();
-    assert!(early.iter().all(|slot| cluster.reply(1, *slot).is_none()), "nobody leads yet");
+    assert!(early.iter().all(|slot| cluster.reply(1, *slot).is_none()), "there is no leader yet");
     let leader = cluster.elect(None);
     cluster.tick(2);
     let revisions: Vec<i64> = early

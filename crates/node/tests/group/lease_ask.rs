@@ -171,7 +171,7 @@ fn a_lease_whose_end_is_proposed_is_not_renewed_for_a_follower_either() {
     cluster.tick(seconds(6));
     let late = cluster.renew(follower, 9);
     cluster.tick(3);
-    assert!(cluster.reply(follower, late).is_none(), "nobody knows yet what becomes of it");
+    assert!(cluster.reply(follower, late).is_none(), "the outcome is not known yet");
     for at in [follower, other] {
         cluster.resume_disk(at);
     }

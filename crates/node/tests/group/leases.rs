@@ -207,7 +207,7 @@ fn a_lease_whose_end_is_proposed_is_not_renewed() {
     cluster.tick(seconds(6));
     let late = cluster.renew(leader, 9);
     cluster.tick(3);
-    assert!(cluster.reply(leader, late).is_none(), "nobody knows yet what becomes of it");
+    assert!(cluster.reply(leader, late).is_none(), "the outcome is not known yet");
     for at in 0..3 {
         cluster.resume_disk(at);
     }
