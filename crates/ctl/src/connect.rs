@@ -101,6 +101,7 @@ pub(crate) struct Config {
     user: Option<(String, String)>,
     token: Option<String>,
     tls: Option<Tls>,
+    flags: crate::cli::Values,
 }
 
 impl Config {
@@ -131,7 +132,7 @@ impl Config {
     }
 
     fn client(&self, endpoints: impl Endpoints) -> Result<Client, Exit> {
-        self.builder(endpoints).build().map_err(Exit::bad_args)
+        self.builder(endpoints).build().map_err(|error| tls::explain(&error.to_string(), &self.flags))
     }
 }
 
@@ -162,6 +163,7 @@ impl Session {
             user,
             token,
             tls,
+            flags: flags.clone(),
         };
         let format = Format::named(flags.text("write-out"), flags.bool("hex"))
             .ok_or_else(|| Exit::new(BAD_FEATURE, "unsupported output format"))?;

@@ -111,7 +111,11 @@ fn run(mut config: Config, notes: &[Note]) -> i32 {
     match serve(config) {
         Ok(()) => 0,
         Err(error) => {
-            log::fatal!("server failed", "error" = error);
+            // A hint gets its own field, so that `error` stays identical to etcd's.
+            match error.split_once("\nHint: ") {
+                Some((error, hint)) => log::fatal!("server failed", "error" = error, "hint" = hint),
+                None => log::fatal!("server failed", "error" = error),
+            }
             1
         }
     }

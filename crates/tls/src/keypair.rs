@@ -56,6 +56,9 @@ pub(crate) fn certificates(path: &Path, bytes: &[u8]) -> Result<Vec<Cert>, Strin
         Cert::read(bytes).map(|cert| vec![cert])
     } else {
         let blocks = pem::blocks(bytes).map_err(named)?;
+        if blocks.iter().any(Block::is_private_key) && !blocks.iter().any(Block::is_certificate) {
+            return Err(named("no certificate found, only a key; are the certificate and key files swapped?".into()));
+        }
         blocks.iter().filter(|block| block.is_certificate()).map(|block| Cert::read(&block.der)).collect()
     };
     match found {

@@ -36,11 +36,12 @@ impl Block {
 
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let named = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
-    let length = std::fs::metadata(path).map_err(|error| named(&error))?.len();
+    let unreadable = |error| named(&format_args!("{error}; check the path and its permissions"));
+    let length = std::fs::metadata(path).map_err(unreadable)?.len();
     if length > FILE_BYTES_MAX {
         return Err(named(&format_args!("file is too large ({length} bytes)")));
     }
-    std::fs::read(path).map_err(|error| named(&error))
+    std::fs::read(path).map_err(unreadable)
 }
 
 pub(crate) fn is_der(bytes: &[u8]) -> bool {

@@ -10,6 +10,8 @@ pub enum Port {
     Client,
     /// `--peer-cert-file` and related flags. The certificate is also used to dial peers.
     Peer,
+    /// `--cert`, `--key` and `--cacert`, which the gRPC proxy uses to dial members.
+    Proxy,
 }
 
 /// The values of the TLS flags. Unset flags are empty.
@@ -52,21 +54,28 @@ impl Settings {
         self.cert.is_empty() && self.key.is_empty() && self.generated.is_some()
     }
 
+    /// Returns this port's flag for a kind of file, such as `--peer-key-file` for `key`.
+    pub(crate) fn flag(&self, kind: &str) -> String {
+        match (self.port, kind) {
+            (Port::Client, "crl") => "--client-crl-file".to_owned(),
+            (Port::Client, _) => format!("--{kind}-file"),
+            (Port::Peer, _) => format!("--peer-{kind}-file"),
+            (Port::Proxy, _) => format!("--{}", kind.replace("trusted-ca", "cacert")),
+        }
+    }
+
     /// Rejects inconsistent flags with etcd's messages.
     pub(crate) fn check(&self) -> Result<(), String> {
         let Settings { cert, key, client_cert, client_key, .. } = self;
-        let prefix = if self.port == Port::Peer { "peer-" } else { "" };
         if cert.is_empty() != key.is_empty() {
-            let missing = if key.is_empty() { "key" } else { "cert" };
-            return Err(format!(
-                "KeyFile and CertFile must both be present[key: {key}, cert: {cert}]: add --{prefix}{missing}-file"
-            ));
+            let missing = self.flag(if key.is_empty() { "key" } else { "cert" });
+            return Err(format!("KeyFile and CertFile must both be present[key: {key}, cert: {cert}]: add {missing}"));
         }
         if client_cert.is_empty() != client_key.is_empty() {
-            let missing = if client_key.is_empty() { "key" } else { "cert" };
+            let missing = self.flag(if client_key.is_empty() { "client-key" } else { "client-cert" });
             return Err(format!(
                 "ClientKeyFile and ClientCertFile must both be present or both absent: key: {client_key}, \
-                 cert: {client_cert}]: add --{prefix}client-{missing}-file"
+                 cert: {client_cert}]: add {missing}"
             ));
         }
         if !self.allowed_common_names.is_empty() && !self.allowed_hostnames.is_empty() {

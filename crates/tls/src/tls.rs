@@ -76,6 +76,12 @@ impl Tls {
             let (provider, files) = (Arc::clone(provider), (cert.clone(), key.clone()));
             Watched::new(&[&cert, &key], move || KeyPair::load(&files.0, &files.1, &provider))
         };
+        let named = |kind: &str, why: String| format!("{}: {why}", settings.flag(kind));
+        // Every error starts with the path of the file at fault.
+        let given_pair = |prefix: &str, cert: &str, key: &str| {
+            let kind = |why: &str| if why.starts_with(&format!("{cert}: ")) { "cert" } else { "key" };
+            pair(cert.into(), key.into()).map_err(|why| named(&format!("{prefix}{}", kind(&why)), why))
+        };
         let mut made = None;
         let shown = match &settings.generated {
             Some(generated) if settings.is_generated() => {
@@ -91,17 +97,17 @@ impl Tls {
                 }
             }
             _ if settings.is_empty() => None,
-            _ => Some(pair(settings.cert.clone().into(), settings.key.clone().into())?),
+            _ => Some(given_pair("", &settings.cert, &settings.key)?),
         };
         let shown_to_servers = match settings.client_cert.as_str() {
             "" => None,
-            cert => Some(pair(cert.into(), settings.client_key.clone().into())?),
+            cert => Some(given_pair("client-", cert, &settings.client_key)?),
         };
         let inner = Inner {
             shown,
             shown_to_servers,
-            authorities: of_file(&settings.ca, Authorities::load)?,
-            revoked: of_file(&settings.crl, Revoked::load)?,
+            authorities: of_file(&settings.ca, Authorities::load).map_err(|why| named("trusted-ca", why))?,
+            revoked: of_file(&settings.crl, Revoked::load).map_err(|why| named("crl", why))?,
             allowed: Arc::new(Allowed {
                 common_names: settings.allowed_common_names.clone(),
                 hosts: settings.allowed_hostnames.clone(),

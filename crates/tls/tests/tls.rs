@@ -226,7 +226,9 @@ fn what_cannot_be_used_is_named_with_its_cure() {
     let with = |cert: String, key: String| Settings { cert, key, ..Settings::default() };
     let (cert, key) = (file("cert", cert), file("key", key));
     for (settings, why) in [
-        (with(path("none"), key.clone()), format!("{}: No such file or directory", path("none"))),
+        (with(path("none"), key.clone()), format!("--cert-file: {}: No such file or directory", path("none"))),
+        (Settings { port: Port::Peer, ..with(cert.clone(), path("none")) }, "--peer-key-file: ".to_owned()),
+        (Settings { ca: path("none"), ..usual() }, "; check the path and its permissions".to_owned()),
         (with(key.clone(), key.clone()), format!("{key}: no certificate found")),
         (with(cert.clone(), cert.clone()), "are the certificate and key files swapped?".to_owned()),
         (with(cert.clone(), certificate("rsa")), "private key does not match the certificate in".to_owned()),

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use cetera_proto::etcdserverpb::AuthenticateRequest;
 use cetera_proto::services::MethodId;
-use cetera_testbed::process::{Guarded, Place};
+use cetera_testbed::process::{Guarded, Launch, Place};
 
 use crate::CETERA;
 use crate::deployment::{Deployment, PATIENCE, POLL, free_address};
@@ -149,6 +149,53 @@ fn an_https_metrics_address_without_a_certificate_fails_startup() {
     let dir = tempfile::tempdir().expect("a scratch directory");
     let (failed, output) = run(proxy().arg(format!("--metrics-addr=https://{}", free_address())), dir.path());
     assert!(failed && output.contains("needs a certificate"), "{output}");
+}
+
+#[test]
+fn startup_errors_name_the_flag_and_the_fix() {
+    let dir = tempfile::tempdir().expect("a scratch directory");
+    let text = std::fs::read_to_string(certificate("usual")).expect("a certificate and its key");
+    let (cert, key) = text.split_at(text.find("-----BEGIN PRIVATE").expect("a key"));
+    let other = std::fs::read_to_string(certificate("rsa")).expect("another key");
+    for (name, content) in [("cert", cert), ("key", key), ("other", &other)] {
+        std::fs::write(dir.path().join(name), content).expect("written");
+    }
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let taken = taken.local_addr().expect("an address").to_string();
+    let missing = "none: No such file or directory (os error 2); check the path and its permissions";
+    let swapped = "are the certificate and key files swapped?";
+    let in_use = r#"bind: address already in use","hint":"free the port or change"#;
+    let cases = [
+        (server as fn() -> Command, "--key-file=none", "--key-file: none", missing),
+        (server, "--trusted-ca-file=none", "--trusted-ca-file: none", missing),
+        (server, "--cert-file=key --key-file=cert", "--cert-file: key", swapped),
+        (server, "--key-file=other", "--key-file: other", "use the key that the certificate was issued for"),
+        (server, "--listen-client-urls=https://{}", "--listen-client-urls", in_use),
+        (server, "--listen-peer-urls=http://{}", "--listen-peer-urls", in_use),
+        (proxy, "--cacert=none", "--cacert: none", missing),
+        (proxy, "--cert=key --key=cert", "--cert: key", swapped),
+        (proxy, "--cert=cert --key=key", "cert has non empty Common Name (usual): cert\n", "Hint: set --cert to"),
+        (ctl, "--cacert=none", "--cacert: none", missing),
+        (ctl, "--cert=key --key=cert", "--key: cert", swapped),
+        (ctl, "--cert=cert --key=other", "--key: other", "use the matching key"),
+    ];
+    for (program, flags, named, fix) in cases {
+        let (failed, output) = run(program().args(flags.replace("{}", &taken).split(' ')), dir.path());
+        assert!(failed && output.contains(named) && output.contains(fix), "{flags}: {output}");
+    }
+}
+
+#[test]
+fn an_unknown_ca_error_names_the_flag_and_the_fix() {
+    let dir = tempfile::tempdir().expect("a scratch directory");
+    let mut launch = Launch::new(CETERA.as_ref(), dir.path()).expect("free ports");
+    launch.is_secure = true;
+    launch.flags.extend(["--cert-file", "--key-file"].map(|flag| format!("{flag}={}", certificate("usual"))));
+    let _server = launch.start().expect("the server starts");
+    let mut command = Command::new(CETERA);
+    command.args(["ctl", "get", "k", "--command-timeout=30s", "--cacert", &certificate("own.ca")]);
+    let (failed, output) = run(command.arg(format!("--endpoints={}", launch.address())), dir.path());
+    assert!(failed && output.contains("certificate signed by unknown authority; set --cacert"), "{output}");
 }
 
 fn etcdctl(deployment: &Deployment, arguments: &str, input: &[u8]) -> Output {

@@ -8,7 +8,7 @@ use cetera_cli::{Command, Flag, Invocation, Values};
 use cetera_discovery::srv::Target;
 use cetera_etcd::Client;
 use cetera_log::{Format, Level, configure};
-use cetera_tls::{Generated, Settings, Tls};
+use cetera_tls::{Generated, Port, Settings, Tls};
 use tokio::net::TcpListener;
 
 use super::{GrpcProxy, Options};
@@ -192,10 +192,13 @@ fn tls_to_members(flags: &Values) -> Result<Option<Tls>, String> {
     if settings.cert.is_empty() && settings.ca.is_empty() {
         return Ok(None);
     }
-    let tls = cetera_net::tls::load(settings)?;
+    let tls = cetera_net::tls::load(Settings { port: Port::Proxy, ..settings })?;
     match tls.common_name() {
-        // Members would authenticate every client of the proxy as this user.
-        Some(name) if !name.is_empty() => Err(format!("cert has non empty Common Name ({name})")),
+        Some(name) if !name.is_empty() => Err(format!(
+            "cert has non empty Common Name ({name}): {}\nHint: set --cert to a certificate without a Common Name; \
+             members would authenticate the proxy's clients as that user",
+            flags.text("cert")
+        )),
         _ => Ok(Some(tls)),
     }
 }

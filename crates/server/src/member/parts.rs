@@ -30,14 +30,14 @@ const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 pub(super) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<Bound>, String> {
     let mut bound = Vec::new();
     let client = if config.listen_client_http.is_empty() { Serving::All } else { Serving::Grpc };
-    let all: [(&[Url], Serving); 3] = [
-        (&config.listen_client, client),
-        (&config.listen_client_http, Serving::Http),
-        (&config.listen_metrics, Serving::Metrics),
+    let all: [(&[Url], Serving, &str); 3] = [
+        (&config.listen_client, client, "--listen-client-urls"),
+        (&config.listen_client_http, Serving::Http, "--listen-client-http-urls"),
+        (&config.listen_metrics, Serving::Metrics, "--listen-metrics-urls"),
     ];
-    for (urls, serving) in all {
+    for (urls, serving, flag) in all {
         for url in urls {
-            let listener = Bound::bind(url, serving).map_err(|error| not_bound(url, &error))?;
+            let listener = Bound::bind(url, serving).map_err(|error| not_bound(url, flag, &error))?;
             bound.push(match tls.filter(|_| url.is_secure()) {
                 Some(tls) => listener.secured(tls.clone()),
                 None => listener,
@@ -48,7 +48,8 @@ pub(super) fn bind(config: &Config, tls: Option<&Tls>) -> Result<Vec<Bound>, Str
 }
 
 pub(super) fn bind_peers(config: &Config) -> Result<Vec<PeerListener>, String> {
-    config.listen_peer.iter().map(|url| PeerListener::bind(url).map_err(|error| not_bound(url, &error))).collect()
+    let bind = |url| PeerListener::bind(url).map_err(|error| not_bound(url, "--listen-peer-urls", &error));
+    config.listen_peer.iter().map(bind).collect()
 }
 
 pub(super) fn client_tls(config: &Config) -> Result<Option<Tls>, String> {
@@ -88,11 +89,11 @@ pub(super) fn start_peers(
     Peers::start(handle, options, listeners, node, http).map_err(|error| error.to_string())
 }
 
-/// Formats a bind error as Go does.
-fn not_bound(url: &Url, error: &std::io::Error) -> String {
+/// Formats a bind error as Go does, followed by a hint line that names `flag`.
+fn not_bound(url: &Url, flag: &str, error: &std::io::Error) -> String {
     let reason = match error.kind() {
-        std::io::ErrorKind::AddrInUse => "address already in use".to_string(),
-        _ => error.to_string(),
+        std::io::ErrorKind::AddrInUse => format!("address already in use\nHint: free the port or change {flag}"),
+        _ => format!("{error}\nHint: check the address in {flag}"),
     };
     match url.is_unix() {
         true => format!("listen unix {}: bind: {reason}", url.host),
