@@ -12,18 +12,12 @@ pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
     const MALFORMED: &str = "parse error";
     match kind {
         Kind::Text => Ok(text.to_string()),
-        Kind::Bool => match text {
-            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_string()),
-            "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_string()),
-            _ => Err(MALFORMED.to_string()),
-        },
+        Kind::Bool => cetera_go::parse_bool(text).map(|on| on.to_string()).map_err(|_| MALFORMED.to_string()),
         Kind::Int => parse_flag_int(text).map(|n| n.to_string()).map_err(str::to_string),
         Kind::Uint => parse_flag_uint(text).map(|n| n.to_string()).map_err(str::to_string),
         Kind::Duration => parse_duration(text).map(go_duration).ok_or_else(|| MALFORMED.to_string()),
+        Kind::Urls if text.is_empty() => Ok(String::new()),
         Kind::Urls => {
-            if text.is_empty() {
-                return Ok(String::new());
-            }
             let mut urls = Vec::new();
             for url in text.split(',') {
                 urls.push(Url::parse(url.trim())?.to_string());
