@@ -30,12 +30,11 @@ pub struct Flag {
     pub default: &'static str,
     /// The help text.
     pub usage: &'static str,
-    pub hidden: bool,
 }
 
 impl Flag {
     const fn new(name: &'static str, kind: Kind, default: &'static str, usage: &'static str) -> Flag {
-        Flag { name, letter: None, kind, default, usage, hidden: false }
+        Flag { name, letter: None, kind, default, usage }
     }
 
     pub const fn bool(name: &'static str, usage: &'static str) -> Flag {
@@ -69,11 +68,6 @@ impl Flag {
 
     pub const fn letter(mut self, letter: char) -> Flag {
         self.letter = Some(letter);
-        self
-    }
-
-    pub const fn hidden(mut self) -> Flag {
-        self.hidden = true;
         self
     }
 

@@ -20,10 +20,10 @@ pub(super) fn usage(path: &[&'static Command]) -> String {
     let command = path[path.len() - 1];
     let parents: String = path[..path.len() - 1].iter().map(|c| format!("{} ", c.name())).collect();
     let full_name = format!("{parents}{}", command.name());
-    let own_flags: Vec<&Flag> = visible(command.flags.iter().chain(command.persistent));
+    let own_flags: Vec<&Flag> = command.flags.iter().chain(listed_persistent(command)).collect();
     let help_for = (path.len() > 1 || command.is_terse).then(|| command.name());
     let has_flags = help_for.is_some() || !own_flags.is_empty();
-    let inherited = visible(path[..path.len() - 1].iter().flat_map(|c| c.persistent));
+    let inherited: Vec<&Flag> = path[..path.len() - 1].iter().flat_map(|c| listed_persistent(c)).collect();
 
     let mut text = String::from("Usage:");
     if command.run.is_some() {
@@ -58,8 +58,9 @@ pub fn options(root: &Command) -> String {
     format!("The following options can be passed to any command:\n\n{}", flag_usages(&all, None))
 }
 
-fn visible(flags: impl Iterator<Item = &'static Flag>) -> Vec<&'static Flag> {
-    flags.filter(|f| !f.hidden).collect()
+/// Returns the flags that help lists for a command's subcommands as well as for the command.
+fn listed_persistent(command: &Command) -> &'static [Flag] {
+    if command.hides_persistent { &[] } else { command.persistent }
 }
 
 fn children(command: &Command) -> String {

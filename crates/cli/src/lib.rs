@@ -46,6 +46,8 @@ pub struct Command {
     pub flags: &'static [Flag],
     /// Flags that subcommands inherit.
     pub persistent: &'static [Flag],
+    /// Omits the `persistent` flags from help. [`options`] still lists them.
+    pub hides_persistent: bool,
     /// The handler; `None` if the command only has subcommands.
     pub run: Option<Run>,
     pub children: &'static [Command],
@@ -64,10 +66,24 @@ impl Command {
         groups: &[],
         flags: &[],
         persistent: &[],
+        hides_persistent: false,
         run: None,
         children: &[],
         is_terse: false,
     };
+
+    /// Creates a command that has a handler and no subcommands.
+    pub const fn new(usage: &'static str, short: &'static str, run: Run) -> Command {
+        Command { usage, short, run: Some(run), ..Command::EMPTY }
+    }
+
+    pub const fn group(self, group: &'static str) -> Command {
+        Command { group, ..self }
+    }
+
+    pub const fn flags(self, flags: &'static [Flag]) -> Command {
+        Command { flags, ..self }
+    }
 
     /// Returns the first word of the usage.
     pub fn name(&self) -> &'static str {
@@ -113,9 +129,9 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
         let text = suggest::unknown_command(root, &word);
         return fail(root, &text, &format!("Run '{} --help' for usage.\n", root.name()));
     }
-    let invocation = match Invocation::parse(path, rest) {
+    let invocation = match Invocation::parse(&path, rest) {
         Ok(invocation) => invocation,
-        Err((path, error)) => return fail(root, &error, &format!("{}\n", help::usage(&path))),
+        Err(error) => return fail(root, &error, &format!("{}\n", help::usage(&path))),
     };
     match command.run {
         Some(run) if !invocation.flags.bool("help") => run(&invocation),
@@ -161,8 +177,8 @@ pub fn read(root: &'static Command, args: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, 
     {
         return Err(suggest::unknown_command(root, &String::from_utf8_lossy(word)));
     }
-    match Invocation::parse(path, rest) {
+    match Invocation::parse(&path, rest) {
         Ok(invocation) => Ok(invocation.args),
-        Err((path, error)) => Err(format!("{error}{}{}", help::usage(&path), help::help(&path))),
+        Err(error) => Err(format!("{error}{}{}", help::usage(&path), help::help(&path))),
     }
 }

@@ -1,6 +1,7 @@
 //! Parses arguments into a command, flags and positional arguments.
 
 use super::{Command, Flag, Kind, Values};
+use crate::exit::Exit;
 use cetera_go as go;
 
 /// Every command has this flag; its help text is generated.
@@ -17,14 +18,35 @@ pub struct Invocation {
 
 impl Invocation {
     /// Parses the flags of the last command in `path`.
-    pub fn parse(
-        path: Vec<&'static Command>,
-        args: Vec<Vec<u8>>,
-    ) -> Result<Invocation, (Vec<&'static Command>, String)> {
-        match parse_flags(known_flags(&path), args) {
-            Ok((flags, args, dash)) => Ok(Invocation { path, flags, args, dash }),
-            Err(error) => Err((path, error)),
+    ///
+    /// Follows pflag: flags may appear anywhere before `--`, short flags combine, and only boolean values require `=`.
+    pub fn parse(path: &[&'static Command], args: Vec<Vec<u8>>) -> Result<Invocation, String> {
+        let (mut values, mut words, mut dash) = (known_flags(path), Vec::new(), None);
+        let mut args = args.into_iter();
+        while let Some(arg) = args.next() {
+            if arg == b"--" {
+                dash = Some(words.len());
+                words.extend(args);
+                break;
+            }
+            if arg.len() < 2 || arg[0] != b'-' {
+                words.push(arg);
+                continue;
+            }
+            match arg.strip_prefix(b"--") {
+                Some(long) => set_long(&mut values, long, &mut args)?,
+                None => {
+                    let mut next = || args.next().map(|a| String::from_utf8_lossy(&a).into_owned());
+                    set_letters(&mut values, &String::from_utf8_lossy(&arg[1..]), &mut next)?;
+                }
+            }
         }
+        Ok(Invocation { path: path.to_vec(), flags: values, args: words, dash })
+    }
+
+    /// Fails with `error` unless there are exactly `count` positional arguments.
+    pub fn require_args(&self, count: usize, error: &str) -> Result<(), Exit> {
+        if self.args.len() == count { Ok(()) } else { Err(Exit::bad_args(error)) }
     }
 
     /// Returns a positional argument as text.
@@ -35,9 +57,7 @@ impl Invocation {
 
 /// Parses `args` for a standalone command, as in interactive mode.
 pub fn parse_line(command: &'static Command, args: Vec<Vec<u8>>) -> Result<Invocation, String> {
-    let path = vec![command];
-    let (flags, args, dash) = parse_flags(known_flags(&path), args)?;
-    Ok(Invocation { path, flags, args, dash })
+    Invocation::parse(&[command], args)
 }
 
 /// Returns a command's own and inherited flags.
@@ -84,33 +104,6 @@ fn word_position(path: &[&'static Command], args: &[Vec<u8>]) -> Option<usize> {
         at += 1;
     }
     None
-}
-
-type Parsed = (Values, Vec<Vec<u8>>, Option<usize>);
-
-/// Follows pflag: flags may appear anywhere before `--`, short flags combine, and only boolean values require `=`.
-fn parse_flags(mut values: Values, args: Vec<Vec<u8>>) -> Result<Parsed, String> {
-    let mut words = Vec::new();
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        if arg == b"--" {
-            let dash = words.len();
-            words.extend(args);
-            return Ok((values, words, Some(dash)));
-        }
-        if arg.len() < 2 || arg[0] != b'-' {
-            words.push(arg);
-            continue;
-        }
-        match arg.strip_prefix(b"--") {
-            Some(long) => set_long(&mut values, long, &mut args)?,
-            None => {
-                let mut next = || args.next().map(|a| String::from_utf8_lossy(&a).into_owned());
-                set_letters(&mut values, &String::from_utf8_lossy(&arg[1..]), &mut next)?;
-            }
-        }
-    }
-    Ok((values, words, None))
 }
 
 fn set_long(values: &mut Values, arg: &[u8], rest: &mut impl Iterator<Item = Vec<u8>>) -> Result<(), String> {

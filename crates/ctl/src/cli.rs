@@ -13,7 +13,7 @@ mod tests {
 
     fn called(text: &str) -> Result<Invocation, String> {
         let (path, rest) = find(&ROOT, args(text));
-        Invocation::parse(path, rest).map_err(|(_, error)| error)
+        Invocation::parse(&path, rest)
     }
 
     #[test]

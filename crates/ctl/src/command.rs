@@ -42,6 +42,7 @@ pub(crate) static ROOT: Command = Command {
     usage: "etcdctl",
     short: "A simple command line client for etcd3.",
     persistent: GLOBAL_FLAGS,
+    hides_persistent: true,
     // Contract T-8.
     groups: &[KEY_VALUE, MAINTENANCE, CONCURRENCY, AUTHENTICATION, UTILITY],
     children: &[

@@ -22,57 +22,46 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The global flags (contract T-1).
 pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
-    Flag::texts("endpoints", "127.0.0.1:2379", "gRPC endpoints").hidden(),
-    Flag::bool("debug", "enable client-side debug logging").hidden(),
-    Flag::text("write-out", "simple", "set the output format (fields, json, protobuf, simple, table)")
-        .letter('w')
-        .hidden(),
-    Flag::bool("hex", "print byte strings as hex encoded strings").hidden(),
-    Flag::duration("dial-timeout", "2s", "dial timeout for client connections").hidden(),
-    Flag::duration("command-timeout", "5s", "timeout for short running command (excluding dial timeout)").hidden(),
-    Flag::duration("keepalive-time", "2s", "keepalive time for client connections").hidden(),
-    Flag::duration("keepalive-timeout", "6s", "keepalive timeout for client connections").hidden(),
+    Flag::texts("endpoints", "127.0.0.1:2379", "gRPC endpoints"),
+    Flag::bool("debug", "enable client-side debug logging"),
+    Flag::text("write-out", "simple", "set the output format (fields, json, protobuf, simple, table)").letter('w'),
+    Flag::bool("hex", "print byte strings as hex encoded strings"),
+    Flag::duration("dial-timeout", "2s", "dial timeout for client connections"),
+    Flag::duration("command-timeout", "5s", "timeout for short running command (excluding dial timeout)"),
+    Flag::duration("keepalive-time", "2s", "keepalive time for client connections"),
+    Flag::duration("keepalive-timeout", "6s", "keepalive timeout for client connections"),
     Flag::int(
         "max-request-bytes",
         "0",
         "client-side request send limit in bytes (if 0, it defaults to 2.0 MiB (2 * 1024 * 1024).)",
-    )
-    .hidden(),
+    ),
     Flag::int(
         "max-recv-bytes",
         "0",
         "client-side response receive limit in bytes (if 0, it defaults to \"math.MaxInt32\")",
-    )
-    .hidden(),
-    Flag::bool("insecure-transport", "disable transport security for client connections").default("true").hidden(),
-    Flag::bool("insecure-discovery", "accept insecure SRV records describing cluster endpoints")
-        .default("true")
-        .hidden(),
+    ),
+    Flag::bool("insecure-transport", "disable transport security for client connections").default("true"),
+    Flag::bool("insecure-discovery", "accept insecure SRV records describing cluster endpoints").default("true"),
     Flag::bool(
         "insecure-skip-tls-verify",
         "skip server certificate verification (CAUTION: this option should be enabled only for testing purposes)",
-    )
-    .hidden(),
-    Flag::text("cert", "", "identify secure client using this TLS certificate file").hidden(),
-    Flag::text("key", "", "identify secure client using this TLS key file").hidden(),
-    Flag::text("cacert", "", "verify certificates of TLS-enabled secure servers using this CA bundle").hidden(),
+    ),
+    Flag::text("cert", "", "identify secure client using this TLS certificate file"),
+    Flag::text("key", "", "identify secure client using this TLS key file"),
+    Flag::text("cacert", "", "verify certificates of TLS-enabled secure servers using this CA bundle"),
     Flag::text(
         "auth-jwt-token",
         "",
         "JWT token used for authentication (if this option is used, --user and --password should not be set)",
-    )
-    .hidden(),
-    Flag::text("user", "", "username[:password] for authentication (prompt if password is not supplied)").hidden(),
+    ),
+    Flag::text("user", "", "username[:password] for authentication (prompt if password is not supplied)"),
     Flag::text(
         "password",
         "",
         "password for authentication (if this option is used, --user option shouldn't include password)",
-    )
-    .hidden(),
-    Flag::text("discovery-srv", "", "domain name to query for SRV records describing cluster endpoints")
-        .letter('d')
-        .hidden(),
-    Flag::text("discovery-srv-name", "", "service name to query when using DNS discovery").hidden(),
+    ),
+    Flag::text("discovery-srv", "", "domain name to query for SRV records describing cluster endpoints").letter('d'),
+    Flag::text("discovery-srv-name", "", "service name to query when using DNS discovery"),
 ];
 
 /// Recognized environment variables that have no flag: the obsolete API version and the key range of `watch`.
@@ -306,13 +295,18 @@ fn credentials(flags: &crate::cli::Values) -> Result<Credentials, Exit> {
     if !token.is_empty() {
         return Ok((None, Some(token.to_string())));
     }
+    Ok((user_and_password(user, password, "Password: ")?, None))
+}
+
+/// Resolves a `name[:password]` flag and its password flag, and prompts if neither has the password.
+pub(crate) fn user_and_password(user: &str, password: &str, ask: &str) -> Result<Option<(String, String)>, Exit> {
     if user.is_empty() {
-        return Ok((None, None));
+        return Ok(None);
     }
     let (name, password) = match (password, user.split_once(':')) {
         ("", Some((name, password))) => (name, password.to_string()),
-        ("", None) => (user, prompt::password("Password: ")?),
+        ("", None) => (user, prompt::password(ask)?),
         (password, _) => (user, password.to_string()),
     };
-    Ok((Some((name.to_string(), password)), None))
+    Ok(Some((name.to_string(), password)))
 }

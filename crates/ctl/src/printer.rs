@@ -14,9 +14,9 @@ use cetera_proto::ceterapb::FoldersResponse;
 use cetera_proto::etcdserverpb::{
     AlarmResponse, AlarmType, AuthRoleGetResponse, AuthRoleListResponse, AuthStatusResponse, AuthUserGetResponse,
     AuthUserListResponse, DeleteRangeResponse, DowngradeResponse, HashKvResponse, LeaseGrantResponse,
-    LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse, LeaseTimeToLiveResponse, MemberAddResponse,
-    MemberListResponse, MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse, MoveLeaderResponse,
-    PutResponse, RangeResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
+    LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse, MemberAddResponse, MemberListResponse,
+    MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse, MoveLeaderResponse, PutResponse, RangeResponse,
+    ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
 };
 
 pub(crate) enum Output<'a> {
@@ -28,7 +28,6 @@ pub(crate) enum Output<'a> {
     Txn(&'a TxnResponse),
     Watch(&'a WatchResponse),
     Grant(&'a LeaseGrantResponse),
-    Revoke(i64, &'a LeaseRevokeResponse),
     KeepAlive(&'a LeaseKeepAliveResponse),
     /// The flag is set if the keys were requested.
     TimeToLive(&'a LeaseTimeToLiveResponse, bool),

@@ -52,8 +52,7 @@ const ROOT_WITH_SALVAGE: Command = Command {
     ..ROOT
 };
 
-const HELP: Command =
-    Command { usage: "help [command]", short: "Help about any command", run: Some(run_help), ..Command::EMPTY };
+const HELP: Command = Command::new("help [command]", "Help about any command", run_help);
 
 /// Runs the command that `args` (without the program name) select, and returns the exit code.
 pub fn main(args: Vec<OsString>) -> i32 {

@@ -61,9 +61,7 @@ pub(super) const COMMAND: Command = Command {
 };
 
 fn restore(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("snapshot restore requires exactly one argument"));
-    }
+    invocation.require_args(1, "snapshot restore requires exactly one argument")?;
     let flags = &invocation.flags;
     let bump = flags.uint("bump-revision");
     if (bump > 0) != flags.bool("mark-compacted") {

@@ -15,17 +15,11 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
-pub(super) const STATUS: Command = Command {
-    usage: "status <filename>",
-    short: "Gets backend snapshot status of a given file",
-    run: Some(status),
-    ..Command::EMPTY
-};
+pub(super) const STATUS: Command =
+    Command::new("status <filename>", "Gets backend snapshot status of a given file", status);
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("snapshot status requires exactly one argument"));
-    }
+    invocation.require_args(1, "snapshot status requires exactly one argument")?;
     let path = file_of(invocation);
     let status = Status::read(&open(path)?).map_err(|error| unreadable(path, error))?;
     let Status { hash, revision, total_keys, total_bytes, version } = status;

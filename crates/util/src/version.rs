@@ -4,15 +4,10 @@ use cetera_cli::exit::Exit;
 use cetera_cli::{API_VERSION, VERSION, completion_script};
 use cetera_cli::{Command, Invocation, misused, print};
 
-pub(super) const COMMAND: Command =
-    Command { usage: "version", short: "Prints the version of etcdutl", run: Some(version), ..Command::EMPTY };
+pub(super) const COMMAND: Command = Command::new("version", "Prints the version of etcdutl", version);
 
-pub(super) const COMPLETION: Command = Command {
-    usage: "completion [bash|zsh|fish|powershell]",
-    short: "Generate completion script",
-    run: Some(completion),
-    ..Command::EMPTY
-};
+pub(super) const COMPLETION: Command =
+    Command::new("completion [bash|zsh|fish|powershell]", "Generate completion script", completion);
 
 fn version(_: &Invocation) -> Result<(), Exit> {
     print(format!("etcdutl version: {VERSION}\nAPI version: {API_VERSION}\n").as_bytes())

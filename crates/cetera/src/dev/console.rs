@@ -59,7 +59,7 @@ pub(super) fn run(options: &Options) -> Result<i32, String> {
 fn banner(cluster: &Cluster, options: &Options) -> String {
     let (plan, count) = (&cluster.plan, cluster.members.len());
     let (are, fate) =
-        (if count == 1 { "member is" } else { "members are" }, if plan.is_temporary() { "removed" } else { "kept" });
+        (if count == 1 { "member is" } else { "members are" }, if plan.temporary { "removed" } else { "kept" });
     let mut text = format!("{count} {are} serving; data and logs are in {}, {fate} at the end\n\n", plan.dir.display());
     for member in &cluster.members {
         let (place, pid) = (&member.place, member.pid().unwrap_or_default());

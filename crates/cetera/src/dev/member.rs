@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::plan::{self, Place, Plan};
+use super::plan::{Place, Plan};
 
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -39,7 +39,7 @@ impl Member {
         let [client, peer] = [&place.client, &place.peer].map(|address| OsString::from(format!("http://{address}")));
         let defaults: [(&str, OsString); 9] = [
             ("--name", place.name.clone().into()),
-            ("--data-dir", plan::data_dir(&plan.dir, place).into()),
+            ("--data-dir", plan.dir.join(&place.name).into()),
             ("--listen-client-urls", client.clone()),
             ("--advertise-client-urls", client),
             ("--listen-peer-urls", peer.clone()),
@@ -51,7 +51,7 @@ impl Member {
         let args = defaults.into_iter().flat_map(|(name, value)| [name.into(), value]).chain(flags.iter().cloned());
         Member {
             place: place.clone(),
-            log: plan::log_file(&plan.dir, place),
+            log: plan.dir.join(format!("{}.log", place.name)),
             process: Process::Down("not started"),
             program: program.to_owned(),
             args: args.collect(),

@@ -4,7 +4,7 @@
 //! chosen below the ephemeral range, so that an outgoing connection cannot take the port of a stopped member.
 
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::options::Options;
 
@@ -34,7 +34,7 @@ pub(super) struct Place {
 pub(super) struct Plan {
     pub(super) dir: PathBuf,
     pub(super) places: Vec<Place>,
-    temporary: bool,
+    pub(super) temporary: bool,
 }
 
 impl Drop for Plan {
@@ -74,10 +74,6 @@ impl Plan {
             }
         }
         Ok(plan)
-    }
-
-    pub(super) fn is_temporary(&self) -> bool {
-        self.temporary
     }
 
     pub(super) fn endpoints(&self) -> String {
@@ -181,14 +177,6 @@ fn decode(text: &str) -> Option<Vec<Place>> {
         places.push(Place { name: found.to_owned(), client: client.to_owned(), peer: peer.to_owned() });
     }
     (!places.is_empty()).then_some(places)
-}
-
-pub(super) fn data_dir(dir: &Path, place: &Place) -> PathBuf {
-    dir.join(&place.name)
-}
-
-pub(super) fn log_file(dir: &Path, place: &Place) -> PathBuf {
-    dir.join(format!("{}.log", place.name))
 }
 
 #[cfg(test)]

@@ -13,19 +13,14 @@ pub(super) const COMMAND: Command = Command {
     short: "Alarm related commands. Use `etcdctl alarm --help` to see subcommands",
     long: "Alarm related commands",
     group: MAINTENANCE,
-    children: &[
-        Command { usage: "disarm", short: "Disarms all alarms", run: Some(disarm), ..Command::EMPTY },
-        Command { usage: "list", short: "Lists all alarms", run: Some(list), ..Command::EMPTY },
-    ],
+    children: &[Command::new("disarm", "Disarms all alarms", disarm), Command::new("list", "Lists all alarms", list)],
     ..Command::EMPTY
 };
 
 pub(super) const LIST: AlarmRequest = AlarmRequest { action: AlarmAction::Get as i32, member_id: 0, alarm: 0 };
 
 fn disarm(invocation: &Invocation) -> Result<(), Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args("alarm disarm command accepts no arguments"));
-    }
+    invocation.require_args(0, "alarm disarm command accepts no arguments")?;
     let session = Session::open(invocation)?;
     let mut response = session.call(&LIST)?;
     for AlarmMember { member_id, alarm } in std::mem::take(&mut response.alarms) {
@@ -36,9 +31,7 @@ fn disarm(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args("alarm list command accepts no arguments"));
-    }
+    invocation.require_args(0, "alarm list command accepts no arguments")?;
     let session = Session::open(invocation)?;
     let response = session.call(&LIST)?;
     session.show(&Output::Alarm(&response))

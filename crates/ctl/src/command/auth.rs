@@ -15,9 +15,9 @@ pub(super) const COMMAND: Command = Command {
     long: "Enable or disable authentication",
     group: AUTHENTICATION,
     children: &[
-        Command { usage: "enable", short: "Enables authentication", run: Some(enable), ..Command::EMPTY },
-        Command { usage: "disable", short: "Disables authentication", run: Some(disable), ..Command::EMPTY },
-        Command { usage: "status", short: "Returns authentication status", run: Some(status), ..Command::EMPTY },
+        Command::new("enable", "Enables authentication", enable),
+        Command::new("disable", "Disables authentication", disable),
+        Command::new("status", "Returns authentication status", status),
     ],
     ..Command::EMPTY
 };
@@ -55,8 +55,6 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn open(invocation: &Invocation, name: &str) -> Result<Session, Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args(format!("auth {name} command does not accept any arguments")));
-    }
+    invocation.require_args(0, &format!("auth {name} command does not accept any arguments"))?;
     Session::open(invocation)
 }

@@ -23,24 +23,18 @@ pub(super) const COMMAND: Command = Command {
     long: "commands for checking properties of the etcd cluster",
     group: UTILITY,
     children: &[
-        Command {
-            usage: "perf [options]",
-            short: "Check the performance of the etcd cluster",
-            flags: &[
-                Flag::text(
-                    "load",
-                    "s",
-                    "The performance check's workload model. Accepted workloads: s(small), m(medium), l(large), \
+        Command::new("perf [options]", "Check the performance of the etcd cluster", performance).flags(&[
+            Flag::text(
+                "load",
+                "s",
+                "The performance check's workload model. Accepted workloads: s(small), m(medium), l(large), \
                      xl(xLarge). Different workload models use different configurations in terms of number of clients \
                      and expected throughput.",
-                ),
-                Flag::text("prefix", "/etcdctl-check-perf/", "The prefix for writing the performance check's keys."),
-                AUTO_COMPACT,
-                AUTO_DEFRAG,
-            ],
-            run: Some(performance),
-            ..Command::EMPTY
-        },
+            ),
+            Flag::text("prefix", "/etcdctl-check-perf/", "The prefix for writing the performance check's keys."),
+            AUTO_COMPACT,
+            AUTO_DEFRAG,
+        ]),
         Command {
             usage: "datascale [options]",
             short: "Check the memory usage of holding data for different workloads on a given server endpoint.",

@@ -17,9 +17,7 @@ pub(super) const COMMAND: Command = Command {
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("compaction command needs 1 argument"));
-    }
+    invocation.require_args(1, "compaction command needs 1 argument")?;
     let revision = go::parse_int(&invocation.arg(0), 10).map_err(Exit::error)?;
     let session = Session::open(invocation)?;
     session.call(&CompactionRequest { revision, physical: invocation.flags.bool("physical") })?;

@@ -14,24 +14,9 @@ pub(super) const COMMAND: Command = Command {
     long: "Downgrade related commands",
     group: MAINTENANCE,
     children: &[
-        Command {
-            usage: "validate <TARGET_VERSION>",
-            short: "Validate downgrade capability before starting downgrade",
-            run: Some(validate),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "enable <TARGET_VERSION>",
-            short: "Start a downgrade action to cluster",
-            run: Some(enable),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "cancel",
-            short: "Cancel the ongoing downgrade action to cluster",
-            run: Some(cancel),
-            ..Command::EMPTY
-        },
+        Command::new("validate <TARGET_VERSION>", "Validate downgrade capability before starting downgrade", validate),
+        Command::new("enable <TARGET_VERSION>", "Start a downgrade action to cluster", enable),
+        Command::new("cancel", "Cancel the ongoing downgrade action to cluster", cancel),
     ],
     ..Command::EMPTY
 };

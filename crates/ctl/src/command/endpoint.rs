@@ -17,12 +17,7 @@ pub(super) const COMMAND: Command = Command {
     group: MAINTENANCE,
     persistent: &[Flag::bool("cluster", "use all endpoints from the cluster member list")],
     children: &[
-        Command {
-            usage: "health",
-            short: "Checks the healthiness of endpoints specified in `--endpoints` flag",
-            run: Some(health),
-            ..Command::EMPTY
-        },
+        Command::new("health", "Checks the healthiness of endpoints specified in `--endpoints` flag", health),
         Command {
             usage: "status",
             short: "Prints out the status of endpoints specified in `--endpoints` flag",
@@ -95,36 +90,38 @@ async fn alarms(client: &Client) -> String {
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
-    let mut list = Vec::new();
-    let mut failed = false;
-    for endpoint in session.target_endpoints(invocation)? {
-        let client = session.endpoint_client(&endpoint)?;
-        match session.call_with(&client, &StatusRequest {}) {
-            Ok(response) => list.push((endpoint, response)),
-            Err(e) => {
-                eprintln!("Failed to get the status of endpoint {endpoint} ({e})");
-                failed = true;
-            }
-        }
-    }
+    let (list, failed) = query_each(&session, invocation, &StatusRequest {}, "status")?;
     session.show(&Output::Status(&list))?;
-    if failed { Err(Exit::silent(ERROR)) } else { Ok(()) }
+    if failed.is_some() { Err(Exit::silent(ERROR)) } else { Ok(()) }
 }
 
 fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
-    let mut list = Vec::new();
-    let mut failed = None;
+    let request = HashKvRequest { revision: invocation.flags.int("rev") };
+    let (list, failed) = query_each(&session, invocation, &request, "hash")?;
+    session.show(&Output::HashKv(&list))?;
+    failed.map_or(Ok(()), |e| Err(e.into()))
+}
+
+/// The responses with their endpoints, and the last error.
+type Responses<T> = (Vec<(String, T)>, Option<rpc::Error>);
+
+/// Sends a request to each endpoint in turn. Reports the endpoints that fail, and continues.
+fn query_each<R: rpc::Request>(
+    session: &Session,
+    invocation: &Invocation,
+    request: &R,
+    what: &str,
+) -> Result<Responses<R::Response>, Exit> {
+    let (mut list, mut failed) = (Vec::new(), None);
     for endpoint in session.target_endpoints(invocation)? {
-        let client = session.endpoint_client(&endpoint)?;
-        match session.call_with(&client, &HashKvRequest { revision: invocation.flags.int("rev") }) {
+        match session.call_with(&session.endpoint_client(&endpoint)?, request) {
             Ok(response) => list.push((endpoint, response)),
             Err(e) => {
-                eprintln!("Failed to get the hash of endpoint {endpoint} ({e})");
+                eprintln!("Failed to get the {what} of endpoint {endpoint} ({e})");
                 failed = Some(e);
             }
         }
     }
-    session.show(&Output::HashKv(&list))?;
-    failed.map_or(Ok(()), |e| Err(e.into()))
+    Ok((list, failed))
 }

@@ -13,32 +13,21 @@ use cetera_proto::etcdserverpb::{
 };
 use std::time::Duration;
 
+const ONCE: Flag =
+    Flag::bool("once", "Resets the keep-alive time to its original value and cobrautl.Exits immediately");
+
 pub(super) const COMMAND: Command = Command {
     usage: "lease <subcommand>",
     short: "Lease related commands. Use `etcdctl lease --help` to see subcommands",
     long: "Lease related commands",
     group: KEY_VALUE,
     children: &[
-        Command { usage: "grant <ttl>", short: "Creates leases", run: Some(grant), ..Command::EMPTY },
-        Command { usage: "revoke <leaseID>", short: "Revokes leases", run: Some(revoke), ..Command::EMPTY },
-        Command {
-            usage: "timetolive <leaseID> [options]",
-            short: "Get lease information",
-            flags: &[Flag::bool("keys", "Get keys attached to this lease")],
-            run: Some(time_to_live),
-            ..Command::EMPTY
-        },
-        Command { usage: "list", short: "List all active leases", run: Some(list), ..Command::EMPTY },
-        Command {
-            usage: "keep-alive [options] <leaseID>",
-            short: "Keeps leases alive (renew)",
-            flags: &[Flag::bool(
-                "once",
-                "Resets the keep-alive time to its original value and cobrautl.Exits immediately",
-            )],
-            run: Some(keep_alive),
-            ..Command::EMPTY
-        },
+        Command::new("grant <ttl>", "Creates leases", grant),
+        Command::new("revoke <leaseID>", "Revokes leases", revoke),
+        Command::new("timetolive <leaseID> [options]", "Get lease information", time_to_live)
+            .flags(&[Flag::bool("keys", "Get keys attached to this lease")]),
+        Command::new("list", "List all active leases", list),
+        Command::new("keep-alive [options] <leaseID>", "Keeps leases alive (renew)", keep_alive).flags(&[ONCE]),
     ],
     ..Command::EMPTY
 };
@@ -47,9 +36,7 @@ pub(super) const COMMAND: Command = Command {
 const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn grant(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("lease grant command needs TTL argument"));
-    }
+    invocation.require_args(1, "lease grant command needs TTL argument")?;
     let ttl = go::parse_int(&invocation.arg(0), 10).map_err(|e| Exit::bad_args(format!("bad TTL ({e})")))?;
     let session = Session::open(invocation)?;
     let response = session
@@ -63,7 +50,7 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     let response =
         session.call(&LeaseRevokeRequest { id }).map_err(|e| Exit::error(format!("failed to revoke lease ({e})")))?;
-    session.show(&Output::Revoke(id, &response))
+    session.show(&Output::Changed(format!("lease {id:016x} revoked"), &response.header))
 }
 
 fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
@@ -128,9 +115,7 @@ fn require_lease(exists: bool) -> Result<(), Exit> {
 }
 
 fn lease_id(invocation: &Invocation, usage_error: &str) -> Result<i64, Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args(usage_error));
-    }
+    invocation.require_args(1, usage_error)?;
     go::parse_int(&invocation.arg(0), 16)
         .map_err(|e| Exit::bad_args(format!("bad lease ID arg ({e}), expecting ID in Hex")))
 }

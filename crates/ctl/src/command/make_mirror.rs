@@ -5,9 +5,8 @@
 
 use super::UTILITY;
 use crate::cli::{Command, Flag, Invocation, Values, print};
-use crate::connect::{Session, rpc, tls};
+use crate::connect::{Session, rpc, tls, user_and_password};
 use crate::exit::Exit;
-use crate::prompt;
 use cetera_etcd::raw::RawWatcher;
 use cetera_etcd::{Client, Delete, Op, Put};
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -69,7 +68,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let flags = &invocation.flags;
     let [cert, key, cacert] = ["dest-cert", "dest-key", "dest-cacert"].map(|name| flags.text(name));
     let tls = tls(cert, key, cacert, flags.bool("dest-insecure-transport"), false)?;
-    let user = user(flags)?;
+    let user = user_and_password(flags.text("dest-user"), flags.text("dest-password"), "Destination Password: ")?;
     let session = Session::open(invocation)?;
     let destination = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;
     let mirror = Mirror::new(session.without_timeout(), destination.with_timeout(None), flags)?;
@@ -79,19 +78,6 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             reported = mirror.report_progress() => reported,
         }
     })
-}
-
-fn user(flags: &Values) -> Result<Option<(String, String)>, Exit> {
-    let (user, password) = (flags.text("dest-user"), flags.text("dest-password"));
-    if user.is_empty() {
-        return Ok(None);
-    }
-    let (name, password) = match (password, user.split_once(':')) {
-        ("", Some((name, password))) => (name, password.to_string()),
-        ("", None) => (user, prompt::password("Destination Password: ")?),
-        (password, _) => (user, password.to_string()),
-    };
-    Ok(Some((name.to_string(), password)))
 }
 
 struct Mirror {

@@ -17,29 +17,12 @@ pub(super) const COMMAND: Command = Command {
     long: "Membership related commands",
     group: MAINTENANCE,
     children: &[
-        Command {
-            usage: "add <memberName> [options]",
-            short: "Adds a member into the cluster",
-            flags: &[
+        Command::new("add <memberName> [options]", "Adds a member into the cluster", add).flags(&[
                 Flag::text("peer-urls", "", "comma separated peer URLs for the new member."),
                 Flag::bool("learner", "indicates if the new member is raft learner"),
-            ],
-            run: Some(add),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "remove <memberID>",
-            short: "Removes a member from the cluster",
-            run: Some(remove),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "update <memberID> [options]",
-            short: "Updates a member in the cluster",
-            flags: &[Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.")],
-            run: Some(update),
-            ..Command::EMPTY
-        },
+            ]),
+        Command::new("remove <memberID>", "Removes a member from the cluster", remove),
+        Command::new("update <memberID> [options]", "Updates a member in the cluster", update).flags(&[Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.")]),
         Command {
             usage: "list",
             short: "Lists all members in the cluster",
@@ -128,9 +111,7 @@ fn promote(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn member_id(invocation: &Invocation) -> Result<u64, Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("member ID is not provided"));
-    }
+    invocation.require_args(1, "member ID is not provided")?;
     go::parse_uint(&invocation.arg(0), 16)
         .map_err(|e| Exit::bad_args(format!("bad member ID arg ({e}), expecting ID in Hex")))
 }

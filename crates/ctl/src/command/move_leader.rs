@@ -8,18 +8,12 @@ use crate::printer::Output;
 use cetera_go as go;
 use cetera_proto::etcdserverpb::{MoveLeaderRequest, StatusRequest};
 
-pub(super) const COMMAND: Command = Command {
-    usage: "move-leader <transferee-member-id>",
-    short: "Transfers leadership to another etcd cluster member.",
-    group: MAINTENANCE,
-    run: Some(run),
-    ..Command::EMPTY
-};
+pub(super) const COMMAND: Command =
+    Command::new("move-leader <transferee-member-id>", "Transfers leadership to another etcd cluster member.", run)
+        .group(MAINTENANCE);
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args("move-leader command needs 1 argument"));
-    }
+    invocation.require_args(1, "move-leader command needs 1 argument")?;
     let target = go::parse_uint(&invocation.arg(0), 16).map_err(Exit::bad_args)?;
     let session = Session::open(invocation)?;
     // Only the leader can transfer leadership, so find it among the endpoints.

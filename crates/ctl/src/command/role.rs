@@ -19,41 +19,29 @@ pub(super) const COMMAND: Command = Command {
     long: "Role related commands",
     group: AUTHENTICATION,
     children: &[
-        Command { usage: "add <role name>", short: "Adds a new role", run: Some(add), ..Command::EMPTY },
-        Command { usage: "delete <role name>", short: "Deletes a role", run: Some(delete), ..Command::EMPTY },
-        Command {
-            usage: "get <role name>",
-            short: "Gets detailed information of a role",
-            run: Some(get),
-            ..Command::EMPTY
-        },
-        Command { usage: "list", short: "Lists all roles", run: Some(list), ..Command::EMPTY },
-        Command {
-            usage: "grant-permission [options] <role name> <permission type> <key> [endkey]",
-            short: "Grants a key to a role",
-            flags: &[
-                Flag::bool("prefix", "grant a prefix permission"),
-                Flag::bool(
-                    "from-key",
-                    "grant a permission of keys that are greater than or equal to the given key using byte compare",
-                ),
-            ],
-            run: Some(grant),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "revoke-permission <role name> <key> [endkey]",
-            short: "Revokes a key from a role",
-            flags: &[
-                Flag::bool("prefix", "revoke a prefix permission"),
-                Flag::bool(
-                    "from-key",
-                    "revoke a permission of keys that are greater than or equal to the given key using byte compare",
-                ),
-            ],
-            run: Some(revoke),
-            ..Command::EMPTY
-        },
+        Command::new("add <role name>", "Adds a new role", add),
+        Command::new("delete <role name>", "Deletes a role", delete),
+        Command::new("get <role name>", "Gets detailed information of a role", get),
+        Command::new("list", "Lists all roles", list),
+        Command::new(
+            "grant-permission [options] <role name> <permission type> <key> [endkey]",
+            "Grants a key to a role",
+            grant,
+        )
+        .flags(&[
+            Flag::bool("prefix", "grant a prefix permission"),
+            Flag::bool(
+                "from-key",
+                "grant a permission of keys that are greater than or equal to the given key using byte compare",
+            ),
+        ]),
+        Command::new("revoke-permission <role name> <key> [endkey]", "Revokes a key from a role", revoke).flags(&[
+            Flag::bool("prefix", "revoke a prefix permission"),
+            Flag::bool(
+                "from-key",
+                "revoke a permission of keys that are greater than or equal to the given key using byte compare",
+            ),
+        ]),
     ],
     ..Command::EMPTY
 };
@@ -86,9 +74,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args("role list command requires no arguments"));
-    }
+    invocation.require_args(0, "role list command requires no arguments")?;
     let session = Session::open(invocation)?;
     let response = session.call(&AuthRoleListRequest {})?;
     session.show(&Output::Roles(&response))
@@ -133,9 +119,7 @@ fn revoke(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args(format!("role {command} command requires role name as its argument")));
-    }
+    invocation.require_args(1, &format!("role {command} command requires role name as its argument"))?;
     Ok(invocation.arg(0))
 }
 

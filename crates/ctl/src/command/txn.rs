@@ -48,9 +48,7 @@ Refer to https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#txn-options
 static OPERATIONS: [Command; 3] = [put::COMMAND, get::COMMAND, del::COMMAND];
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args("txn command does not accept argument"));
-    }
+    invocation.require_args(0, "txn command does not accept argument")?;
     let session = Session::open(invocation)?;
     let prompt = |text: &str| match invocation.flags.bool("interactive") {
         true => print(text.as_bytes()),

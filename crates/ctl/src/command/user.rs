@@ -12,52 +12,28 @@ use cetera_proto::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 
+const PASSWD_INTERACTIVE: Flag =
+    Flag::bool("interactive", "If true, read password from stdin instead of interactive terminal").default("true");
+
 pub(super) const COMMAND: Command = Command {
     usage: "user <subcommand>",
     short: "User related commands. Use `etcdctl user --help` to see subcommands",
     long: "User related commands",
     group: AUTHENTICATION,
     children: &[
-        Command {
-            usage: "add <user name or user:password> [options]",
-            short: "Adds a new user",
-            flags: &[
-                Flag::bool("interactive", "Read password from stdin instead of interactive terminal").default("true"),
-                Flag::text("new-user-password", "", "Supply password from the command line flag"),
-                Flag::bool("no-password", "Create a user without password (CN based auth only)"),
-            ],
-            run: Some(add),
-            ..Command::EMPTY
-        },
-        Command { usage: "delete <user name>", short: "Deletes a user", run: Some(delete), ..Command::EMPTY },
-        Command {
-            usage: "get <user name> [options]",
-            short: "Gets detailed information of a user",
-            flags: &[Flag::bool("detail", "Show permissions of roles granted to the user")],
-            run: Some(get),
-            ..Command::EMPTY
-        },
-        Command { usage: "list", short: "Lists all users", run: Some(list), ..Command::EMPTY },
-        Command {
-            usage: "passwd <user name> [options]",
-            short: "Changes password of user",
-            flags: &[Flag::bool("interactive", "If true, read password from stdin instead of interactive terminal")
-                .default("true")],
-            run: Some(change_password),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "grant-role <user name> <role name>",
-            short: "Grants a role to a user",
-            run: Some(grant_role),
-            ..Command::EMPTY
-        },
-        Command {
-            usage: "revoke-role <user name> <role name>",
-            short: "Revokes a role from a user",
-            run: Some(revoke_role),
-            ..Command::EMPTY
-        },
+        Command::new("add <user name or user:password> [options]", "Adds a new user", add).flags(&[
+            Flag::bool("interactive", "Read password from stdin instead of interactive terminal").default("true"),
+            Flag::text("new-user-password", "", "Supply password from the command line flag"),
+            Flag::bool("no-password", "Create a user without password (CN based auth only)"),
+        ]),
+        Command::new("delete <user name>", "Deletes a user", delete),
+        Command::new("get <user name> [options]", "Gets detailed information of a user", get)
+            .flags(&[Flag::bool("detail", "Show permissions of roles granted to the user")]),
+        Command::new("list", "Lists all users", list),
+        Command::new("passwd <user name> [options]", "Changes password of user", change_password)
+            .flags(&[PASSWD_INTERACTIVE]),
+        Command::new("grant-role <user name> <role name>", "Grants a role to a user", grant_role),
+        Command::new("revoke-role <user name> <role name>", "Revokes a role from a user", revoke_role),
     ],
     ..Command::EMPTY
 };
@@ -110,9 +86,7 @@ fn get(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
-    if !invocation.args.is_empty() {
-        return Err(Exit::bad_args("user list command requires no arguments"));
-    }
+    invocation.require_args(0, "user list command requires no arguments")?;
     let session = Session::open(invocation)?;
     let response = session.call(&AuthUserListRequest {})?;
     session.show(&Output::Users(&response))
@@ -138,9 +112,7 @@ fn change_password(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 2 {
-        return Err(Exit::bad_args("user grant command requires user name and role name as its argument"));
-    }
+    invocation.require_args(2, "user grant command requires user name and role name as its argument")?;
     let (user, role) = (invocation.arg(0), invocation.arg(1));
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is granted to user {user}");
@@ -150,9 +122,7 @@ fn grant_role(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
-    if invocation.args.len() != 2 {
-        return Err(Exit::bad_args("user revoke-role requires user name and role name as its argument"));
-    }
+    invocation.require_args(2, "user revoke-role requires user name and role name as its argument")?;
     let (name, role) = (invocation.arg(0), invocation.arg(1));
     let session = Session::open(invocation)?;
     let text = format!("Role {role} is revoked from user {name}");
@@ -162,9 +132,7 @@ fn revoke_role(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn name(invocation: &Invocation, command: &str) -> Result<String, Exit> {
-    if invocation.args.len() != 1 {
-        return Err(Exit::bad_args(format!("user {command} command requires user name as its argument")));
-    }
+    invocation.require_args(1, &format!("user {command} command requires user name as its argument"))?;
     Ok(invocation.arg(0))
 }
 

@@ -35,7 +35,6 @@ impl Fields {
                 self.lease("ID", r.id);
                 self.field("TTL", r.ttl);
             }
-            Output::Revoke(_, r) => self.header(&r.header),
             Output::KeepAlive(r) => {
                 self.header(&r.header);
                 self.lease("ID", r.id);

@@ -20,35 +20,34 @@ pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
             o.json("Header", &r.header.as_ref().map_or("null".to_string(), message::header));
             let events = message::list(r.events.iter().map(message::event));
             o.json("Events", if r.events.is_empty() { "null" } else { &events });
-            o.number("CompactRevision", r.compact_revision);
-            o.bool("Canceled", r.canceled);
-            o.bool("Created", false);
+            o.scalar("CompactRevision", r.compact_revision);
+            o.scalar("Canceled", r.canceled);
+            o.scalar("Created", false);
             o.text("CancelReason", &r.cancel_reason);
         }),
         Output::Grant(r) => object(|o| {
             message::header_fields(o, &r.header);
-            o.number("ID", r.id);
-            o.number("TTL", r.ttl);
+            o.scalar("ID", r.id);
+            o.scalar("TTL", r.ttl);
             o.text("Error", &r.error);
         }),
         Output::KeepAlive(r) => object(|o| {
             message::header_fields(o, &r.header);
-            o.number("ID", r.id);
-            o.number("TTL", r.ttl);
+            o.scalar("ID", r.id);
+            o.scalar("TTL", r.ttl);
         }),
         Output::TimeToLive(r, _) => object(|o| {
             message::header_fields(o, &r.header);
-            o.number("id", r.id);
-            o.number("ttl", r.ttl);
-            o.number("granted-ttl", r.granted_ttl);
+            o.scalar("id", r.id);
+            o.scalar("ttl", r.ttl);
+            o.scalar("granted-ttl", r.granted_ttl);
             let keys = message::list(r.keys.iter().map(|k| writer::base64(k)));
             o.json("keys", if r.keys.is_empty() { "null" } else { &keys });
         }),
         Output::Leases(r) => object(|o| {
             message::header_fields(o, &r.header);
-            o.json("leases", &message::list(r.leases.iter().map(|l| object(|o| o.number("id", l.id)))));
+            o.json("leases", &message::list(r.leases.iter().map(|l| object(|o| o.scalar("id", l.id)))));
         }),
-        Output::Revoke(_, r) => message::only_header(&r.header),
         Output::MoveLeader { .. } => return None,
         Output::MemberAdd(r) => members(hex, &r.header, Some(r.member.as_ref()), &r.members),
         Output::MemberRemove(_, r) => members(hex, &r.header, None, &r.members),
@@ -58,39 +57,25 @@ pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
         Output::Health(list) => endpoints(list.iter().map(|h| {
             object(|o| {
                 o.text("endpoint", &h.endpoint);
-                o.bool("health", h.healthy);
+                o.scalar("health", h.healthy);
                 o.text("took", &h.took);
                 o.text_unless_empty("error", &h.error);
             })
         })),
-        Output::Status(list) => endpoints(list.iter().map(|(endpoint, r)| {
-            object(|o| {
-                o.text("Endpoint", endpoint);
-                o.json("Status", &message::status(r));
-            })
-        })),
-        Output::HashKv(list) => endpoints(list.iter().map(|(endpoint, r)| {
-            object(|o| {
-                o.text("Endpoint", endpoint);
-                o.json("HashKV", &message::hash_kv(r));
-            })
-        })),
+        Output::Status(list) => by_endpoint(list, "Status", message::status),
+        Output::HashKv(list) => by_endpoint(list, "HashKV", message::hash_kv),
         Output::Alarm(r) => message::alarm(r),
         Output::Space(r) => message::folders(r),
-        Output::Changed(_, header) => message::only_header(header),
-        Output::AuthStatus(r) => object(|o| {
-            message::header_field(o, &r.header);
-            o.bool_unless_false("enabled", r.enabled);
-            o.number_unless_zero("authRevision", r.auth_revision);
+        Output::Changed(_, header) => message::response(header, |_| {}),
+        Output::AuthStatus(r) => message::response(&r.header, |o| {
+            o.scalar_unless_zero("enabled", r.enabled);
+            o.scalar_unless_zero("authRevision", r.auth_revision);
         }),
         Output::User(_, r) => message::names(&r.header, "roles", &r.roles),
         Output::Users(r) => message::names(&r.header, "users", &r.users),
         Output::Role(_, r) => message::role(r),
         Output::Roles(r) => message::names(&r.header, "roles", &r.roles),
-        Output::Downgrade(_, r) => object(|o| {
-            message::header_field(o, &r.header);
-            o.text_unless_empty("version", &r.version);
-        }),
+        Output::Downgrade(_, r) => message::response(&r.header, |o| o.text_unless_empty("version", &r.version)),
     };
     out.push('\n');
     Some(out.into_bytes())
@@ -102,6 +87,16 @@ fn endpoints(items: impl Iterator<Item = String>) -> String {
     if list == "[]" { "null".to_string() } else { list }
 }
 
+/// Renders each endpoint with its response in the field `name`.
+fn by_endpoint<R>(list: &[(String, R)], name: &str, render: fn(&R) -> String) -> String {
+    endpoints(list.iter().map(|(endpoint, response)| {
+        object(|o| {
+            o.text("Endpoint", endpoint);
+            o.json(name, &render(response));
+        })
+    }))
+}
+
 /// Renders a membership response. With `--hex`, IDs are strings.
 fn members(hex: bool, header: &Option<ResponseHeader>, one: Option<Option<&Member>>, all: &[Member]) -> String {
     let member = |m: &Member| if hex { hex_member(m) } else { message::member(m) };
@@ -109,7 +104,7 @@ fn members(hex: bool, header: &Option<ResponseHeader>, one: Option<Option<&Membe
         if hex {
             o.json("header", &header.as_ref().map_or("null".to_string(), hex_header));
         } else {
-            message::header_field(o, header);
+            o.optional("header", header.as_ref().map(message::header));
         }
         match one {
             Some(Some(m)) => o.json("member", &member(m)),
@@ -126,8 +121,8 @@ fn hex_header(h: &ResponseHeader) -> String {
     object(|o| {
         o.text("cluster_id", &format!("{:x}", h.cluster_id));
         o.text("member_id", &format!("{:x}", h.member_id));
-        o.number_unless_zero("revision", h.revision);
-        o.number_unless_zero("raft_term", h.raft_term);
+        o.scalar_unless_zero("revision", h.revision);
+        o.scalar_unless_zero("raft_term", h.raft_term);
     })
 }
 

@@ -16,7 +16,6 @@ pub(super) fn bytes(output: &Output<'_>) -> Option<Vec<u8>> {
             WatchResponse { watch_id: 0, cancel_reason: String::new(), fragment: false, ..(*r).clone() }.encode_to_vec()
         }
         Output::Grant(r) => r.encode_to_vec(),
-        Output::Revoke(_, r) => r.encode_to_vec(),
         Output::KeepAlive(r) => r.encode_to_vec(),
         Output::TimeToLive(r, _) => r.encode_to_vec(),
         Output::Leases(r) => r.encode_to_vec(),

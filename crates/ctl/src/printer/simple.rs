@@ -34,7 +34,6 @@ impl Simple {
             Output::Txn(r) => self.txn(r),
             Output::Watch(r) => self.watch(r),
             Output::Grant(r) => self.line(format_args!("lease {:016x} granted with TTL({}s)", r.id, r.ttl)),
-            Output::Revoke(id, _) => self.line(format_args!("lease {id:016x} revoked")),
             Output::KeepAlive(r) => self.line(format_args!("lease {:016x} keepalived with TTL({})", r.id, r.ttl)),
             Output::TimeToLive(r, keys) => self.time_to_live(r, *keys),
             Output::Leases(r) => {

@@ -30,23 +30,22 @@ impl Object {
         self.text += &format!("\"{name}\":{value}");
     }
 
-    pub(super) fn number(&mut self, name: &str, value: impl Display) {
-        self.json(name, &value.to_string());
-    }
-
-    pub(super) fn number_unless_zero<N: Display + Default + PartialEq>(&mut self, name: &str, value: N) {
-        if value != N::default() {
-            self.number(name, value);
+    /// Adds a field whose value is already JSON, unless it is `None`.
+    pub(super) fn optional(&mut self, name: &str, value: Option<String>) {
+        if let Some(value) = value {
+            self.json(name, &value);
         }
     }
 
-    pub(super) fn bool(&mut self, name: &str, value: bool) {
-        self.number(name, value);
+    /// Adds a number or a boolean.
+    pub(super) fn scalar(&mut self, name: &str, value: impl Display) {
+        self.json(name, &value.to_string());
     }
 
-    pub(super) fn bool_unless_false(&mut self, name: &str, value: bool) {
-        if value {
-            self.bool(name, value);
+    /// Adds a number unless it is zero, or a boolean unless it is false.
+    pub(super) fn scalar_unless_zero<N: Display + Default + PartialEq>(&mut self, name: &str, value: N) {
+        if value != N::default() {
+            self.scalar(name, value);
         }
     }
 
