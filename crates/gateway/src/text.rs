@@ -1,8 +1,6 @@
 //! Quotes and scans text as Go does, for error messages and JSON strings.
 
-use std::fmt::Write as _;
-
-use cetera_go::{JsonStyle, write_json_string};
+use cetera_go::{JsonStyle, quote_with, write_json_string};
 
 /// Quotes a byte as a Latin-1 character, as Go's JSON scanner does.
 pub(crate) fn quote_char(byte: u8) -> String {
@@ -10,46 +8,19 @@ pub(crate) fn quote_char(byte: u8) -> String {
         b'\'' => r"'\''".to_owned(),
         b'"' => "'\"'".to_owned(),
         _ => {
-            let mut out = String::from("'");
-            escape(char::from(byte), &mut out);
-            out.push('\'');
-            out
+            let quoted = quote(char::from(byte).to_string().as_bytes());
+            format!("'{}'", &quoted[1..quoted.len() - 1])
         }
     }
 }
 
 /// Quotes `bytes` like Go's `%q`.
 pub(crate) fn quote(bytes: &[u8]) -> String {
-    let mut out = String::from("\"");
-    for chunk in bytes.utf8_chunks() {
-        chunk.valid().chars().for_each(|char| escape(char, &mut out));
-        chunk.invalid().iter().for_each(|byte| hexadecimal(*byte, &mut out));
-    }
-    out.push('"');
-    out
-}
-
-fn escape(char: char, out: &mut String) {
-    match char {
-        '"' | '\\' => out.extend(['\\', char]),
-        '\x07' => out.push_str(r"\a"),
-        '\x08' => out.push_str(r"\b"),
-        '\x0c' => out.push_str(r"\f"),
-        '\n' => out.push_str(r"\n"),
-        '\r' => out.push_str(r"\r"),
-        '\t' => out.push_str(r"\t"),
-        '\x0b' => out.push_str(r"\v"),
-        ' '..='~' => out.push(char),
-        '\0'..'\u{80}' => hexadecimal(char as u8, out),
+    quote_with(bytes, |char| match char {
+        '\0'..'\u{80}' => !char.is_ascii_control(),
         // Rust and Go agree on printable characters, except for a few recent Unicode additions.
-        _ if char != '\u{a0}' && char != '\u{ad}' && char.escape_debug().len() == 1 => out.push(char),
-        _ if char < '\u{10000}' => write!(out, "\\u{:04x}", char as u32).expect("a String never fails"),
-        _ => write!(out, "\\U{:08x}", char as u32).expect("a String never fails"),
-    }
-}
-
-fn hexadecimal(byte: u8, out: &mut String) {
-    write!(out, "\\x{byte:02x}").expect("a String never fails");
+        _ => char != '\u{a0}' && char != '\u{ad}' && char.escape_debug().len() == 1,
+    })
 }
 
 /// Appends a JSON string. Streams set `html`, which also escapes HTML characters.

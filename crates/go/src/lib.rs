@@ -12,4 +12,4 @@ mod quote;
 pub use duration::{format_duration, parse_duration, parse_unsigned_duration};
 pub use json::{JsonStyle, json_string, write_json_string};
 pub use number::{parse_bool, parse_flag_int, parse_flag_uint, parse_int, parse_uint};
-pub use quote::{quote, scan_quoted};
+pub use quote::{quote, quote_with, scan_quoted};

@@ -4,6 +4,11 @@ use std::fmt::Write;
 
 /// Quotes `bytes` like `%q`, escaping unprintable characters and invalid UTF-8.
 pub fn quote(bytes: &[u8]) -> String {
+    quote_with(bytes, is_printable)
+}
+
+/// Works like [`quote`], but `is_printable` selects the characters that need no escape.
+pub fn quote_with(bytes: &[u8], is_printable: impl Fn(char) -> bool) -> String {
     let mut out = String::from("\"");
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
