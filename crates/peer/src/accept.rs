@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::os::fd::AsRawFd as _;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -103,7 +104,7 @@ async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
             unix => serve(Stream::Left(unix), None, net).await,
         };
     }
-    let Some(acceptor) = net.acceptor() else { return };
+    let Some(acceptor) = &net.acceptor else { return };
     match acceptor.accept(socket, ip).await {
         // Pass no IP: the peer's certificate would not cover a new address.
         Ok(accepted) => serve(Stream::Right(Box::new(accepted.stream.into())), None, net).await,
@@ -164,7 +165,7 @@ impl Upgrade {
         };
         net.accepted_ended(from, kind, number, &end);
         if kind == Kind::Snapshot && !matches!(end, End::Closed) {
-            snapshot::forget(net.snapshots()).await;
+            snapshot::forget(Arc::clone(&net.options.snapshots)).await;
         }
     }
 }
@@ -175,7 +176,7 @@ async fn respond(
     net: Rc<Net>,
     upgrade: &Cell<Option<Upgrade>>,
 ) -> Response<Full<Bytes>> {
-    let cluster_id = format!("{:x}", net.cluster_id());
+    let cluster_id = format!("{:x}", net.options.cluster_id);
     let mut response = match request.uri().path() {
         path if !TRANSPORT_PATHS.contains(&path) => handled(request, &net).await,
         PATH => introduced(request, ip, &net, upgrade),
@@ -207,10 +208,10 @@ async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
         Ok(Err(_)) | Err(_) => return text(StatusCode::BAD_REQUEST, "error reading body\n"),
     };
     let request = Request::from_parts(parts, body.to_bytes());
-    let Ok(_place) = net.http_places().acquire_owned().await else {
+    let Ok(_place) = Arc::clone(&net.http_places).acquire_owned().await else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable\n");
     };
-    let http = net.http();
+    let http = Arc::clone(&net.http);
     let answer = tokio::task::spawn_blocking(move || http.respond(&request)).await;
     answer.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "Internal Server Error\n"))
 }
@@ -252,10 +253,10 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
         log::warning!("failed to check version compatibility", "remote-peer-server-from" = value("x-server-from"));
         return Err((StatusCode::PRECONDITION_FAILED, "incompatible version\n"));
     }
-    if value("x-etcd-cluster-id") != format!("{:x}", net.cluster_id()) {
+    if value("x-etcd-cluster-id") != format!("{:x}", net.options.cluster_id) {
         log::warning!(
             "request cluster ID mismatch",
-            "local-member-cluster-id" = log::Hex(net.cluster_id()),
+            "local-member-cluster-id" = log::Hex(net.options.cluster_id),
             "remote-peer-cluster-id" = value("x-etcd-cluster-id"),
             "remote-peer-server-from" = value("x-server-from")
         );
@@ -266,7 +267,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     }
     let Ok(from) = from else { return Err((StatusCode::NOT_FOUND, "invalid from\n")) };
     let (removed, is_peer) = net.knows(from);
-    let is_for_me = value("x-raft-to") == format!("{:x}", net.member_id());
+    let is_for_me = value("x-raft-to") == format!("{:x}", net.options.member_id);
     if is_for_me && !is_peer && !removed {
         net.called_by_stranger();
     }

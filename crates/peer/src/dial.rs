@@ -9,13 +9,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cetera_config::{Url, VERSION};
+use cetera_net::socket::Stream;
 use cetera_net::timeout::within;
 use cetera_node::history::History;
 use cetera_tls::Tls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::kind::Kind;
-use super::stream::{PeerStream, look_up};
+use super::stream::{connect, look_up};
 
 /// The path of the upgrade request.
 pub const PATH: &str = "/cetera/peer";
@@ -85,15 +86,15 @@ impl std::fmt::Display for DialError {
 }
 
 /// Connects to `url` and upgrades the connection within the dial timeout.
-pub(super) async fn in_time(url: &Url, hello: &Hello, history: History) -> Result<PeerStream, DialError> {
+pub(super) async fn in_time(url: &Url, hello: &Hello, history: History) -> Result<Stream, DialError> {
     let addresses = look_up(url).await?;
     let late = |_| Err(DialError::Failed(io::ErrorKind::TimedOut.into()));
     within(hello.dial_timeout, dial(url, &addresses, hello, history)).await.unwrap_or_else(late)
 }
 
-async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: History) -> Result<PeerStream, DialError> {
+async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: History) -> Result<Stream, DialError> {
     let Hello { tls, dial_timeout, write_timeout, .. } = hello;
-    let mut stream = PeerStream::connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
+    let mut stream = connect(url, addresses, tls.as_ref(), *dial_timeout, *write_timeout).await?;
     stream.write_all(introduction(url, hello, history).as_bytes()).await?;
     stream.flush().await?;
     let (head, body) = answer(&mut stream).await?;
@@ -131,7 +132,7 @@ fn introduction(url: &Url, hello: &Hello, history: History) -> String {
 }
 
 /// Returns the response head and any body bytes that arrived with it.
-async fn answer(stream: &mut PeerStream) -> io::Result<(Vec<u8>, Vec<u8>)> {
+async fn answer(stream: &mut Stream) -> io::Result<(Vec<u8>, Vec<u8>)> {
     let mut read = Vec::new();
     loop {
         if let Some(end) = read.windows(4).position(|window| window == b"\r\n\r\n") {

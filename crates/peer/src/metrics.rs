@@ -136,57 +136,44 @@ impl PeerNumbers {
         let known = published.members.iter().map(|member| (pair(member.id), 1));
         family(out, "gauge", "etcd_network_known_peers", "The current number of known peers.", known);
         let peers = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        type Number = fn(&PeerCounters) -> u64;
+        type Counter = fn(&PeerCounters) -> &AtomicU64;
         type Labels<'a> = &'a dyn Fn(u64) -> String;
-        type Row<'a> = (&'a str, &'a str, &'a str, Labels<'a>, Number);
-        let load = |number: Number| peers.iter().map(move |(member, peer)| (*member, number(peer)));
+        type Row<'a> = (&'a str, &'a str, &'a str, Labels<'a>, Counter);
         let (to, from) = (|id: u64| format!("To=\"{id:x}\""), |id: u64| format!("From=\"{id:x}\""));
         let rows: [Row<'_>; 10] = [
-            (
-                "gauge",
-                "active_peers",
-                "The current number of active peer connections.",
-                &pair,
-                |peer| get(&peer.active),
-            ),
-            ("counter", "disconnected_peers_total", "The total number of disconnected peers.", &pair, |peer| {
-                get(&peer.disconnected)
+            ("gauge", "active_peers", "The current number of active peer connections.", &pair, |p| &p.active),
+            ("counter", "disconnected_peers_total", "The total number of disconnected peers.", &pair, |p| {
+                &p.disconnected
             }),
-            ("counter", "peer_sent_bytes_total", "The total number of bytes sent to peers.", &to, |peer| {
-                get(&peer.sent_bytes)
+            ("counter", "peer_sent_bytes_total", "The total number of bytes sent to peers.", &to, |p| &p.sent_bytes),
+            ("counter", "peer_received_bytes_total", "The total number of bytes received from peers.", &from, |p| {
+                &p.received_bytes
             }),
-            ("counter", "peer_received_bytes_total", "The total number of bytes received from peers.", &from, |peer| {
-                get(&peer.received_bytes)
-            }),
-            ("counter", "peer_sent_failures_total", "The total number of send failures from peers.", &to, |peer| {
-                get(&peer.sent_failures)
+            ("counter", "peer_sent_failures_total", "The total number of send failures from peers.", &to, |p| {
+                &p.sent_failures
             }),
             (
                 "counter",
                 "peer_received_failures_total",
                 "The total number of receive failures from peers.",
                 &from,
-                |peer| get(&peer.received_failures),
+                |p| &p.received_failures,
             ),
-            ("gauge", "snapshot_send_inflights_total", "Total number of inflight snapshot sends", &to, |peer| {
-                get(&peer.snapshots_sent.under_way)
+            ("gauge", "snapshot_send_inflights_total", "Total number of inflight snapshot sends", &to, |p| {
+                &p.snapshots_sent.under_way
             }),
-            ("counter", "snapshot_send_failures", "Total number of snapshot send failures", &to, |peer| {
-                get(&peer.snapshots_sent.failed)
+            ("counter", "snapshot_send_failures", "Total number of snapshot send failures", &to, |p| {
+                &p.snapshots_sent.failed
             }),
-            (
-                "gauge",
-                "snapshot_receive_inflights_total",
-                "Total number of inflight snapshot receives",
-                &from,
-                |peer| get(&peer.snapshots_received.under_way),
-            ),
-            ("counter", "snapshot_receive_failures", "Total number of snapshot receive failures", &from, |peer| {
-                get(&peer.snapshots_received.failed)
+            ("gauge", "snapshot_receive_inflights_total", "Total number of inflight snapshot receives", &from, |p| {
+                &p.snapshots_received.under_way
+            }),
+            ("counter", "snapshot_receive_failures", "Total number of snapshot receive failures", &from, |p| {
+                &p.snapshots_received.failed
             }),
         ];
-        for (kind, name, help, labels, number) in rows {
-            let series = load(number).map(|(member, value)| (labels(member), value));
+        for (kind, name, help, labels, counter) in rows {
+            let series = peers.iter().map(|(member, peer)| (labels(*member), counter(peer).load(Ordering::Relaxed)));
             family(out, kind, &format!("etcd_network_{name}"), help, series);
         }
         let sides: [(&str, &str, Side, Labels<'_>); 2] =
@@ -205,10 +192,6 @@ impl PeerNumbers {
     }
 }
 
-fn get(counter: &AtomicU64) -> u64 {
-    counter.load(Ordering::Relaxed)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,10 +203,13 @@ mod tests {
         drop(Arc::clone(&peer).snapshot_begins(Side::Sent));
         let under_way = Arc::clone(&peer).snapshot_begins(Side::Received);
         let sent = &peer.snapshots_sent;
-        assert_eq!((get(&sent.under_way), get(&sent.failed), sent.done.count()), (0, 1, 1));
-        assert_eq!(get(&peer.snapshots_received.under_way), 1);
+        assert_eq!(
+            (sent.under_way.load(Ordering::Relaxed), sent.failed.load(Ordering::Relaxed), sent.done.count()),
+            (0, 1, 1)
+        );
+        assert_eq!(peer.snapshots_received.under_way.load(Ordering::Relaxed), 1);
         drop(under_way);
-        assert_eq!(get(&peer.snapshots_received.failed), 1);
+        assert_eq!(peer.snapshots_received.failed.load(Ordering::Relaxed), 1);
     }
 
     #[test]
@@ -232,6 +218,6 @@ mod tests {
         for active in [false, true, true, false, false, true] {
             peer.set_active(active);
         }
-        assert_eq!((get(&peer.active), get(&peer.disconnected)), (1, 1));
+        assert_eq!((peer.active.load(Ordering::Relaxed), peer.disconnected.load(Ordering::Relaxed)), (1, 1));
     }
 }

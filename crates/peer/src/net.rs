@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use cetera_config::Url;
 use cetera_log as log;
 use cetera_net::clock;
+use cetera_net::socket::Stream;
 use cetera_node::event::Event;
 use cetera_node::history::History;
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
@@ -29,13 +30,11 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinHandle, spawn_local};
 
 use self::link::{End, Link};
-use self::snapshot::Receiver;
 use super::dial::{self, DialError, Hello};
 use super::frame::Encoder;
 use super::http::{PeerHttp, REQUESTS_MAX};
 use super::kind::Kind;
 use super::queue::Queue;
-use super::stream::PeerStream;
 use super::{LAST_WORDS, PeerNode, PeerOptions, PeersHandle, Roster, lock, probe};
 use crate::inquiry::already_bootstrapped;
 use crate::metrics::PEERS;
@@ -66,12 +65,12 @@ const LATER_INQUIRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// State shared by all connections.
 pub(super) struct Net {
-    options: PeerOptions,
+    pub(super) options: PeerOptions,
     shared: PeersHandle,
-    node: Arc<dyn PeerNode>,
-    http: Arc<dyn PeerHttp>,
-    http_places: Arc<Semaphore>,
-    acceptor: Option<Acceptor>,
+    pub(super) node: Arc<dyn PeerNode>,
+    pub(super) http: Arc<dyn PeerHttp>,
+    pub(super) http_places: Arc<Semaphore>,
+    pub(super) acceptor: Option<Acceptor>,
     roster: RefCell<Roster>,
     /// Members that are not in the log yet.
     remotes: RefCell<Vec<Member>>,
@@ -370,7 +369,7 @@ impl Net {
     }
 
     /// Opens a snapshot connection, trying each of the peer's URLs.
-    pub(super) async fn dial_for_snapshot(&self, to: u64) -> io::Result<PeerStream> {
+    pub(super) async fn dial_for_snapshot(&self, to: u64) -> io::Result<Stream> {
         let urls = self.peers.borrow().get(&to).map(|peer| peer.urls.borrow().clone()).unwrap_or_default();
         let hello = self.hello(to, Kind::Snapshot);
         let mut last = io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL");
@@ -539,48 +538,12 @@ impl Net {
         PEERS.of(peer).set_active(connected);
     }
 
-    pub(super) fn acceptor(&self) -> Option<&Acceptor> {
-        self.acceptor.as_ref()
-    }
-
-    pub(super) fn member_id(&self) -> u64 {
-        self.options.member_id
-    }
-
-    pub(super) fn snapshots(&self) -> Receiver {
-        Arc::clone(&self.options.snapshots)
-    }
-
-    pub(super) fn node(&self) -> Arc<dyn PeerNode> {
-        Arc::clone(&self.node)
-    }
-
     pub(super) fn tell(&self, event: Event) {
         self.node.send(event);
     }
 
     pub(super) fn history(&self) -> History {
         self.node.published().history.history
-    }
-
-    pub(super) fn cluster_id(&self) -> u64 {
-        self.options.cluster_id
-    }
-
-    pub(super) fn http(&self) -> Arc<dyn PeerHttp> {
-        Arc::clone(&self.http)
-    }
-
-    pub(super) fn http_places(&self) -> Arc<Semaphore> {
-        Arc::clone(&self.http_places)
-    }
-
-    pub(super) fn read_timeout(&self) -> Duration {
-        self.options.read_timeout
-    }
-
-    pub(super) fn write_timeout(&self) -> Duration {
-        self.options.write_timeout
     }
 }
 

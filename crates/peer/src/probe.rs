@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cetera_config::Url;
+use cetera_net::socket::Stream;
 use cetera_tls::Tls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::stream::{PeerStream, look_up};
+use super::stream::{connect, look_up};
 use crate::metrics::PeerCounters;
 use crate::remote::HEADERS_MAX;
 
@@ -45,14 +46,14 @@ pub(super) async fn run(urls: Rc<RefCell<Vec<Url>>>, counters: Arc<PeerCounters>
 }
 
 async fn ask(
-    line: Option<PeerStream>,
+    line: Option<Stream>,
     url: &Url,
     addresses: &[SocketAddr],
     tls: Option<&Tls>,
-) -> io::Result<(PeerStream, Duration)> {
+) -> io::Result<(Stream, Duration)> {
     let mut stream = match line {
         Some(stream) => stream,
-        None => PeerStream::connect(url, addresses, tls, PATIENCE, PATIENCE).await?,
+        None => connect(url, addresses, tls, PATIENCE, PATIENCE).await?,
     };
     let begun = Instant::now();
     stream.write_all(format!("GET /raft/probing HTTP/1.1\r\nHost: {}\r\n\r\n", url.authority()).as_bytes()).await?;

@@ -16,7 +16,7 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<
     let mut splitter = Splitter::default();
     let counters = PEERS.of(from);
     loop {
-        match within(net.read_timeout(), io.read_buf(splitter.space())).await {
+        match within(net.options.read_timeout, io.read_buf(splitter.space())).await {
             Err(_) => return End::Stalled,
             Ok(Err(error)) => return End::Broken(error),
             Ok(Ok(0)) => return End::Closed,
@@ -27,7 +27,9 @@ pub(super) async fn receive(mut io: impl AsyncRead + Unpin, from: u64, net: &Rc<
         let end = loop {
             match splitter.next() {
                 Ok(None) => break None,
-                Ok(Some(message)) if message.from == from && message.to == net.member_id() => messages.push(message),
+                Ok(Some(message)) if message.from == from && message.to == net.options.member_id => {
+                    messages.push(message)
+                }
                 Ok(Some(_)) => break Some(End::Nonsense("message has the wrong sender or recipient".into())),
                 Err(error) => break Some(End::Nonsense(error.to_string())),
             }

@@ -25,7 +25,7 @@ use self::gateway::websocket;
 use crate::config::MetricsConfig;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, HttpFuture, HttpService, Serving, full};
-use crate::log::quote;
+use crate::log::Field as _;
 use crate::metrics;
 use crate::versions;
 
@@ -243,16 +243,11 @@ fn version(published: &Published) -> Page {
 
 /// H-6, without the Go runtime's variables.
 fn vars(published: &Published, command_line: &[String]) -> Page {
-    let mut body = String::from("{\n\"cmdline\": [");
-    for (at, argument) in command_line.iter().enumerate() {
-        if at > 0 {
-            body.push(',');
-        }
-        quote(argument, &mut body);
-    }
+    let mut body = String::from("{\n\"cmdline\": ");
+    command_line.render(&mut body);
     let state = if published.leader == published.member_id { "StateLeader" } else { "StateFollower" };
     body.push_str(&format!(
-        "],\n\"file_descriptor_limit\": {},\n\"raft.status\": {{\"id\":\"{:x}\",\"term\":{},\"commit\":{},\"lead\":\"{:x}\",\"raftState\":\"{state}\",\"applied\":{}}}\n}}\n",
+        ",\n\"file_descriptor_limit\": {},\n\"raft.status\": {{\"id\":\"{:x}\",\"term\":{},\"commit\":{},\"lead\":\"{:x}\",\"raftState\":\"{state}\",\"applied\":{}}}\n}}\n",
         metrics::process::fd_limit().unwrap_or(0),
         published.member_id,
         published.term,

@@ -17,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cetera_proto::services::{Method, MethodId};
 use cetera_services::summary::{self, RequestSummary};
+use prost::encoding::decode_varint;
 
 use self::audit::{AuditLog, Line};
 use self::slow::Slow;
@@ -160,14 +161,10 @@ fn header(response: &[u8]) -> Option<(i64, bool)> {
     let (mut fields, rest) = rest.split_at_checked(usize::from(*len))?;
     let mut revision = 0;
     while !fields.is_empty() {
-        let (tag, value) = (varint(&mut fields)?, varint(&mut fields)?);
+        let (tag, value) = (decode_varint(&mut fields).ok()?, decode_varint(&mut fields).ok()?);
         if tag == REVISION {
             revision = value as i64;
         }
     }
     Some((revision, rest.starts_with(&SUCCEEDED)))
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    prost::encoding::decode_varint(bytes).ok()
 }

@@ -11,12 +11,13 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_config::Url;
 use cetera_log as log;
+use cetera_net::socket::Stream;
 use cetera_node::event::Event;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
@@ -26,7 +27,7 @@ use super::Net;
 use crate::dial::{self, DialError, Hello};
 use crate::frame::{ALIVE, Parcel};
 use crate::queue::{Queue, SLICES_MAX, skip};
-use crate::stream::PeerStream;
+use crate::stream::second_handle;
 
 /// The initial redial delay. It doubles after each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -80,10 +81,10 @@ impl Link {
 struct Connected<'a>(&'a Link);
 
 impl<'a> Connected<'a> {
-    fn begin(link: &'a Link, stream: &PeerStream) -> Self {
+    fn begin(link: &'a Link, stream: &Stream) -> Self {
         link.connected.set(true);
         // Without a second descriptor, all writes go through the writer.
-        link.queue.connect(stream.second());
+        link.queue.connect(second_handle(stream));
         Connected(link)
     }
 }
@@ -122,7 +123,8 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                 told.clear();
                 let connected = Connected::begin(&link, &stream);
                 let tell = || net.tell(Event::PeerUnreachable(peer));
-                let end = Writer::new(&link, stream, net.read_timeout() / 3, net.write_timeout(), &tell).await;
+                let end =
+                    Writer::new(&link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell).await;
                 drop(connected);
                 net.dialled_ended(peer, kind, &end);
                 if since.elapsed() >= SETTLED {
@@ -242,27 +244,21 @@ impl<'a, T: AsyncRead + AsyncWrite + Unpin> Writer<'a, T> {
             for (slice, piece) in slices.iter_mut().zip(&self.pieces) {
                 *slice = IoSlice::new(piece);
             }
-            match Pin::new(&mut self.io).poll_write_vectored(cx, &slices[..count]) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                Poll::Ready(Ok(written)) => {
-                    self.link.queue.written(written);
-                    skip(&mut self.pieces, written);
-                    self.unflushed = true;
-                    self.stalled = false;
-                }
+            let written = ready!(Pin::new(&mut self.io).poll_write_vectored(cx, &slices[..count]))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
+            self.link.queue.written(written);
+            skip(&mut self.pieces, written);
+            self.unflushed = true;
+            self.stalled = false;
         }
         if self.link.overflowed.take() {
             (self.tell)();
         }
         if self.unflushed {
-            match Pin::new(&mut self.io).poll_flush(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
-                Poll::Ready(Ok(())) => self.unflushed = false,
-            }
+            ready!(Pin::new(&mut self.io).poll_flush(cx))?;
+            self.unflushed = false;
             self.timer.as_mut().reset(Instant::now() + self.alive_every);
         }
         Poll::Ready(Ok(()))

@@ -136,17 +136,17 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
     let mut line = Line::new(io);
     let header: SnapshotHeader = line.read().await?;
     let message = header.message.as_ref().map(|message| (message.from, message.to));
-    if message != Some((from, net.member_id())) {
+    if message != Some((from, net.options.member_id)) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "snapshot has the wrong sender or recipient"));
     }
     if let Some(message) = old_news(&header, net) {
         // The node's response tells the sender how far this member has advanced.
-        net.node().send(Event::Peer(vec![PeerMessage::raft(message, header.history)]));
+        net.node.send(Event::Peer(vec![PeerMessage::raft(message, header.history)]));
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the snapshot's index is already committed"));
     }
     let (id, files) = (header.id, header.files.len());
     let bytes: u64 = header.files.iter().map(|file| file.bytes).sum();
-    let receiver = net.snapshots();
+    let receiver = Arc::clone(&net.options.snapshots);
     let begun = Arc::clone(&receiver);
     let mut at = blocking(move || lock(&begun).begin(&header).map_err(io::Error::other)).await?;
     log::info!(
@@ -174,7 +174,7 @@ async fn verify<T>(received: ReceivedSnapshot, line: &mut Line<T>, net: &Rc<Net>
 where
     T: AsyncRead + AsyncWrite + Unpin,
 {
-    let node = net.node();
+    let node = Arc::clone(&net.node);
     let verifying = tokio::task::spawn_blocking(move || match received.prepare() {
         Ok(prepared) => {
             node.send(Event::Snapshot(Box::new(prepared)));
@@ -209,7 +209,7 @@ where
 fn old_news(header: &SnapshotHeader, net: &Net) -> Option<raftpb::Message> {
     let message = header.message.as_ref().filter(|_| !header.resync)?;
     let index = message.snapshot.as_ref()?.metadata.as_ref()?.index;
-    (index <= net.node().published().committed_index).then(|| message.clone())
+    (index <= net.node.published().committed_index).then(|| message.clone())
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {

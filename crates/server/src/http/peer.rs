@@ -17,15 +17,15 @@ use cetera_proto::etcdserverpb::{
 use cetera_proto::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use cetera_state::member::{Member, write_member};
 use cetera_state::version::KNOWN_FEATURE_LEVEL;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
+use http::header::{ALLOW, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use prost::Message as _;
 
 use crate::node_thread::{NodeHandle, WorkKind};
 use crate::peer::TRANSPORT_PATHS;
-use crate::peer::http::{PeerHttp, json, text};
+use crate::peer::http::{PeerHttp, json, text, typed};
 use crate::rpc::Settings;
-use crate::rpc::promote::promote_as_leader;
+use crate::rpc::promote::{MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, promote_as_leader};
 use crate::rpc::status::Error;
 use crate::versions;
 
@@ -39,12 +39,9 @@ const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-cetera-feature-level");
 const PROTOBUF: &str = "application/protobuf";
 
-/// Error texts that etcd members match on.
-mod messages {
-    pub(super) use crate::rpc::promote::messages::*;
-    pub(super) const LEASE_NOT_FOUND: &str = "lease not found";
-    pub(super) const LEASE_TIMEOUT: &str = "waiting for node to catch up its applied index has timed out";
-}
+// Error texts that etcd members match on.
+const LEASE_NOT_FOUND: &str = "lease not found";
+const LEASE_TIMEOUT: &str = "waiting for node to catch up its applied index has timed out";
 
 pub(crate) struct PeerEndpoints {
     node: NodeHandle,
@@ -62,24 +59,27 @@ type Handler = fn(&PeerEndpoints, &Request<Bytes>) -> Response<Bytes>;
 const PROMOTE: &str = "/members/promote/";
 
 /// The routes of the peer port. Only the port's client certificates protect them.
-const ROUTES: &[(&str, Handler)] = &[
-    ("/members", |peer, request| peer.members(request.method())),
-    ("/version", |peer, request| peer.version(request.method())),
-    ("/members/hashkv", PeerEndpoints::hash_kv),
-    ("/downgrade/enabled", |peer, request| peer.downgrade_enabled(request.method())),
-    ("/leases", PeerEndpoints::renew),
-    ("/leases/internal", PeerEndpoints::time_to_live),
-    (PROMOTE, |peer, request| peer.promote(request.method(), &request.uri().path()[PROMOTE.len()..])),
+///
+/// Each route has its required method. The lease routes check the method themselves, because they omit `Allow`.
+const ROUTES: &[(&str, Option<&str>, Handler)] = &[
+    ("/members", Some("GET"), |peer, _| peer.members()),
+    ("/version", Some("GET"), |peer, _| peer.version()),
+    ("/members/hashkv", Some("GET"), PeerEndpoints::hash_kv),
+    ("/downgrade/enabled", Some("GET"), |peer, _| peer.downgrade_enabled()),
+    ("/leases", None, PeerEndpoints::renew),
+    ("/leases/internal", None, PeerEndpoints::time_to_live),
+    (PROMOTE, Some("POST"), |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
 ];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
-    ROUTES.iter().map(|(path, _)| *path).chain(TRANSPORT_PATHS)
+    ROUTES.iter().map(|(path, ..)| *path).chain(TRANSPORT_PATHS)
 }
 
 impl PeerHttp for PeerEndpoints {
     fn respond(&self, request: &Request<Bytes>) -> Response<Bytes> {
-        match ROUTES.iter().find(|(pattern, _)| super::matches(pattern, request.uri().path())) {
-            Some((_, handler)) => handler(self, request),
+        match ROUTES.iter().find(|(pattern, ..)| super::matches(pattern, request.uri().path())) {
+            Some((_, Some(method), _)) if request.method().as_str() != *method => not_allowed(Some(method)),
+            Some((.., handler)) => handler(self, request),
             None => error(StatusCode::NOT_FOUND, "404 page not found"),
         }
     }
@@ -91,29 +91,19 @@ impl PeerEndpoints {
     }
 
     /// P-8.
-    fn members(&self, method: &Method) -> Response<Bytes> {
-        if *method != Method::GET {
-            return not_allowed(Some("GET"));
-        }
-        let published = self.published();
-        json(members_json(&published.members))
+    fn members(&self) -> Response<Bytes> {
+        json(members_json(&self.published().members))
     }
 
     /// P-9.
-    fn version(&self, method: &Method) -> Response<Bytes> {
-        if *method != Method::GET {
-            return not_allowed(Some("GET"));
-        }
+    fn version(&self) -> Response<Bytes> {
         let mut response = json(versions::json(&self.published()));
         response.headers_mut().insert(FEATURE_LEVEL, HeaderValue::from(KNOWN_FEATURE_LEVEL));
         response
     }
 
     /// P-11. Never forwards: a member that reaches a non-leader retries by itself.
-    fn promote(&self, method: &Method, id: &str) -> Response<Bytes> {
-        if *method != Method::POST {
-            return not_allowed(Some("POST"));
-        }
+    fn promote(&self, id: &str) -> Response<Bytes> {
         match parse_id(id) {
             None => error(StatusCode::NOT_FOUND, &format!("member {id} not found in cluster")),
             Some(id) => promoted(promote_as_leader(&self.node, &self.settings, id)),
@@ -122,9 +112,6 @@ impl PeerEndpoints {
 
     /// P-12.
     fn hash_kv(&self, request: &Request<Bytes>) -> Response<Bytes> {
-        if *request.method() != Method::GET {
-            return not_allowed(Some("GET"));
-        }
         let cluster_id = self.published().cluster_id;
         let expected = request.headers().get(CLUSTER_ID).map_or(&b""[..], HeaderValue::as_bytes);
         if !expected.is_empty() && expected != format!("{cluster_id:x}").as_bytes() {
@@ -145,15 +132,12 @@ impl PeerEndpoints {
     }
 
     /// P-13.
-    fn downgrade_enabled(&self, method: &Method) -> Response<Bytes> {
-        if *method != Method::GET {
-            return not_allowed(Some("GET"));
-        }
+    fn downgrade_enabled(&self) -> Response<Bytes> {
         let timeout = Duration::from_millis(self.settings.request_timeout_ms());
         let reply = self.node.request(|ticket| Event::Read(vec![ticket]), timeout);
         let published = self.published();
         match reply {
-            Some(Reply::Read) => typed("text/plain", published.downgrade_target.is_some().to_string()),
+            Some(Reply::Read) => typed(StatusCode::OK, "text/plain", published.downgrade_target.is_some().to_string()),
             other => {
                 let reason = reply_error(other).row().1;
                 error(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {reason}"))
@@ -168,11 +152,11 @@ impl PeerEndpoints {
             Err(response) => return *response,
         };
         match self.node.request(|ticket| Event::Renew(vec![Renewal { ticket, lease }]), LEASE_WAIT) {
-            Some(Reply::Renewed { ttl: 0 }) => error(StatusCode::NOT_FOUND, messages::LEASE_NOT_FOUND),
+            Some(Reply::Renewed { ttl: 0 }) => error(StatusCode::NOT_FOUND, LEASE_NOT_FOUND),
             Some(Reply::Renewed { ttl }) => {
-                typed(PROTOBUF, LeaseKeepAliveResponse { header: None, id: lease, ttl }.encode_to_vec())
+                typed(StatusCode::OK, PROTOBUF, LeaseKeepAliveResponse { header: None, id: lease, ttl }.encode_to_vec())
             }
-            None => error(StatusCode::REQUEST_TIMEOUT, messages::LEASE_TIMEOUT),
+            None => error(StatusCode::REQUEST_TIMEOUT, LEASE_TIMEOUT),
             other => error(StatusCode::BAD_REQUEST, reply_error(other).row().1),
         }
     }
@@ -186,14 +170,14 @@ impl PeerEndpoints {
         };
         let query = LeaseQuery::TimeToLive { lease, keys };
         match self.node.request(|ticket| Event::Lease(ticket, query), LEASE_WAIT) {
-            Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, messages::LEASE_NOT_FOUND),
+            Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, LEASE_NOT_FOUND),
             Some(Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
                 let header = Some(ResponseHeader::default());
                 let found = LeaseTimeToLiveResponse { header, id: lease, ttl, granted_ttl, keys };
                 let response = LeaseInternalResponse { lease_time_to_live_response: Some(found) };
-                typed(PROTOBUF, response.encode_to_vec())
+                typed(StatusCode::OK, PROTOBUF, response.encode_to_vec())
             }
-            None => error(StatusCode::REQUEST_TIMEOUT, messages::LEASE_TIMEOUT),
+            None => error(StatusCode::REQUEST_TIMEOUT, LEASE_TIMEOUT),
             other => error(StatusCode::INTERNAL_SERVER_ERROR, reply_error(other).row().1),
         }
     }
@@ -222,8 +206,8 @@ impl PeerEndpoints {
 fn promoted(result: Result<Arc<Vec<Member>>, Error>) -> Response<Bytes> {
     match result {
         Ok(members) => json(members_json(&members)),
-        Err(Error::MemberNotFound) => error(StatusCode::NOT_FOUND, messages::MEMBER_NOT_FOUND),
-        Err(Error::MemberNotLearner) => error(StatusCode::PRECONDITION_FAILED, messages::MEMBER_NOT_LEARNER),
+        Err(Error::MemberNotFound) => error(StatusCode::NOT_FOUND, MEMBER_NOT_FOUND),
+        Err(Error::MemberNotLearner) => error(StatusCode::PRECONDITION_FAILED, MEMBER_NOT_LEARNER),
         Err(Error::LearnerNotReady) => error(StatusCode::PRECONDITION_FAILED, Error::LearnerNotReady.row().1),
         Err(_) => {
             let mut response = json(r#"{"message":"Internal Server Error"}"#);
@@ -240,15 +224,8 @@ fn parse_id(text: &str) -> Option<u64> {
 
 /// Encodes members as Go's JSON encoder does, with a trailing newline.
 fn members_json(members: &[Member]) -> Bytes {
-    let mut out = vec![b'['];
-    for (at, member) in members.iter().enumerate() {
-        if at > 0 {
-            out.push(b',');
-        }
-        out.extend_from_slice(&write_member(member));
-    }
-    out.extend_from_slice(b"]\n");
-    out.into()
+    let members: Vec<Vec<u8>> = members.iter().map(write_member).collect();
+    [&b"["[..], &members.join(&b','), b"]\n"].concat().into()
 }
 
 /// Parses a JSON `HashKVRequest`. A missing revision means the current one.
@@ -282,12 +259,6 @@ fn reply_error(reply: Option<Reply>) -> Error {
         Some(Reply::Rejected(rejection)) => rejection.into(),
         _ => Rejection::Stopped.into(),
     }
-}
-
-fn typed(content_type: &'static str, body: impl Into<Bytes>) -> Response<Bytes> {
-    let mut response = Response::new(body.into());
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    response
 }
 
 /// Matches Go's `http.Error`.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cetera_proto::services::MethodId;
+use cetera_proto::services::{Method, MethodId};
 
 use super::front::Count;
 use super::histogram::series;
@@ -80,32 +80,14 @@ pub(super) fn render_handling(out: &mut String, name: &str, labels: &str, thread
 }
 
 /// Returns etcd's type label (`getRequestType`), or `None` if etcd does not time the method.
-pub(super) fn request_type(method: MethodId) -> Option<&'static str> {
-    Some(match method {
-        MethodId::Range => "Range",
-        MethodId::Put => "Put",
-        MethodId::DeleteRange => "DeleteRange",
-        MethodId::Txn => "Txn",
-        MethodId::Compact => "Compaction",
-        MethodId::LeaseGrant => "LeaseGrant",
-        MethodId::LeaseRevoke => "LeaseRevoke",
-        MethodId::Alarm => "Alarm",
-        MethodId::AuthEnable => "AuthEnable",
-        MethodId::AuthDisable => "AuthDisable",
-        MethodId::Authenticate => "Authenticate",
-        MethodId::UserAdd => "AuthUserAdd",
-        MethodId::UserGet => "AuthUserGet",
-        MethodId::UserList => "AuthUserList",
-        MethodId::UserDelete => "AuthUserDelete",
-        MethodId::UserChangePassword => "AuthUserChangePassword",
-        MethodId::UserGrantRole => "AuthUserGrantRole",
-        MethodId::UserRevokeRole => "AuthUserRevokeRole",
-        MethodId::RoleAdd => "AuthRoleAdd",
-        MethodId::RoleGet => "AuthRoleGet",
-        MethodId::RoleList => "AuthRoleList",
-        MethodId::RoleDelete => "AuthRoleDelete",
-        MethodId::RoleGrantPermission => "AuthRoleGrantPermission",
-        MethodId::RoleRevokePermission => "AuthRoleRevokePermission",
+pub(super) fn request_type(method: &Method) -> Option<String> {
+    let name = method.name;
+    Some(match method.id {
+        MethodId::Compact => "Compaction".to_owned(),
+        MethodId::Range | MethodId::Put | MethodId::DeleteRange | MethodId::Txn => name.to_owned(),
+        MethodId::LeaseGrant | MethodId::LeaseRevoke | MethodId::Alarm => name.to_owned(),
+        MethodId::AuthEnable | MethodId::AuthDisable | MethodId::Authenticate => name.to_owned(),
+        _ if name.starts_with("User") || name.starts_with("Role") => format!("Auth{name}"),
         _ => return None,
     })
 }

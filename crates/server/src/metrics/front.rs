@@ -201,8 +201,8 @@ pub(super) fn render(out: &mut String, extensive: bool) {
     let help = "Response latency distribution in seconds for each type.";
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} histogram");
     for (method, _) in &methods {
-        if let Some(kind) = durations::request_type(method.id) {
-            durations::render_requests(out, name, kind, &took(method));
+        if let Some(kind) = durations::request_type(method) {
+            durations::render_requests(out, name, &kind, &took(method));
         }
     }
     if extensive {

@@ -20,42 +20,36 @@ const WAITING_MAX: usize = 4_096;
 /// `None` stops the worker that receives it.
 type Queued = Option<(Ticket, Work)>;
 
-pub(super) struct Queues {
-    responses: SyncSender<Queued>,
-    hashes: SyncSender<Queued>,
-    passwords: SyncSender<Queued>,
-    response_threads: usize,
+/// The threads that run one kind of work.
+#[derive(Copy, Clone)]
+struct Pool {
+    kind: WorkKind,
+    name: &'static str,
+    threads: usize,
 }
 
-pub(super) struct Workers {
-    responses: Receiver<Queued>,
-    hashes: Receiver<Queued>,
-    passwords: Receiver<Queued>,
-    response_threads: usize,
-}
+pub(super) struct Queues(Vec<(Pool, SyncSender<Queued>)>);
+
+pub(super) struct Workers(Vec<(Pool, Receiver<Queued>)>);
 
 pub(super) fn queues(response_threads: usize) -> (Queues, Workers) {
-    let response_threads = response_threads.max(1);
-    let (responses, response_queue) = mpsc::sync_channel(WAITING_MAX);
-    let (hashes, hash_queue) = mpsc::sync_channel(WAITING_MAX);
-    let (passwords, password_queue) = mpsc::sync_channel(WAITING_MAX);
-    let workers =
-        Workers { responses: response_queue, hashes: hash_queue, passwords: password_queue, response_threads };
-    (Queues { responses, hashes, passwords, response_threads }, workers)
-}
-
-/// Uses half the CPUs, so that a burst of logins does not starve other requests.
-fn password_threads(response_threads: usize) -> usize {
-    (response_threads / 2).max(1)
+    let (mut queues, mut workers) = (Vec::new(), Vec::new());
+    for pool in [
+        Pool { kind: WorkKind::Response, name: "cetera-answers", threads: response_threads.max(1) },
+        Pool { kind: WorkKind::Hash, name: "cetera-hashes", threads: 1 },
+        // Uses half the CPUs, so that a burst of logins does not starve other requests.
+        Pool { kind: WorkKind::Password, name: "cetera-logins", threads: (response_threads / 2).max(1) },
+    ] {
+        let (sender, receiver) = mpsc::sync_channel(WAITING_MAX);
+        queues.push((pool, sender));
+        workers.push((pool, receiver));
+    }
+    (Queues(queues), Workers(workers))
 }
 
 impl Queues {
     pub(super) fn push(&self, kind: WorkKind, ticket: Ticket, work: Work) -> Result<(), Error> {
-        let queue = match kind {
-            WorkKind::Response => &self.responses,
-            WorkKind::Hash => &self.hashes,
-            WorkKind::Password => &self.passwords,
-        };
+        let (_, queue) = self.0.iter().find(|(pool, _)| pool.kind == kind).expect("every kind of work has a pool");
         match queue.try_send(Some((ticket, work))) {
             // The workers are gone only during shutdown, which also closes the caller's connection.
             Ok(()) | Err(mpsc::TrySendError::Disconnected(_)) => Ok(()),
@@ -65,8 +59,7 @@ impl Queues {
 
     /// Stops the workers after their queued work.
     pub(super) fn end(&self) {
-        let passwords = std::iter::repeat_n(&self.passwords, password_threads(self.response_threads));
-        let ends = std::iter::repeat_n(&self.responses, self.response_threads).chain([&self.hashes]).chain(passwords);
+        let ends = self.0.iter().flat_map(|(pool, queue)| std::iter::repeat_n(queue, pool.threads));
         // Sending fails if the workers never started.
         ends.for_each(|queue| drop(queue.send(None)));
     }
@@ -75,17 +68,12 @@ impl Queues {
 impl Workers {
     /// Starts the workers and adds them to `threads`.
     pub(super) fn spawn(self, handle: &NodeHandle, threads: &mut Vec<thread::JoinHandle<()>>) -> std::io::Result<()> {
-        let kinds = [
-            ("cetera-answers", self.responses, self.response_threads, false),
-            ("cetera-hashes", self.hashes, 1, true),
-            ("cetera-logins", self.passwords, password_threads(self.response_threads), true),
-        ];
-        for (name, queue, count, low_priority) in kinds {
-            let (queue, reads) = (Arc::new(Mutex::new(queue)), name == "cetera-answers");
-            for _ in 0..count {
+        for (pool, queue) in self.0 {
+            let (queue, reads) = (Arc::new(Mutex::new(queue)), pool.kind == WorkKind::Response);
+            for _ in 0..pool.threads {
                 let (handle, queue) = (handle.clone(), Arc::clone(&queue));
-                threads.push(thread::Builder::new().name(name.into()).spawn(move || {
-                    if low_priority {
+                threads.push(thread::Builder::new().name(pool.name.into()).spawn(move || {
+                    if !reads {
                         lower_priority();
                     }
                     loop {

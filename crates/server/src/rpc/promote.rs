@@ -27,11 +27,9 @@ const RETRY: Duration = Duration::from_millis(50);
 
 static IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
 
-/// Error texts that etcd members match on.
-pub(crate) mod messages {
-    pub(crate) const MEMBER_NOT_FOUND: &str = "membership: ID not found";
-    pub(crate) const MEMBER_NOT_LEARNER: &str = "membership: can only promote a learner member";
-}
+// Error texts that etcd members match on.
+pub(crate) const MEMBER_NOT_FOUND: &str = "membership: ID not found";
+pub(crate) const MEMBER_NOT_LEARNER: &str = "membership: can only promote a learner member";
 
 /// Promotes a member if this one is the leader. Blocks.
 pub(crate) fn promote_as_leader(
@@ -119,7 +117,7 @@ fn parse_response(status: u16, body: &[u8]) -> Option<Result<Vec<Member>, Status
         200 => Some(read_members(body).map_err(|error| other(Code::Unknown, error.to_string()))),
         404 => Some(Err(Error::MemberNotFound.into())),
         412 if contains(Error::LearnerNotReady.row().1) => Some(Err(Error::LearnerNotReady.into())),
-        412 if contains(messages::MEMBER_NOT_LEARNER) => Some(Err(Error::MemberNotLearner.into())),
+        412 if contains(MEMBER_NOT_LEARNER) => Some(Err(Error::MemberNotLearner.into())),
         _ => None,
     }
 }

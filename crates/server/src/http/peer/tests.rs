@@ -7,6 +7,7 @@ use cetera_node::recovery::{self, Start};
 use cetera_proto::etcdserverpb::{InternalRaftRequest, LeaseGrantRequest, PutRequest, RequestHeader};
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
+use http::header::CONTENT_TYPE;
 
 use super::*;
 use crate::clock;
