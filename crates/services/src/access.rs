@@ -65,28 +65,20 @@ pub trait NodeAccess {
     }
     /// Checks that all members support a feature level. The result arrives as
     /// [`Mail::Work`](crate::transport::Mail::Work), and is an error unless every member confirms.
-    fn check_feature_level(&self, ticket: Ticket, level: u64) {
-        let _ = level;
+    fn check_feature_level(&self, ticket: Ticket, _level: u64) {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 
-    fn count(&self, counts: &Counts) {
-        let _ = counts;
-    }
+    fn count(&self, _counts: &Counts) {}
     /// Returns the sampling interval in seconds and this member's samples for the last hour, oldest first.
     fn last_hour_samples(&self) -> (i64, Vec<Sample>) {
         (1, Vec::new())
     }
     /// Returns the request counters for clients that report this API version (G-7).
-    fn client_calls(&self, version: &str) -> Arc<ClientCalls> {
-        let _ = version;
+    fn client_calls(&self, _version: &str) -> Arc<ClientCalls> {
         Arc::default()
     }
     /// Records the outcome of a learner promotion that this member handled as leader.
-    fn promoted(&self, result: Result<(), Error>) {
-        let _ = result;
-    }
-    fn log(&self, line: &LogLine) {
-        let _ = line;
-    }
+    fn promoted(&self, _result: Result<(), Error>) {}
+    fn log(&self, _line: &LogLine) {}
 }

@@ -44,50 +44,41 @@ impl<N: NodeAccess> Service<N> for Auth {
     }
 }
 
-impl Auth {
-    pub(crate) fn resume<N: NodeAccess>(
-        &mut self,
-        cx: &mut Context<N>,
-        call: CallId,
-        wait: Wait,
-        reply: Reply,
-    ) -> Progress {
-        match (wait, reply) {
-            (Wait::Read(pending), Reply::Read) => serve_query(cx, *pending),
-            (Wait::FeatureRaise(pending), Reply::Applied(result)) => {
-                result?;
-                change(cx, *pending)
-            }
-            (Wait::LogIn(log_in), Reply::Read) => log_in::compare(cx, log_in),
-            (Wait::LogIn(log_in), Reply::Applied(result)) => log_in::logged_in(cx, call, log_in, result?),
-            (_, reply) => Err(cx.reply_to_status(reply)),
+pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wait, reply: Reply) -> Progress {
+    match (wait, reply) {
+        (Wait::Read(pending), Reply::Read) => serve_query(cx, *pending),
+        (Wait::FeatureRaise(pending), Reply::Applied(result)) => {
+            result?;
+            change(cx, *pending)
         }
+        (Wait::LogIn(log_in), Reply::Read) => log_in::compare(cx, log_in),
+        (Wait::LogIn(log_in), Reply::Applied(result)) => log_in::logged_in(cx, call, log_in, result?),
+        (_, reply) => Err(cx.reply_to_status(reply)),
     }
+}
 
-    pub(crate) fn resume_after_job<N: NodeAccess>(
-        &mut self,
-        cx: &mut Context<N>,
-        wait: Wait,
-        result: Result<JobOutput, Status>,
-    ) -> Progress {
-        match wait {
-            Wait::FeatureCheck(pending) => {
-                result?;
-                let request = pb::FeatureLevelSetRequest { level: AUTH_FEATURE_LEVEL }.encode_to_vec();
-                let call = pending.call.clone();
-                cx.propose_for(&call, raft_request::FEATURE_LEVEL_SET, &request, Wait::FeatureRaise(pending))
-            }
-            Wait::Hash { pending, .. } => {
-                let (_, hash) = result?;
-                propose_hashed(cx, &pending, &hash.concat())
-            }
-            Wait::Compared { log_in, .. } => {
-                result.inspect_err(|status| log_rejected_login(cx, &log_in.name, &status.message))?;
-                log_in::assign(cx, log_in)
-            }
-            Wait::Read(_) | Wait::FeatureRaise(_) | Wait::LogIn(_) => {
-                Err(other(Code::Internal, "received a background job result that the RPC did not request"))
-            }
+pub(crate) fn resume_after_job<N: NodeAccess>(
+    cx: &mut Context<N>,
+    wait: Wait,
+    result: Result<JobOutput, Status>,
+) -> Progress {
+    match wait {
+        Wait::FeatureCheck(pending) => {
+            result?;
+            let request = pb::FeatureLevelSetRequest { level: AUTH_FEATURE_LEVEL }.encode_to_vec();
+            let call = pending.call.clone();
+            cx.propose_for(&call, raft_request::FEATURE_LEVEL_SET, &request, Wait::FeatureRaise(pending))
+        }
+        Wait::Hash { pending, .. } => {
+            let (_, hash) = result?;
+            propose_hashed(cx, &pending, &hash.concat())
+        }
+        Wait::Compared { log_in, .. } => {
+            result.inspect_err(|status| log_rejected_login(cx, &log_in.name, &status.message))?;
+            log_in::assign(cx, log_in)
+        }
+        Wait::Read(_) | Wait::FeatureRaise(_) | Wait::LogIn(_) => {
+            Err(other(Code::Internal, "received a background job result that the RPC did not request"))
         }
     }
 }

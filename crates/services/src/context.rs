@@ -168,6 +168,12 @@ impl<N: NodeAccess> Context<N> {
         self.out.push(Outbound::Finish { call, status: status.into() });
     }
 
+    /// Drops the state of an RPC and ends it with `status`.
+    pub(crate) fn end(&mut self, call: CallId, status: impl Into<Status>) {
+        self.forget(call);
+        self.finish(call, status);
+    }
+
     /// Sends one response message and ends the RPC.
     pub(crate) fn respond(&mut self, call: CallId, slices: Vec<Bytes>) {
         respond(call, slices, &mut self.out);

@@ -10,7 +10,7 @@ use cetera_state::auth::AuthError;
 
 use crate::access::NodeAccess;
 use crate::admission::{Admission, check_member};
-use crate::auth::Auth;
+use crate::auth::{self, Auth};
 use crate::browse::Browse;
 use crate::calls::wait::Wait;
 use crate::calls::{Call, Held, State};
@@ -263,10 +263,10 @@ impl<N: NodeAccess> RpcServices<N> {
             (_, Reply::Rejected(Rejection::Timeout)) if is_write => Err(cx.timed_out().into()),
             (Wait::Applied, Reply::Applied(result)) => cx.respond_applied(call, result),
             (Wait::Kv(wait), reply) => self.kv.resume(cx, call, wait, reply),
-            (Wait::Lease(wait), reply) => self.lease.resume(cx, call, wait, reply),
+            (Wait::Lease(wait), reply) => lease::resume(cx, call, wait, reply),
             (Wait::Cluster(wait), reply) => self.cluster.resume(cx, call, wait, reply),
             (Wait::Maintenance(wait), reply) => self.maintenance.resume(cx, call, wait, reply),
-            (Wait::Auth(wait), reply) => self.auth.resume(cx, call, wait, reply),
+            (Wait::Auth(wait), reply) => auth::resume(cx, call, wait, reply),
             (Wait::Applied | Wait::Background { .. }, reply) => Err(cx.reply_to_status(reply)),
         };
         if let Err(status) = progress {
@@ -281,7 +281,7 @@ impl<N: NodeAccess> RpcServices<N> {
         }
         match (self.cx.calls.remove(&call), result) {
             (Some(State::Waiting(Wait::Auth(wait))), result) => {
-                if let Err(status) = self.auth.resume_after_job(&mut self.cx, wait, result) {
+                if let Err(status) = auth::resume_after_job(&mut self.cx, wait, result) {
                     self.cx.finish(call, status);
                 }
             }

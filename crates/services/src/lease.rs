@@ -121,32 +121,26 @@ impl<N: NodeAccess> Service<N> for Lease {
     }
 }
 
-impl Lease {
-    pub(crate) fn resume<N: NodeAccess>(
-        &mut self,
-        cx: &mut Context<N>,
-        call: CallId,
-        wait: Wait,
-        reply: Reply,
-    ) -> Progress {
-        match (wait, reply) {
-            (Wait::TimeToLive(id, caller), Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
-                cx.check(&caller, Requirement::ReadAll(&keys))?;
-                cx.respond_message(call, &LeaseTimeToLiveResponse { header: None, id, ttl, granted_ttl, keys });
-            }
-            (Wait::ListPermission, Reply::Checked(checked)) => {
-                checked.map_err(Error::from)?;
-                list(cx, call);
-            }
-            (Wait::Leases, Reply::Leases(leases)) => {
-                let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
-                cx.respond_message(call, &LeaseLeasesResponse { header: None, leases });
-            }
-            (_, reply) => return Err(cx.reply_to_status(reply)),
+pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wait, reply: Reply) -> Progress {
+    match (wait, reply) {
+        (Wait::TimeToLive(id, caller), Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
+            cx.check(&caller, Requirement::ReadAll(&keys))?;
+            cx.respond_message(call, &LeaseTimeToLiveResponse { header: None, id, ttl, granted_ttl, keys });
         }
-        Ok(())
+        (Wait::ListPermission, Reply::Checked(checked)) => {
+            checked.map_err(Error::from)?;
+            list(cx, call);
+        }
+        (Wait::Leases, Reply::Leases(leases)) => {
+            let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
+            cx.respond_message(call, &LeaseLeasesResponse { header: None, leases });
+        }
+        (_, reply) => return Err(cx.reply_to_status(reply)),
     }
+    Ok(())
+}
 
+impl Lease {
     /// Handles the lessor's reply to a renewal or to its permission check.
     pub(crate) fn renewed<N: NodeAccess>(&mut self, cx: &mut Context<N>, slot: u64, reply: Reply) {
         let Some((call, number)) = self.renewals.remove(&CallId(slot)) else { return };
@@ -185,8 +179,7 @@ impl Lease {
 
     fn end<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
         self.streams.remove(&call);
-        cx.forget(call);
-        cx.finish(call, status);
+        cx.end(call, status);
     }
 }
 

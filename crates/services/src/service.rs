@@ -20,8 +20,7 @@ pub(crate) type Progress = Result<(), Status>;
 /// A service on one frontend thread. The default methods suit a service without streams.
 pub(crate) trait Service<N: NodeAccess> {
     /// Handles the request of an RPC that takes a single request.
-    fn request(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
-        let _ = (cx, body);
+    fn request(&mut self, _cx: &mut Context<N>, call: Call, _body: Bytes) -> Progress {
         Err(unimplemented(call.method))
     }
 
@@ -31,37 +30,23 @@ pub(crate) trait Service<N: NodeAccess> {
     }
 
     /// Handles a message on one of this service's streams.
-    fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
-        let _ = (cx, call, body);
-    }
+    fn message(&mut self, _cx: &mut Context<N>, _call: CallId, _body: Bytes) {}
 
     /// Handles the end of the client's requests.
-    fn half_close(&mut self, cx: &mut Context<N>, call: CallId) {
-        let _ = (cx, call);
-    }
+    fn half_close(&mut self, _cx: &mut Context<N>, _call: CallId) {}
 
     /// Releases all state of a stream that has ended.
-    fn cancel(&mut self, cx: &mut Context<N>, call: CallId) {
-        let _ = (cx, call);
-    }
+    fn cancel(&mut self, _cx: &mut Context<N>, _call: CallId) {}
 
     /// Handles the result of a background job for a stream.
-    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, output: Result<JobOutput, Status>) {
-        let _ = (cx, call, output);
-    }
+    fn on_job_result(&mut self, _cx: &mut Context<N>, _call: CallId, _output: Result<JobOutput, Status>) {}
 
     /// Pauses a stream whose output has exceeded its budget.
-    fn full(&mut self, cx: &mut Context<N>, call: CallId) {
-        let _ = (cx, call);
-    }
+    fn full(&mut self, _cx: &mut Context<N>, _call: CallId) {}
 
     /// Resumes a stream whose output is below its budget again.
-    fn drained(&mut self, cx: &mut Context<N>, call: CallId) {
-        let _ = (cx, call);
-    }
+    fn drained(&mut self, _cx: &mut Context<N>, _call: CallId) {}
 
     /// Handles the output of an internal RPC that this service started with [`Context::call_internal`].
-    fn on_internal_output(&mut self, cx: &mut Context<N>, internal_call: CallId, output: CallOutput) {
-        let _ = (cx, internal_call, output);
-    }
+    fn on_internal_output(&mut self, _cx: &mut Context<N>, _internal_call: CallId, _output: CallOutput) {}
 }

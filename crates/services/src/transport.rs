@@ -159,7 +159,5 @@ pub trait Services {
         false
     }
     /// Performs a bounded amount of pending work.
-    fn turn(&mut self, out: &mut Vec<Outbound>) {
-        let _ = out;
-    }
+    fn turn(&mut self, _out: &mut Vec<Outbound>) {}
 }

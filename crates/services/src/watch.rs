@@ -213,8 +213,7 @@ impl WatchService {
     fn end_all<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         for call in self.calls.keys().copied().collect::<Vec<_>>() {
             self.close(call);
-            cx.forget(call);
-            cx.finish(call, Error::Unhealthy);
+            cx.end(call, Error::Unhealthy);
         }
     }
 
@@ -269,8 +268,7 @@ impl WatchService {
             if !framed.is_empty() {
                 cx.out.push(Outbound::Messages { call, messages: framed });
             }
-            cx.forget(call);
-            cx.finish(call, status);
+            cx.end(call, status);
         }
     }
 

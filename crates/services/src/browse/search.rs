@@ -125,7 +125,6 @@ impl Browse {
 
     fn end<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
         self.searches.remove(&call);
-        cx.forget(call);
-        cx.finish(call, status);
+        cx.end(call, status);
     }
 }

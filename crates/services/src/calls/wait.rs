@@ -28,32 +28,15 @@ pub(crate) enum Wait {
     Auth(auth::Wait),
 }
 
-impl From<kv::Wait> for Wait {
-    fn from(wait: kv::Wait) -> Wait {
-        Wait::Kv(wait)
-    }
+/// Implements the conversion from each service's continuation to its variant.
+macro_rules! from_service_waits {
+    ($($service:ident => $variant:ident),*) => {$(
+        impl From<$service::Wait> for Wait {
+            fn from(wait: $service::Wait) -> Wait {
+                Wait::$variant(wait)
+            }
+        }
+    )*};
 }
 
-impl From<lease::Wait> for Wait {
-    fn from(wait: lease::Wait) -> Wait {
-        Wait::Lease(wait)
-    }
-}
-
-impl From<cluster::Wait> for Wait {
-    fn from(wait: cluster::Wait) -> Wait {
-        Wait::Cluster(wait)
-    }
-}
-
-impl From<auth::Wait> for Wait {
-    fn from(wait: auth::Wait) -> Wait {
-        Wait::Auth(wait)
-    }
-}
-
-impl From<maintenance::Wait> for Wait {
-    fn from(wait: maintenance::Wait) -> Wait {
-        Wait::Maintenance(wait)
-    }
-}
+from_service_waits!(kv => Kv, lease => Lease, cluster => Cluster, maintenance => Maintenance, auth => Auth);

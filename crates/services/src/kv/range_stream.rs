@@ -112,8 +112,7 @@ impl Kv {
         self.streams.retain(|call, stream| {
             let ends = stream.rest.revision < compacted;
             if ends {
-                cx.forget(*call);
-                cx.finish(*call, Error::Compacted);
+                cx.end(*call, Error::Compacted);
             }
             !ends
         });
@@ -135,8 +134,7 @@ impl Kv {
                 Err(status) => status,
             };
             self.streams.remove(&call);
-            cx.forget(call);
-            return cx.finish(call, end);
+            return cx.end(call, end);
         }
         if !self.ready_streams.contains(&call) {
             self.ready_streams.push(call);

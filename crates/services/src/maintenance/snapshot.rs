@@ -92,7 +92,6 @@ impl Maintenance {
             Err(status) => status,
         };
         self.snapshots.remove(&call);
-        cx.forget(call);
-        cx.finish(call, status);
+        cx.end(call, status);
     }
 }
