@@ -38,10 +38,7 @@ impl Client {
     /// # Errors
     /// Fails with `NotFound` if the lease does not exist.
     pub async fn lease_keep_alive_once(&self, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
-        match self.etcd.renew_lease(id).await {
-            Ok(renewal) => Ok(response(&renewal)),
-            Err(error) => Err(Error::from_etcd(error)),
-        }
+        Ok(response(&self.etcd.renew_lease(id).await.map_err(Error::from_etcd)?))
     }
 
     /// Keeps a lease alive from the first call to [`KeepAlive::next`] until the returned value is dropped.

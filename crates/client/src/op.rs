@@ -165,30 +165,16 @@ pub enum Op {
     Txn(Txn),
 }
 
-impl From<Get> for Op {
-    fn from(op: Get) -> Op {
-        Op::Get(op)
-    }
-}
-impl From<Put> for Op {
-    fn from(op: Put) -> Op {
-        Op::Put(op)
-    }
-}
-impl From<Delete> for Op {
-    fn from(op: Delete) -> Op {
-        Op::Delete(op)
-    }
-}
-impl From<Txn> for Op {
-    fn from(op: Txn) -> Op {
-        Op::Txn(op)
-    }
-}
-
-/// Defines an inherent `into`, so that `Txn::new().and_then([put.into()])` compiles without a type annotation.
+/// Converts a request into an [`Op`], through `From` and an inherent `into`. The latter lets
+/// `Txn::new().and_then([put.into()])` compile without a type annotation.
 macro_rules! into_op {
     ($($op:ident),*) => {$(
+        impl From<$op> for Op {
+            fn from(op: $op) -> Op {
+                Op::$op(op)
+            }
+        }
+
         impl $op {
             /// Converts the request into an [`Op`].
             #[allow(clippy::should_implement_trait)] // `From` is also implemented; this method aids type inference

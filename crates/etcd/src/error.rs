@@ -81,18 +81,10 @@ macro_rules! errors {
                 })
             }
 
-            /// Returns the gRPC code of an etcd error.
-            fn code(&self) -> Option<Code> {
+            /// Returns the gRPC code and the message of an etcd error.
+            fn code_and_text(&self) -> Option<(Code, &'static str)> {
                 Some(match self {
-                    $(Error::$name => Code::$code,)*
-                    _ => return None,
-                })
-            }
-
-            /// Returns the message of an etcd error.
-            fn text(&self) -> Option<&'static str> {
-                Some(match self {
-                    $(Error::$name => $text,)*
+                    $(Error::$name => (Code::$code, $text),)*
                     _ => return None,
                 })
             }
@@ -195,7 +187,7 @@ impl fmt::Display for Error {
             Error::NoElected => f.write_str("the election has no leader"),
             Error::BarrierFull => f.write_str("the barrier is full"),
             Error::Status { code, message } => write!(f, "{code}: {message}"),
-            etcd => f.write_str(etcd.text().unwrap_or("unknown etcd error")),
+            etcd => f.write_str(etcd.code_and_text().map_or("unknown etcd error", |(_, text)| text)),
         }
     }
 }
@@ -233,7 +225,7 @@ impl From<Error> for Status {
             Error::LeaseLost | Error::Locked | Error::NotElected | Error::NoElected | Error::BarrierFull => {
                 Status::new(Code::FailedPrecondition, text)
             }
-            etcd => Status::new(etcd.code().unwrap_or(Code::Unknown), text),
+            etcd => Status::new(etcd.code_and_text().map_or(Code::Unknown, |(code, _)| code), text),
         }
     }
 }

@@ -15,7 +15,7 @@ use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use cetera_etcd::raw::redact_keys;
@@ -103,12 +103,8 @@ struct Logger {
     outputs: Vec<Output>,
 }
 
-static LOGGER: OnceLock<Mutex<Logger>> = OnceLock::new();
-
-fn logger() -> &'static Mutex<Logger> {
-    LOGGER
-        .get_or_init(|| Mutex::new(Logger { level: Level::Info, format: Format::Json, outputs: vec![Output::Stderr] }))
-}
+static LOGGER: LazyLock<Mutex<Logger>> =
+    LazyLock::new(|| Mutex::new(Logger { level: Level::Info, format: Format::Json, outputs: vec![Output::Stderr] }));
 
 /// Configures the global logger. Until then, it writes JSON to stderr at the info level.
 ///
@@ -126,19 +122,19 @@ pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Opt
             }
         });
     }
-    *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs: opened };
+    *LOGGER.lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs: opened };
     Ok(())
 }
 
 /// Replaces all outputs with the callback `write`.
 pub fn hand_to(level: Level, format: Format, write: impl FnMut(&str) + Send + 'static) {
     let outputs = vec![Output::Other(Box::new(write))];
-    *logger().lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs };
+    *LOGGER.lock().unwrap_or_else(|e| e.into_inner()) = Logger { level, format, outputs };
 }
 
 /// Writes one line, with private keys redacted. Most callers use a macro such as [`info!`].
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
-    let mut logger = logger().lock().unwrap_or_else(|e| e.into_inner());
+    let mut logger = LOGGER.lock().unwrap_or_else(|e| e.into_inner());
     if level < logger.level {
         return;
     }

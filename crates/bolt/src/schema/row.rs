@@ -18,22 +18,6 @@ pub trait Row: Sized {
     fn decode(key: &[u8], value: &[u8]) -> Result<Self, String>;
 }
 
-impl Row for Lease {
-    const BUCKET: &'static str = "lease";
-
-    fn key(&self) -> Vec<u8> {
-        self.id.to_be_bytes().to_vec()
-    }
-
-    fn value(&self) -> Vec<u8> {
-        self.encode_to_vec()
-    }
-
-    fn decode(_: &[u8], value: &[u8]) -> Result<Self, String> {
-        message(value)
-    }
-}
-
 impl Row for AlarmMember {
     const BUCKET: &'static str = "alarm";
 
@@ -50,14 +34,15 @@ impl Row for AlarmMember {
     }
 }
 
-/// Implements [`Row`] for a message that is keyed by its name.
-macro_rules! named {
-    ($message:ty, $bucket:literal) => {
+/// Implements [`Row`] for a message that is stored whole, under a key derived from it.
+macro_rules! message_row {
+    ($message:ty, $bucket:literal, |$row:ident| $key:expr) => {
         impl Row for $message {
             const BUCKET: &'static str = $bucket;
 
             fn key(&self) -> Vec<u8> {
-                self.name.to_vec()
+                let $row = self;
+                $key.to_vec()
             }
 
             fn value(&self) -> Vec<u8> {
@@ -71,8 +56,9 @@ macro_rules! named {
     };
 }
 
-named!(User, "authUsers");
-named!(Role, "authRoles");
+message_row!(Lease, "lease", |lease| lease.id.to_be_bytes());
+message_row!(User, "authUsers", |user| user.name);
+message_row!(Role, "authRoles", |role| role.name);
 
 impl Row for Member {
     const BUCKET: &'static str = "members";

@@ -22,10 +22,6 @@ pub struct Session {
 pub(super) struct Held<T>(Mutex<HashMap<Bytes, T>>);
 
 impl<T> Held<T> {
-    fn new() -> Held<T> {
-        Held(Mutex::default())
-    }
-
     pub(super) fn lock(&self) -> MutexGuard<'_, HashMap<Bytes, T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,7 +34,7 @@ impl Session {
     /// Grants a lease with the given TTL, in whole seconds, and keeps it alive.
     pub async fn new(client: &Client, ttl: Duration) -> Result<Session, Error> {
         let etcd = concurrency::Session::with_ttl(&client.etcd, ttl).await.map_err(Error::from_etcd)?;
-        Ok(Session { client: client.clone(), etcd, locks: Held::new(), elections: Held::new() })
+        Ok(Session { client: client.clone(), etcd, locks: Held(Mutex::default()), elections: Held(Mutex::default()) })
     }
 
     /// Returns the ID of the session's lease.

@@ -17,7 +17,7 @@ pub(crate) struct Queue {
     inner: Mutex<Inner>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Inner {
     /// The create request. Its start revision advances with each response, so a new stream resumes without a gap.
     request: WatchCreateRequest,
@@ -53,22 +53,7 @@ pub(crate) enum Taken {
 impl Queue {
     pub(crate) fn new(mut request: WatchCreateRequest) -> Queue {
         request.fragment = true;
-        Queue {
-            inner: Mutex::new(Inner {
-                request,
-                created: None,
-                first_revision: 0,
-                paused: false,
-                responses: VecDeque::new(),
-                bytes: 0,
-                fragments: None,
-                end: None,
-                ended: false,
-                reader: None,
-                waiting: Vec::new(),
-                progress_wanted: false,
-            }),
-        }
+        Queue { inner: Mutex::new(Inner { request, ..Inner::default() }) }
     }
 
     /// Returns the create request for a new stream, or `None` if the watch is paused or has ended.

@@ -30,6 +30,7 @@ pub(super) struct Share {
     progress: Progress,
 }
 
+#[derive(Default)]
 struct State {
     /// `None` until a member has created the watch.
     header: Option<ResponseHeader>,
@@ -83,19 +84,7 @@ pub(super) enum Found {
 impl Share {
     /// Starts a watch and notifies its first reader once it is created.
     pub(super) fn begin(watcher: RawWatcher, ready: &mpsc::UnboundedSender<WatchId>, id: WatchId) -> Place {
-        let state = State {
-            header: None,
-            began: 0,
-            is_live: false,
-            from: 0,
-            kept: VecDeque::new(),
-            kept_bytes: 0,
-            first: 0,
-            end: None,
-            readers: HashMap::new(),
-            next_reader: 0,
-        };
-        let share = Share { state: Mutex::new(state), taken: Notify::new(), progress: watcher.progress() };
+        let share = Share { state: Mutex::default(), taken: Notify::new(), progress: watcher.progress() };
         let share = Arc::new(share);
         let place = share.place(0, ready, id);
         // The task ends with the last reader.
