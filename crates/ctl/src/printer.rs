@@ -48,7 +48,7 @@ pub(crate) enum Output<'a> {
     Alarm(&'a AlarmResponse),
     /// `du`.
     Space(&'a FoldersResponse),
-    /// The confirmation message for a change to users or roles.
+    /// The confirmation message for a response that has only a header, such as a change to a user.
     Changed(String, &'a Option<ResponseHeader>),
     AuthStatus(&'a AuthStatusResponse),
     User(&'a str, &'a AuthUserGetResponse),
