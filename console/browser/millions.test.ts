@@ -64,7 +64,7 @@ function opening(page: Page, folder: string, first: string): Promise<number> {
   return page.evaluate(look, [folder, first]);
 }
 
-describe.runIf(KEYS)("millions of keys", () => {
+describe("millions of keys", () => {
   test("the console stays responsive", { timeout: 600_000 }, async () => {
     const flags = ["--console=read-write", `--max-txn-ops=${OPS}`];
     const [browser, [server]] = await Promise.all([browse(), Server.group(1, ...flags)]);

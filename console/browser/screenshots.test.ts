@@ -23,7 +23,7 @@ const limits = (amount: number, regions: string[]) =>
 
 const PLOTTED_MS = 90_000;
 
-describe.runIf(process.env["SCREENSHOTS"])("screenshots", () => {
+describe("screenshots", () => {
   test("keys, history, live and cluster views", async () => {
     const [browser, servers] = await Promise.all([browse(), Server.group(3, "--console=read-write")]);
     try {

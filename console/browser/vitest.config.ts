@@ -3,6 +3,11 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   test: {
     include: ["browser/*.test.ts"],
+    // The screenshot generator and the benchmark run only on request.
+    exclude: [
+      ...(process.env["SCREENSHOTS"] ? [] : ["browser/screenshots.test.ts"]),
+      ...(process.env["KEYS"] ? [] : ["browser/millions.test.ts"]),
+    ],
     reporters: ["verbose"],
     testTimeout: 30_000,
     hookTimeout: 30_000,
