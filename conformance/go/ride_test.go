@@ -56,14 +56,17 @@ func TestClientsRideThrough(t *testing.T) {
 			clients := append(c.dialEach(), any)
 			var watches []clientv3.WatchChan
 			var leases []clientv3.LeaseID
+			renewals := make([]atomic.Int64, len(clients))
 			for i, client := range clients {
 				watches = append(watches, client.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(1)))
-				lease := must(client.Grant(ctx, 10))(t)
+				// A client of one member cannot renew while that member is down, so the TTL must outlast the fault.
+				lease := must(client.Grant(ctx, 30))(t)
 				must(client.Put(ctx, fmt.Sprintf("/leased/%d", i), "v", clientv3.WithLease(lease.ID)))(t)
 				leases = append(leases, lease.ID)
-				answers := must(client.KeepAlive(ctx, lease.ID))(t)
+				responses := must(client.KeepAlive(ctx, lease.ID))(t)
 				go func() {
-					for range answers {
+					for range responses {
+						renewals[i].Add(1)
 					}
 				}()
 			}
@@ -75,6 +78,9 @@ func TestClientsRideThrough(t *testing.T) {
 			}
 			acks.more(t, 200)
 			fault.do(c)
+			for i := range renewals {
+				renewals[i].Store(0)
+			}
 			acks.more(t, 200)
 			stop()
 			group.Wait()
@@ -96,6 +102,7 @@ func TestClientsRideThrough(t *testing.T) {
 				}
 			}
 			for i, lease := range leases {
+				eventually(t, "a renewal after the fault", func(context.Context) bool { return renewals[i].Load() > 0 })
 				left := must(any.TimeToLive(ctx, lease, clientv3.WithAttachedKeys()))(t)
 				want(t, fmt.Sprintf("keys of lease %d", i), len(left.Keys), 1)
 			}

@@ -58,15 +58,13 @@ fn all() -> Result {
     let server = binary("cetera");
     tool("crash", &["--server", &server, "--rounds", "6"])?;
     tool("clients", &["--server", &server, "--seconds", "15"])?;
-    // The browser tests and the Go tests spend much of their time waiting, so they run concurrently.
-    let browser = spawn(|| console::browser(&binary("cetera"), None));
+    // These steps run one at a time: each saturates two cores, and a starved client loses its leases.
     let go_tests = shell::root().join("conformance/go");
     shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(go_tests).env("CETERA", &server))?;
     surface::command(&[])?;
     tutorial::programs(&server)?;
     tutorial::programs(&format!("{etcd}/etcd"))?;
-    join(browser)?;
-    // The runbooks start about 50 members, which would starve a concurrent test of CPU until its leases expire.
+    console::browser(&server, None)?;
     shell::run(script("tests/runbooks").arg(&server))?;
     CHAOS.iter().try_for_each(|args| chaos(args))?;
     join(simulator)?;
