@@ -18,11 +18,12 @@ pub(super) const COMMAND: Command = Command {
     group: MAINTENANCE,
     children: &[
         Command::new("add <memberName> [options]", "Adds a member into the cluster", add).flags(&[
-                Flag::text("peer-urls", "", "comma separated peer URLs for the new member."),
-                Flag::bool("learner", "indicates if the new member is raft learner"),
-            ]),
+            Flag::text("peer-urls", "", "comma separated peer URLs for the new member."),
+            Flag::bool("learner", "indicates if the new member is raft learner"),
+        ]),
         Command::new("remove <memberID>", "Removes a member from the cluster", remove),
-        Command::new("update <memberID> [options]", "Updates a member in the cluster", update).flags(&[Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.")]),
+        Command::new("update <memberID> [options]", "Updates a member in the cluster", update)
+            .flags(&[Flag::text("peer-urls", "", "comma separated peer URLs for the updated member.")]),
         Command {
             usage: "list",
             short: "Lists all members in the cluster",
