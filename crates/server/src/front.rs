@@ -328,6 +328,12 @@ impl Frontend {
                     gathered.pieces.extend(messages.into_pieces());
                     gathering = Some(call);
                 }
+                Outbound::Part { data, is_last, .. } => {
+                    if gathering.take().is_some() {
+                        inner.flush(self, call, &mut gathered, &mut backlog);
+                    }
+                    inner.send_part(self, call, data, is_last, &mut backlog);
+                }
                 Outbound::Rejected { key, range_end, status, .. } => {
                     if let Some(open) = inner.calls.get(call)
                         && let Some(record) = &open.record
@@ -411,6 +417,26 @@ impl Inner {
         };
         frontend.counters.sent(open.method, messages, bytes);
         let sent = open.send(gathered.pieces.drain(..));
+        self.after_send(frontend, call, sent, backlog);
+    }
+
+    fn send_part(&mut self, frontend: &Frontend, call: CallId, data: Bytes, is_last: bool, backlog: &mut Backlog) {
+        let Some(open) = self.calls.get(call) else { return };
+        let is_first = !std::mem::replace(&mut open.is_mid_message, !is_last);
+        let body = data.slice(if is_first { PREFIX_BYTES } else { 0 }..);
+        frontend.counters.sent(open.method, usize::from(is_last), body.len());
+        if let Some(record) = open.record.as_mut().filter(|_| is_first) {
+            record.on_response(&[body]);
+        }
+        let sent = open.send_part(data, is_last);
+        if sent != Sent::Gone && open.take_drained() {
+            self.push(Inbound::Drained { call });
+        }
+        self.after_send(frontend, call, sent, backlog);
+    }
+
+    fn after_send(&mut self, frontend: &Frontend, call: CallId, sent: Sent, backlog: &mut Backlog) {
+        let Some(open) = self.calls.get(call) else { return };
         if open.wants_companion() {
             open.has_companion = true;
             backlog.need_companion.push(call);

@@ -9,6 +9,7 @@ use cetera_node::event::{Event, Ticket};
 use cetera_node::published::Published;
 use cetera_proto::ceterapb::Sample;
 
+use crate::budget::Budget;
 use crate::counts::{ClientCalls, Counts};
 use crate::log::LogLine;
 use crate::logins::Logins;
@@ -61,6 +62,10 @@ pub trait NodeAccess {
 
     /// Returns this member's login state. The default rejects every login.
     fn logins(&self) -> Arc<Logins> {
+        Arc::default()
+    }
+    /// Returns the memory budget that this member's threads share. The default is a new one without a limit.
+    fn memory(&self) -> Arc<Budget> {
         Arc::default()
     }
     /// Checks that the cluster can raise its feature level. The result arrives as

@@ -18,6 +18,7 @@ use cetera_proto::services::ServiceId;
 
 use self::internal::InternalCalls;
 use crate::access::NodeAccess;
+use crate::budget::Budget;
 use crate::calls::wait::Wait;
 use crate::calls::{IdMap, State};
 use crate::counts::Counts;
@@ -38,6 +39,7 @@ pub(crate) struct Context<N> {
     pub(crate) node: N,
     pub(crate) settings: Arc<Settings>,
     pub(crate) logins: Arc<Logins>,
+    pub(crate) memory: Arc<Budget>,
     /// The state that this batch is served from.
     pub(crate) published: Arc<Published>,
     /// Whether a peer has reported that this member was removed.
@@ -77,6 +79,7 @@ impl<N: NodeAccess> Context<N> {
             published,
             is_removed: false,
             logins: node.logins(),
+            memory: node.memory(),
             node,
             settings,
             calls: IdMap::default(),

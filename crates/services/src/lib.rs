@@ -13,6 +13,7 @@ mod access;
 mod admission;
 mod auth;
 mod browse;
+pub mod budget;
 mod caller;
 mod calls;
 pub mod cluster;

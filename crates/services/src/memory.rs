@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cetera_proto::services::{self, Kind};
 
-use crate::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services, Status};
+use crate::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, PREFIX_BYTES, Services, Status, prefix};
 
 pub struct MemoryFrontend<S> {
     services: S,
@@ -18,6 +18,8 @@ pub struct MemoryFrontend<S> {
 #[derive(Clone, Debug, Default)]
 pub struct MemoryResponse {
     pub messages: Vec<Bytes>,
+    /// The pieces of an incomplete message, including its prefix. [`MemoryFrontend::drained`] requests the next one.
+    pub partial: Vec<u8>,
     /// The final status, once the RPC has ended.
     pub status: Option<Status>,
 }
@@ -112,6 +114,17 @@ impl<S: Services> MemoryFrontend<S> {
                     let response = self.responses.get_mut(&call).expect("services only respond to open RPCs");
                     assert!(response.status.is_none(), "messages after the end of {call:?}");
                     response.messages.extend(messages.into_messages());
+                }
+                Outbound::Part { call, data, is_last } => {
+                    let response = self.responses.get_mut(&call).expect("services only respond to open RPCs");
+                    assert!(response.status.is_none(), "a part after the end of {call:?}");
+                    response.partial.extend_from_slice(&data);
+                    if is_last {
+                        let mut message = Bytes::from(std::mem::take(&mut response.partial));
+                        let head = message.split_to(PREFIX_BYTES);
+                        assert_eq!(head[..], prefix(message.len()), "the announced length of {call:?}");
+                        response.messages.push(message);
+                    }
                 }
                 Outbound::Rejected { .. } => {}
                 Outbound::Finish { call, status } => {

@@ -69,7 +69,8 @@ pub enum Inbound {
     Cancel {
         call: CallId,
     },
-    /// The RPC's unsent output has fallen below [`STREAM_BUDGET_BYTES`] after a call to [`Services::full`].
+    /// The RPC's unsent output has fallen below [`STREAM_BUDGET_BYTES`] after a call to [`Services::full`], or the
+    /// frontend is ready for the next [`Outbound::Part`].
     Drained {
         call: CallId,
     },
@@ -87,6 +88,14 @@ pub enum Outbound {
     Messages {
         call: CallId,
         messages: Framed,
+    },
+    /// A piece of one large response message, cut at any byte. The first piece starts with the gRPC prefix. After each
+    /// piece but the last, the services wait for [`Inbound::Drained`]. If the message cannot be completed, a `Finish`
+    /// with an error follows instead of the last piece.
+    Part {
+        call: CallId,
+        data: Bytes,
+        is_last: bool,
     },
     /// Reports a rejected watcher for auditing. The client is notified separately, and the stream stays open.
     Rejected {
@@ -108,6 +117,7 @@ impl Outbound {
         match self {
             Outbound::Message { call, .. }
             | Outbound::Messages { call, .. }
+            | Outbound::Part { call, .. }
             | Outbound::Rejected { call, .. }
             | Outbound::Finish { call, .. } => *call,
         }

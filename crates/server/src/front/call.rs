@@ -44,6 +44,10 @@ pub(crate) struct Call {
     sink: Sink,
     queue: Queue,
     pub(crate) over_budget: bool,
+    /// Whether a message has been sent in part.
+    pub(crate) is_mid_message: bool,
+    /// Whether the services are waiting to produce the next part.
+    owes_drained: bool,
     /// The status to send after the queued output.
     finish: Option<Status>,
     finished: bool,
@@ -164,6 +168,8 @@ impl Call {
             sink,
             queue: Queue::new(queued),
             over_budget: false,
+            is_mid_message: false,
+            owes_drained: false,
             finish: None,
             finished: false,
         }
@@ -187,11 +193,12 @@ impl Call {
         };
         // A small unary response may wait inside `h2` for flow control, which avoids spawning a task.
         let is_unary = self.method.kind == Kind::Unary;
+        let may_wait = is_unary && !self.is_mid_message;
         let mut batch_bytes = 0;
         for piece in data {
             batch_bytes += piece.len();
             let is_direct = self.queue.is_empty() && batch_bytes <= CONNECTION_SHARE_BYTES;
-            if is_direct && (is_unary || has_capacity(stream, piece.len())) {
+            if is_direct && (may_wait || has_capacity(stream, piece.len())) {
                 if stream.send_data(piece, false).is_err() {
                     return Sent::Gone;
                 }
@@ -204,8 +211,20 @@ impl Call {
         {
             companion.wake();
         }
-        // A unary call has no further output to pause.
-        self.update_backpressure(!is_unary && self.queue.bytes > self.queue.budget())
+        // A unary call has no further output to pause, and the parts of a message are requested one by one.
+        self.update_backpressure(!is_unary && !self.is_mid_message && self.queue.bytes > self.queue.budget())
+    }
+
+    /// Sends or queues a piece of a large message.
+    pub(crate) fn send_part(&mut self, data: Bytes, is_last: bool) -> Sent {
+        self.owes_drained = !is_last;
+        match &self.sink {
+            Sink::Local(sink) => {
+                let is_over = sink.push_part(data);
+                self.update_backpressure(is_over && is_last)
+            }
+            Sink::Http2 { .. } => self.send(std::iter::once(data)),
+        }
     }
 
     /// Returns [`Sent::OverBudget`] only on the transition, so that the services are told once.
@@ -269,8 +288,14 @@ impl Call {
         }
     }
 
-    /// Returns true once when a paused call's queue has drained to half its budget.
+    /// Returns true once when a paused call's queue has drained to half its budget, or when the connection has taken
+    /// all of a part.
     pub(crate) fn take_drained(&mut self) -> bool {
+        if self.owes_drained {
+            self.owes_drained = !self.queue.is_empty();
+            self.over_budget &= self.owes_drained;
+            return !self.owes_drained;
+        }
         let drained = self.over_budget && self.queue.bytes <= self.queue.budget() / 2;
         self.over_budget &= !drained;
         drained

@@ -199,6 +199,11 @@ impl LocalSink {
         responses.is_full
     }
 
+    /// Queues a piece of a large message. Returns whether the budget is exceeded.
+    pub(super) fn push_part(&self, data: Bytes) -> bool {
+        self.push(std::iter::once(data))
+    }
+
     pub(super) fn finish(&self, status: Status) {
         let mut responses = self.0.borrow_mut();
         responses.status = Some(status);

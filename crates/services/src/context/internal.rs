@@ -106,6 +106,7 @@ impl<N: NodeAccess> Context<N> {
                     let messages = messages.into_messages().into_iter().map(CallOutput::Message);
                     outputs.extend(messages.map(|message| (owner, call, message)));
                 }
+                Outbound::Part { .. } => unreachable!("internal RPCs receive whole messages"),
                 Outbound::Rejected { .. } => {}
                 Outbound::Finish { status, .. } => {
                     self.internal.owners.remove(&call);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cetera_node::Published;
 use cetera_node::watch::HubOptions;
 use cetera_proto::services::MethodId;
-use cetera_services::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services};
+use cetera_services::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, PREFIX_BYTES, Services, prefix};
 use cetera_services::watch::WatchService;
 use cetera_services::{RpcServices, Settings};
 
@@ -44,6 +44,8 @@ struct Served {
     /// Bytes on their way to the client.
     unsent: usize,
     full: bool,
+    /// The parts of an incomplete message, including its prefix.
+    partial: Vec<u8>,
 }
 
 impl Front {
@@ -91,7 +93,7 @@ impl Host {
                 let id = CallId(front.next_call);
                 front.next_call += 1;
                 let stream = method == MethodId::Watch;
-                front.calls.insert(id, Served { conn, call, stream, unsent: 0, full: false });
+                front.calls.insert(id, Served { conn, call, stream, unsent: 0, full: false, partial: Vec::new() });
                 front.by_connection.insert((conn, call), id);
                 let metadata = CallMetadata { token, ..CallMetadata::default() };
                 front.inbound.push(Inbound::Open { call: id, method: method.method(), metadata });
@@ -196,6 +198,7 @@ impl Host {
                         self.front_send(number, call, message, core);
                     }
                 }
+                Outbound::Part { call, data, is_last } => self.front_part(number, call, &data, is_last, core),
                 Outbound::Rejected { .. } => {}
                 Outbound::Finish { call, status } => {
                     let Some(life) = &mut self.life else { return };
@@ -215,6 +218,23 @@ impl Host {
             life.jobs.enqueue_work(work);
         }
         self.jobs_kick(core);
+    }
+
+    /// Collects a part of a message, and requests the next one or sends the complete message.
+    fn front_part(&mut self, number: u16, id: CallId, data: &[u8], is_last: bool, core: &mut Core) {
+        let Some(life) = &mut self.life else { return };
+        let front = &mut life.fronts[usize::from(number)];
+        let Some(served) = front.calls.get_mut(&id) else { return };
+        served.partial.extend_from_slice(data);
+        if !is_last {
+            served.full = false;
+            front.inbound.push(Inbound::Drained { call: id });
+            return self.wake_front(number, core);
+        }
+        let mut message = Bytes::from(std::mem::take(&mut served.partial));
+        let head = message.split_to(PREFIX_BYTES);
+        assert_eq!(head[..], prefix(message.len()), "the announced length of a streamed message");
+        self.front_send(number, id, message, core);
     }
 
     fn front_send(&mut self, number: u16, id: CallId, body: Bytes, core: &mut Core) {
