@@ -43,6 +43,9 @@ export interface Sample {
   /** The p50 and p99 latency, in milliseconds. */
   median: number;
   slowest: number;
+  /** The memory in use and its limit, in bytes. A limit of 0 means none. */
+  memory: number;
+  memoryLimit: number;
 }
 
 /** A member's replication progress, as seen by the leader. */
@@ -63,11 +66,10 @@ export interface Numbers {
 }
 
 export async function numbers(abort?: AbortSignal): Promise<Numbers> {
+  type Counter = "reads" | "writes" | "failed" | "watches" | "slow";
   interface Reply {
     every?: string;
-    samples?: Partial<
-      Record<"reads" | "writes" | "failed" | "watches" | "slow" | "median_us" | "slowest_us", string>
-    >[];
+    samples?: Partial<Record<Counter | "median_us" | "slowest_us" | "memory_bytes" | "memory_limit_bytes", string>>[];
     progress?: { member_id?: string; behind?: string; is_active?: boolean; in_snapshot?: boolean }[];
   }
   const reply = await call<Reply>("/cetera/v1/numbers", {}, abort);
@@ -81,6 +83,8 @@ export async function numbers(abort?: AbortSignal): Promise<Numbers> {
       slow: Number(sample.slow ?? 0),
       median: Number(sample.median_us ?? 0) / 1000,
       slowest: Number(sample.slowest_us ?? 0) / 1000,
+      memory: Number(sample.memory_bytes ?? 0),
+      memoryLimit: Number(sample.memory_limit_bytes ?? 0),
     })),
     progress: (reply.progress ?? []).map((member) => ({
       member: member.member_id ?? "0",

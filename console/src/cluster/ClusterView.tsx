@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { alarms, members, numbers, type Alarm, type Member, type Numbers } from "../api/cluster";
 import { status } from "../api/server";
-import { count } from "../text";
+import { count, size } from "../text";
 import { reason } from "../ui/notice";
 import { words } from "../words";
 import { Maintenance } from "./Maintenance";
@@ -51,6 +51,7 @@ export function ClusterView() {
   const span = SPANS.find((seconds) => seconds >= samples.length * every) ?? 3600;
   const plot = { every, span };
   const rate = (of: "reads" | "writes" | "failed" | "slow") => samples.map((sample) => sample[of] / every);
+  const limits = samples.map((sample) => sample.memoryLimit);
   return (
     <main class="cluster">
       {error !== undefined && <p class="message error">{reason(error)}</p>}
@@ -92,6 +93,15 @@ export function ClusterView() {
             lines={[
               { name: cluster.slow, values: rate("slow") },
               { name: cluster.failed, values: rate("failed") },
+            ]}
+          />
+          <Plot
+            {...plot}
+            title={cluster.memory}
+            format={size}
+            lines={[
+              { name: cluster.used, values: samples.map((sample) => sample.memory) },
+              ...(limits.some(Boolean) ? [{ name: cluster.limit, values: limits }] : []),
             ]}
           />
         </div>

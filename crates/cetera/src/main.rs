@@ -13,7 +13,15 @@ use std::path::Path;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// SAFETY: the declaration matches `mimalloc.h`, and any thread may call the function at any time.
+#[allow(unsafe_code)]
+unsafe extern "C" {
+    /// Returns free memory to the operating system. The `mimalloc` crate does not expose it.
+    safe fn mi_collect(force: bool);
+}
+
 fn main() {
+    cetera_server::memory::set_purge(|force| mi_collect(force));
     let mut args: Vec<OsString> = std::env::args_os().collect();
     let called = if args.is_empty() { OsString::new() } else { args.remove(0) };
     let name = Path::new(&called).file_name().unwrap_or_default();

@@ -28,6 +28,8 @@ pub enum Kind {
     Uint,
     /// A duration in Go's syntax.
     Duration,
+    /// A number of bytes with an optional unit, or `auto`.
+    Size,
     /// Comma-separated URLs.
     Urls,
     /// Comma-separated strings.
@@ -329,7 +331,7 @@ mod tests {
     fn there_are_etcds_113_flags_and_ours_with_canonical_defaults() {
         let flags: Vec<&Flag> = table::SECTIONS.iter().flat_map(|section| section.flags).collect();
         let own = table::SECTIONS.iter().find(|section| section.title == table::CETERA_ONLY).expect("there").flags;
-        assert_eq!((flags.len() - own.len(), own.len()), (113, 6));
+        assert_eq!((flags.len() - own.len(), own.len()), (113, 7));
         for flag in &flags {
             let canonical = syntax::canonical(flag.kind, flag.default);
             assert_eq!(canonical.as_deref(), Ok(flag.default), "{}", flag.name);

@@ -12,6 +12,7 @@ mod discovery;
 mod file_tests;
 pub mod flags;
 pub mod found;
+mod memory;
 mod metrics;
 mod retention;
 mod tls;
@@ -35,6 +36,7 @@ use crate::flags::{Note, Origin, Stop, Values};
 
 pub use self::discovery::Discovery;
 pub use self::found::Founding;
+pub use self::memory::MemoryLimit;
 pub use self::metrics::MetricsConfig;
 pub use self::retention::Retention;
 
@@ -96,6 +98,7 @@ pub struct Config {
     /// `--quota-backend-bytes`. `None` means unlimited.
     pub quota_bytes: Option<u64>,
     pub nospace_alarm_clears: bool,
+    pub memory_limit: MemoryLimit,
     /// `--metrics` and `--feature-gates`.
     pub metrics_options: MetricsConfig,
     /// `--audit-log` and `--audit-log-reads`.
@@ -221,6 +224,7 @@ impl Config {
                 bytes => u64::try_from(bytes).ok(),
             },
             nospace_alarm_clears: values.bool("nospace-alarm-clears"),
+            memory_limit: MemoryLimit::parse(values.text("memory-limit"))?,
             max_txn_ops: number(&values, "max-txn-ops")?,
             max_request_bytes: number(&values, "max-request-bytes")?,
             max_concurrent_streams: number(&values, "max-concurrent-streams")?,

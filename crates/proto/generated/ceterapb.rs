@@ -157,6 +157,11 @@ pub struct Sample {
     pub median_us: i64,
     #[prost(int64, tag = "7")]
     pub slowest_us: i64,
+    /// Anonymous memory of the process, and its limit. A limit of 0 means none.
+    #[prost(int64, tag = "8")]
+    pub memory_bytes: i64,
+    #[prost(int64, tag = "9")]
+    pub memory_limit_bytes: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

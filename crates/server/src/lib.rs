@@ -14,6 +14,7 @@ pub mod front;
 pub mod fuzz;
 mod http;
 pub mod member;
+pub mod memory;
 pub mod metrics;
 pub mod node_thread;
 pub mod peer;

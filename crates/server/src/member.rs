@@ -20,6 +20,7 @@ use crate::config::Config;
 use crate::front::http1::Serving;
 use crate::front::thread::{Bound, Description, Frontends};
 use crate::log;
+use crate::memory;
 use crate::peer::{Peers, PeersHandle};
 use crate::requests::audit::AuditLog;
 use crate::shutdown;
@@ -75,6 +76,8 @@ impl Member {
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
         }
+        let monitor = memory::monitor(member.running.handle.clone(), member.config.memory_limit);
+        member.background.push(monitor.map_err(|error| error.to_string())?);
         let handle = member.peers_handle.clone();
         let peers =
             parts::start_peers(&member.config, &member.running, Arc::clone(&settings), handle, peer_listeners, tls);

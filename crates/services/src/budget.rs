@@ -1,15 +1,30 @@
 //! Accounts for the memory that clients' requests hold, across all threads of a member.
+//!
+//! The limit applies to the whole process, but only work for clients is charged. The server measures the process
+//! regularly; whatever the charges do not explain (the index, the logs, allocator slack) reduces the room for them.
+//!
+//! Invariant: every category has room for some work, however much memory the rest of the process uses. A member whose
+//! index exceeds the limit therefore stays usable for recovery.
+
+mod size;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
 
+pub use self::size::Size;
 use crate::status::{Code, other};
 use crate::transport::Status;
 
 /// Maximum memory for responses, even without a memory limit. More would not make any client faster.
 const RESPONSES_BYTES_MAX: usize = 128 << 20;
+/// The same for requests, and for streams. It exceeds what the node accepts as pending proposals.
+const REQUESTS_BYTES_MAX: usize = 512 << 20;
+/// Memory that each category may use even when the process is over its limit.
+const ALLOWANCE_BYTES_MIN: usize = 4 << 20;
+/// 1/`HEADROOM_DIVISOR` of the limit stays free, for growth between two measurements and for the page cache.
+const HEADROOM_DIVISOR: usize = 5;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Category {
@@ -18,11 +33,41 @@ pub enum Category {
     Watchers,
     /// Parts of the index that only a pinned view keeps alive.
     Views,
+    /// Open streams and their unsent messages.
+    Streams,
+}
+
+impl Category {
+    pub const ALL: [Category; 5] =
+        [Category::Requests, Category::Responses, Category::Watchers, Category::Views, Category::Streams];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Category::Requests => "requests",
+            Category::Responses => "responses",
+            Category::Watchers => "watchers",
+            Category::Views => "views",
+            Category::Streams => "streams",
+        }
+    }
+
+    fn bytes_max(self) -> usize {
+        match self {
+            Category::Responses => RESPONSES_BYTES_MAX,
+            Category::Requests | Category::Streams => REQUESTS_BYTES_MAX,
+            Category::Watchers | Category::Views => usize::MAX,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
 pub struct Budget {
-    used: [AtomicUsize; 4],
+    used: [AtomicUsize; Category::ALL.len()],
+    /// 0 means no limit.
+    limit: AtomicUsize,
+    /// The part of the last measurement that was not charged.
+    uncharged: AtomicUsize,
+    rejections: AtomicU64,
 }
 
 /// Memory that counts toward a budget until this value is dropped.
@@ -40,24 +85,69 @@ impl Budget {
         Charge { budget: Arc::clone(self), category, bytes }
     }
 
-    /// Reserves memory if there is room for it.
+    /// Reserves memory if there is room for it. An unused category has room for any amount, so no work waits forever.
     pub fn try_charge(self: &Arc<Self>, category: Category, bytes: usize) -> Option<Charge> {
-        (category != Category::Responses || self.used(category) + bytes <= RESPONSES_BYTES_MAX)
-            .then(|| self.charge(category, bytes))
+        let used = self.used(category);
+        (used == 0 || used.saturating_add(bytes) <= self.allowance(category)).then(|| self.charge(category, bytes))
     }
 
     pub fn used(&self, category: Category) -> usize {
         self.used[category as usize].load(Relaxed)
     }
 
-    /// Returns whether responses should use as little memory as they can.
-    pub fn is_tight(&self) -> bool {
-        self.used(Category::Responses) > RESPONSES_BYTES_MAX / 2
+    /// Returns how much a category may use in total, given what the rest of the process uses now.
+    pub fn allowance(&self, category: Category) -> usize {
+        let others = Category::ALL.into_iter().filter(|other| *other != category).map(|other| self.used(other));
+        others.fold(self.capacity(), usize::saturating_sub).clamp(ALLOWANCE_BYTES_MIN, category.bytes_max())
     }
 
-    /// Returns the retryable error for work that is rejected for lack of memory.
+    /// Returns whether a category has used more than half of its allowance.
+    pub fn is_short_of(&self, category: Category) -> bool {
+        self.used(category) > self.allowance(category) / 2
+    }
+
+    /// Returns whether responses should use as little memory as they can.
+    pub fn is_tight(&self) -> bool {
+        self.is_short_of(Category::Responses)
+    }
+
+    /// Returns whether uncharged memory alone leaves clients no more than the minimum.
+    pub fn is_full(&self) -> bool {
+        self.capacity() <= ALLOWANCE_BYTES_MIN
+    }
+
+    /// Counts a rejection, and returns the retryable error for work that is rejected for lack of memory.
     pub fn exhausted(&self) -> Status {
-        other(Code::Unavailable, "etcdserver: too many responses are waiting for their clients; retry later")
+        self.rejections.fetch_add(1, Relaxed);
+        let limit = match self.limit() {
+            Some(limit) => format!("--memory-limit is {}", Size(limit)),
+            None => "built-in limit; --memory-limit is not set".to_owned(),
+        };
+        other(Code::Unavailable, format!("etcdserver: not enough memory for this request ({limit}); retry later"))
+    }
+
+    pub fn rejections(&self) -> u64 {
+        self.rejections.load(Relaxed)
+    }
+
+    pub fn limit(&self) -> Option<usize> {
+        Some(self.limit.load(Relaxed)).filter(|limit| *limit > 0)
+    }
+
+    pub fn set_limit(&self, limit: Option<usize>) {
+        self.limit.store(limit.unwrap_or(0), Relaxed);
+    }
+
+    /// Records the current size of the process.
+    pub fn measured(&self, bytes: usize) {
+        let charged = Category::ALL.into_iter().map(|category| self.used(category));
+        self.uncharged.store(charged.fold(bytes, usize::saturating_sub), Relaxed);
+    }
+
+    /// Returns the memory available to all categories together.
+    fn capacity(&self) -> usize {
+        let usable = self.limit().map_or(usize::MAX, |limit| limit - limit / HEADROOM_DIVISOR);
+        usable.saturating_sub(self.uncharged.load(Relaxed))
     }
 }
 
@@ -88,5 +178,48 @@ struct Charged {
 impl AsRef<[u8]> for Charged {
     fn as_ref(&self) -> &[u8] {
         &self.data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn budget(limit: usize) -> Arc<Budget> {
+        let budget = Arc::<Budget>::default();
+        budget.set_limit(Some(limit));
+        budget
+    }
+
+    #[test]
+    fn the_room_is_what_the_rest_of_the_process_leaves() {
+        let budget = budget(500 * MIB);
+        let requests = budget.charge(Category::Requests, 30 * MIB);
+        budget.measured(350 * MIB);
+        let responses = budget.try_charge(Category::Responses, 50 * MIB).expect("400 MiB are usable");
+        assert!(budget.is_tight() && !budget.is_full());
+        assert!(budget.try_charge(Category::Responses, 1).is_none());
+        drop(requests);
+        assert_eq!(budget.allowance(Category::Responses), 80 * MIB);
+        let slice = responses.attach(Bytes::from_static(b"data")).slice(1..);
+        assert_eq!(budget.used(Category::Responses), 50 * MIB);
+        drop(slice);
+        budget.measured(0);
+        assert_eq!((budget.used(Category::Responses), budget.allowance(Category::Responses)), (0, RESPONSES_BYTES_MAX));
+    }
+
+    #[test]
+    fn some_work_fits_when_the_index_exceeds_the_limit() {
+        let budget = budget(512 * MIB);
+        budget.measured(600 * MIB);
+        assert!(budget.is_full());
+        let parts: Vec<_> = std::iter::from_fn(|| budget.try_charge(Category::Responses, MIB)).take(99).collect();
+        assert_eq!(parts.len() * MIB, ALLOWANCE_BYTES_MIN);
+        assert!(budget.try_charge(Category::Requests, 10 * MIB).is_some());
+        let status = budget.exhausted();
+        assert!(status.code == 14 && status.message.contains("--memory-limit is 512MiB"), "{status:?}");
+        assert_eq!(budget.rejections(), 1);
     }
 }

@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use cetera_server::bootstrap::Machine;
-use cetera_server::config::Config;
+use cetera_server::config::{Config, MemoryLimit};
 use cetera_server::flags::Stop;
 use cetera_server::member::{Happening, Member};
 
@@ -75,6 +75,11 @@ fn config(flags: &[OsString], directory: &Path) -> Result<Config, String> {
         listen_peer: Vec::new(),
         // Do not spin: other tests need the CPU.
         stay_awake: false,
+        // The memory of this process mostly belongs to the tests, so only an explicit limit applies.
+        memory_limit: match config.memory_limit {
+            MemoryLimit::Auto => MemoryLimit::Off,
+            limit => limit,
+        },
         ..config
     })
 }

@@ -192,7 +192,7 @@ fn text_of(key: &str, kind: Kind, value: &Node) -> Result<String, String> {
             let word = Node::Plain(value.text()?.to_ascii_lowercase());
             word.boolean().map(|on| on.to_string())
         }),
-        Kind::Int | Kind::Uint => value.number(),
+        Kind::Int | Kind::Uint | Kind::Size => value.number(),
         // As in Go, a number counts nanoseconds.
         Kind::Duration => value.number().filter(|nanos| !nanos.contains('.')).map(|nanos| format!("{nanos}ns")),
         // Helm writes a large revision count with an exponent. Plain digits are decimal here, even after a zero.

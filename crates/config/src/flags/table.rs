@@ -1,7 +1,7 @@
 //! Defines every flag of etcd 3.7 and of Cetera. Parsing, environment variables and `--help-all` use this table.
 
 use super::{Effect, Flag, Kind};
-use Kind::{Bool, Choice, Duration, Int, Level, List, Text, Uint, Urls};
+use Kind::{Bool, Choice, Duration, Int, Level, List, Size, Text, Uint, Urls};
 
 const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
     Flag { name, kind, default, effect: Effect::Active, help }
@@ -292,6 +292,13 @@ pub const SECTIONS: &[Section] = &[
                 "auto",
                 "Web console at /ui/: off, read-only, read-write, or auto (read-only if all client listeners are \
                  on loopback, otherwise off).",
+            ),
+            flag(
+                "memory-limit",
+                Size,
+                "auto",
+                "Memory to stay within, such as 512MiB or 2GB, by queueing and rejecting large requests. auto uses \
+                 the cgroup's limit; 0 means no limit.",
             ),
             flag(
                 "nospace-alarm-clears",

@@ -6,8 +6,8 @@ use std::sync::{Mutex, PoisonError};
 
 use cetera_proto::ceterapb::Sample;
 
-use super::METRICS;
 use super::front::{self, FrontendTotals};
+use super::{METRICS, process};
 
 pub(crate) const INTERVAL_MS: u64 = 10_000;
 const SAMPLES_MAX: usize = 360;
@@ -50,6 +50,8 @@ impl Totals {
             slow: took.slow() as i64,
             median_us: took.percentile_us(50) as i64,
             slowest_us: took.percentile_us(99) as i64,
+            memory_bytes: process::anonymous_bytes().unwrap_or(0) as i64,
+            memory_limit_bytes: process::MEMORY.budget().limit().unwrap_or(0) as i64,
         }
     }
 }

@@ -1,11 +1,15 @@
 //! Reads process metrics from `/proc`.
 
+mod memory;
+
 use std::fs;
 
+pub(crate) use self::memory::MEMORY;
 use super::metric;
 
-/// Renders `process_*` and `os_fd_*`, omitting values that cannot be read.
+/// Renders `cetera_memory_*`, `process_*` and `os_fd_*`, omitting values that cannot be read.
 pub(super) fn render(out: &mut String) {
+    MEMORY.render(out);
     if let Ok(stat) = fs::read_to_string("/proc/self/stat")
         && let Some((_, rest)) = stat.rsplit_once(") ")
     {
@@ -43,6 +47,14 @@ pub(super) fn render(out: &mut String) {
         metric(out, "gauge", "process_max_fds", "Maximum number of open file descriptors.", limit);
         metric(out, "gauge", "os_fd_limit", "The file descriptor limit.", limit);
     }
+}
+
+/// Returns the resident memory that no file backs, which the kernel cannot reclaim.
+pub(crate) fn anonymous_bytes() -> Option<usize> {
+    let statm = fs::read_to_string("/proc/self/statm").ok()?;
+    let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
+    let (resident, shared) = (pages.next()??, pages.next()??);
+    Some(resident.saturating_sub(shared) * rustix::param::page_size())
 }
 
 fn boot_time() -> Option<f64> {

@@ -28,6 +28,7 @@ use cetera_node::event::{Event, Reply, Ticket};
 use cetera_node::shell::{Inbox, Next, SteppedBy, Stepper};
 use cetera_node::{Fatal, Published};
 use cetera_proto::ceterapb::PeerMessage;
+use cetera_services::budget::Budget;
 use cetera_services::{Logins, Work};
 use tokio::sync::Notify;
 
@@ -70,6 +71,7 @@ struct Shared {
     next_slot: AtomicU64,
     peers: PeersHandle,
     logins: Arc<Logins>,
+    budget: Arc<Budget>,
 }
 
 /// Threads blocked in [`NodeHandle::request`] or [`NodeHandle::run_job_blocking`].
@@ -105,6 +107,7 @@ impl NodeHandle {
             next_slot: AtomicU64::new(1),
             peers,
             logins,
+            budget: Arc::default(),
         }))
     }
 
@@ -175,6 +178,10 @@ impl NodeHandle {
 
     pub(crate) fn logins(&self) -> &Arc<Logins> {
         &self.0.logins
+    }
+
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.0.budget
     }
 
     pub fn is_removed(&self) -> bool {

@@ -12,6 +12,7 @@ use cetera_mvcc::View;
 use cetera_node::event::{Event, Ticket};
 use cetera_node::published::Published;
 use cetera_proto::ceterapb::Sample;
+use cetera_services::budget::Budget;
 use cetera_services::log::{Level, LogLine};
 use cetera_services::status::Error;
 use cetera_services::{ClientCalls, Counts, Logins, NodeAccess, Work, WorkKind};
@@ -54,6 +55,10 @@ impl NodeAccess for NodeHandle {
 
     fn logins(&self) -> Arc<Logins> {
         Arc::clone(NodeHandle::logins(self))
+    }
+
+    fn memory(&self) -> Arc<Budget> {
+        Arc::clone(self.budget())
     }
 
     fn check_feature_level(&self, ticket: Ticket, level: u64) {

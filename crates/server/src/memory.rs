@@ -1,0 +1,106 @@
+//! Applies `--memory-limit`: measures the process's anonymous memory for the [`Budget`], and returns freed memory to
+//! the operating system so that the measurement falls again after a burst.
+
+mod cgroup;
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use cetera_services::NodeAccess as _;
+use cetera_services::budget::{Budget, Size};
+
+use crate::config::MemoryLimit;
+use crate::log;
+use crate::metrics::process::{MEMORY, anonymous_bytes};
+use crate::node_thread::NodeHandle;
+
+/// Interval between measurements. The budget's headroom covers the growth within one interval.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval while less than half of the limit is in use, or there is no limit.
+const RELAXED_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the member's own data must fill the limit before the first warning.
+const WARNING_DELAY: Duration = Duration::from_secs(3);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+static PURGE: OnceLock<fn(bool)> = OnceLock::new();
+
+/// Registers the function that makes the allocator return free memory to the operating system. If its argument is
+/// false, the allocator may keep recently freed memory.
+pub fn set_purge(purge: fn(bool)) {
+    PURGE.get_or_init(|| purge);
+}
+
+/// Sets the limit of the node's budget, and starts the thread that measures memory until the node stops.
+pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<JoinHandle<()>> {
+    let budget = node.memory();
+    let (limit, source) = match limit {
+        MemoryLimit::Bytes(bytes) => (Some(bytes), "--memory-limit".to_owned()),
+        MemoryLimit::Off => (None, "--memory-limit".to_owned()),
+        MemoryLimit::Auto => match cgroup::limit(Path::new("/")) {
+            Some((bytes, file)) => (Some(bytes), file.display().to_string()),
+            None => (None, "no cgroup limit was found".to_owned()),
+        },
+    };
+    let shown = limit.map_or_else(|| "none".to_owned(), |bytes| Size(bytes).to_string());
+    log::info!("configured the memory limit", "limit" = shown, "source" = source);
+    budget.set_limit(limit);
+    MEMORY.observe(Arc::clone(&budget));
+    thread::Builder::new().name("cetera-memory".into()).spawn(move || run(&node, &budget))
+}
+
+fn run(node: &NodeHandle, budget: &Budget) {
+    let limit = budget.limit().unwrap_or(usize::MAX);
+    let mut warning = Warning::default();
+    let mut bytes = 0;
+    while !node.has_ended() {
+        // The allocator purges only while it is in use, so an idle member would keep its peak size.
+        if let Some(purge) = PURGE.get() {
+            purge(bytes > limit / 4 * 3);
+        }
+        bytes = anonymous_bytes().unwrap_or(0);
+        budget.measured(bytes);
+        if warning.is_due(budget.is_full(), Instant::now()) {
+            log::warning!(
+                "memory is nearly exhausted; large requests are served at a minimal rate",
+                "used" = Size(bytes).to_string(),
+                "limit" = Size(limit).to_string(),
+                "hint" = "delete keys and compact, or give the member more memory and raise --memory-limit",
+            );
+        }
+        node.wait_for_end(if bytes < limit / 2 { RELAXED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL });
+    }
+}
+
+/// Limits the rate of the warning, and suppresses it for short peaks.
+#[derive(Default)]
+struct Warning {
+    full_since: Option<Instant>,
+    logged_at: Option<Instant>,
+}
+
+impl Warning {
+    fn is_due(&mut self, is_full: bool, now: Instant) -> bool {
+        self.full_since = is_full.then(|| self.full_since.unwrap_or(now));
+        let is_due = self.full_since.is_some_and(|since| now - since >= WARNING_DELAY)
+            && self.logged_at.is_none_or(|at| now - at >= WARNING_INTERVAL);
+        if is_due {
+            self.logged_at = Some(now);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_shortage_is_logged_once_a_minute() {
+        let (mut warning, start) = (Warning::default(), Instant::now());
+        let is_full = |second| second < 2 || (10..100).contains(&second);
+        let due = (0..200).filter(|second| warning.is_due(is_full(*second), start + Duration::from_secs(*second)));
+        assert_eq!(due.collect::<Vec<_>>(), [13, 73]);
+    }
+}
