@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_mvcc::{EventRec, LogError, Store};
+use cetera_mvcc::{EventRec, Store};
 use cetera_node::event::EventBatch;
-use cetera_node::watch::{Create, Hub, HubOptions, Origin, Sink, StreamKey};
+use cetera_node::watch::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, StreamKey};
 use cetera_proto::etcdserverpb::WatchResponse;
 use cetera_proto::mvccpb::Event;
 use cetera_storage::revlog::{RevLog, RevLogOptions};
@@ -31,8 +31,12 @@ impl Sink for Received {
         self.0.push((stream, response));
     }
 
-    fn broken(&mut self, _: StreamKey, error: &LogError) {
-        panic!("a good disk: {error}");
+    fn part(&mut self, _: StreamKey, part: Part) {
+        panic!("a small response in parts: {part:?}");
+    }
+
+    fn broken(&mut self, _: StreamKey, failure: &Failure) {
+        panic!("a good disk: {failure:?}");
     }
 }
 
@@ -99,6 +103,7 @@ pub(crate) fn run(data: &[u8]) {
         fragment_bytes: 100 + usize::from(input.u8()),
         notify_ms: 100,
         seed: 1,
+        ..HubOptions::default()
     };
     let disk: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
     let log = RevLog::create(disk, Path::new("/log"), RevLogOptions { segment_bytes: 4 << 10 }).expect("a good disk");

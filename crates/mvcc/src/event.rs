@@ -2,9 +2,9 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_proto::wire::{bytes_key, int_key, put_varint, varint_len};
-use cetera_storage::{revision::Revision, revlog::Location};
+use cetera_storage::{revision::Revision, revlog::Record};
 
-use crate::encode::KeyValueRef;
+use crate::{encode::KeyValueRef, large::LargeRevision};
 
 const TYPE: u8 = int_key(1);
 const TYPE_DELETE: u8 = 1;
@@ -20,9 +20,27 @@ pub struct EventRec {
     /// The encoded `mvccpb.Event`, without `prev_kv`. A put omits its type (0) and carries the full KeyValue. A delete
     /// has type 1 and a KeyValue with only the key and `mod_revision`.
     pub event: Bytes,
-    /// The location of the key's live record at `mod_revision - 1`, for `prev_kv` (W-9). Rewrites move records, so a
-    /// reader that may be newer than this event must use [`View::previous`](crate::View::previous) instead.
-    pub previous: Option<Location>,
+    /// If set, this record stands for all changes of its revision, and its key and event are empty.
+    pub large: Option<Box<LargeRevision>>,
+}
+
+impl EventRec {
+    /// Encodes the event for a log record with this key into `arena`, which must be empty.
+    pub(crate) fn of_record(record: &Record<'_>, key: &[u8], arena: &mut BytesMut) -> EventRec {
+        let Record { revision, tombstone, payload } = *record;
+        let start =
+            if tombstone { encode_delete(arena, key, revision.main) } else { encode_put_payload(arena, payload) };
+        let event = arena.split().freeze();
+        let creates = !tombstone && KeyValueRef::of_payload(payload).version == 1;
+        EventRec { revision, tombstone, creates, key: event.slice(key_range(start, key.len())), event, large: None }
+    }
+}
+
+impl From<LargeRevision> for EventRec {
+    fn from(large: LargeRevision) -> EventRec {
+        let (revision, large) = (Revision::new(large.summary().revision, 0), Some(Box::new(large)));
+        EventRec { revision, tombstone: false, creates: false, key: Bytes::new(), event: Bytes::new(), large }
+    }
 }
 
 /// Appends a PUT event for `kv`. Returns the offset of its KeyValue.
@@ -37,7 +55,7 @@ pub(crate) fn encode_put(out: &mut BytesMut, kv: &KeyValueRef<'_>) -> usize {
 }
 
 /// Appends a PUT event for an encoded KeyValue. Returns the offset of the KeyValue.
-pub(crate) fn encode_put_payload(out: &mut BytesMut, payload: &[u8]) -> usize {
+fn encode_put_payload(out: &mut BytesMut, payload: &[u8]) -> usize {
     out.reserve(1 + varint_len(payload.len() as u64) + payload.len());
     out.put_u8(KV);
     put_varint(out, payload.len() as u64);

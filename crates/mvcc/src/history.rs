@@ -1,22 +1,17 @@
-//! Reads past changes as events, for watchers that are catching up. It scans the log in revision order, and uses the
-//! index only to find the record that each change replaced.
+//! Reads past changes as events, for watchers that are catching up. It scans the log in revision order.
 
 use std::ops::ControlFlow;
 
 use bytes::BytesMut;
-use cetera_storage::{revision::Revision, revlog::Record};
+use cetera_storage::revision::Revision;
 
-use crate::{
-    encode::{KeyValueRef, key_of_payload},
-    error::MvccError,
-    event::{EventRec, encode_delete, encode_put_payload, key_range},
-    store::ARENA_BYTES,
-    view::View,
-};
+use crate::{encode::key_of_payload, error::MvccError, event::EventRec, store::ARENA_BYTES, view::View};
 
 /// A call reads at most this multiple of its result limit, so that a watcher of rarely changed keys does not block its
 /// thread for a scan of the entire log.
 const SCAN_FACTOR: usize = 16;
+/// The cost of visiting a record in addition to its payload, in bytes.
+pub(crate) const RECORD_COST: usize = 64;
 
 impl View {
     /// Returns the events from revision `from` onward whose keys satisfy `matches`, in order, and the revision at which
@@ -31,6 +26,18 @@ impl View {
         max_bytes: usize,
         matches: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Result<(Vec<EventRec>, i64), MvccError> {
+        self.history_of_small_revisions(from, max_bytes, usize::MAX, matches)
+    }
+
+    /// Like [`View::history`], but stops before a revision with more than `revision_bytes` of records, not counting its
+    /// last one. If it resumes at `from` although that revision exists, continue with [`View::summarize`].
+    pub fn history_of_small_revisions(
+        &self,
+        from: i64,
+        max_bytes: usize,
+        revision_bytes: usize,
+        matches: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> Result<(Vec<EventRec>, i64), MvccError> {
         if from < self.compacted {
             return Err(MvccError::Compacted);
         }
@@ -40,6 +47,8 @@ impl View {
         let mut result_bytes = 0;
         let mut read = 0usize;
         let mut at = None;
+        // The number of events and of bytes read before revision `at`.
+        let mut before = (0, 0);
         self.log.scan(Revision::new(from, 0), &mut |_, record| {
             let main = record.revision.main;
             let full = result_bytes >= max_bytes || read >= max_bytes.saturating_mul(SCAN_FACTOR);
@@ -50,35 +59,22 @@ impl View {
                 next = main;
                 return ControlFlow::Break(());
             }
-            at = Some(main);
-            read += record.payload.len();
+            if at.replace(main) != Some(main) {
+                before = (events.len(), read);
+            } else if read - before.1 > revision_bytes {
+                events.truncate(before.0);
+                next = main;
+                return ControlFlow::Break(());
+            }
+            read += RECORD_COST + record.payload.len();
             let key = key_of_payload(record.payload);
             if matches(key) {
-                let event = self.event(&record, key, &mut arena);
+                let event = EventRec::of_record(&record, key, &mut arena);
                 result_bytes += event.event.len();
                 events.push(event);
             }
             ControlFlow::Continue(())
         })?;
         Ok((events, next))
-    }
-
-    fn event(&self, record: &Record<'_>, key: &[u8], arena: &mut BytesMut) -> EventRec {
-        let Record { revision, tombstone, payload } = *record;
-        let start =
-            if tombstone { encode_delete(arena, key, revision.main) } else { encode_put_payload(arena, payload) };
-        let event = arena.split().freeze();
-        let before = revision.main - 1;
-        let visible = before >= self.compacted;
-        let creates = !tombstone && KeyValueRef::of_payload(payload).version == 1;
-        let previous = self.index.get(key).filter(|_| visible && !creates).and_then(|entry| entry.at(before));
-        EventRec {
-            revision,
-            tombstone,
-            creates,
-            key: event.slice(key_range(start, key.len())),
-            event,
-            previous: previous.map(|previous| previous.location),
-        }
     }
 }

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod browse;
+mod changes;
 mod checkpoint;
 mod encode;
 mod error;
@@ -21,6 +22,7 @@ mod hash;
 mod history;
 mod import;
 mod kept;
+mod large;
 pub mod past;
 mod query;
 mod range;
@@ -46,6 +48,7 @@ pub use self::{
     hash::CompactionHash,
     import::{ImportError, StoreImport},
     kept::KeptRecords,
+    large::{ChangeCursor, ChangeFilter, LargeRevision, Summary},
     past::{KeyRevision, KeyRevision as LiveKey},
     query::{RangeQuery, SortOrder, SortTarget, UnknownSortOption},
     range::{RESPONSE_BYTES_MAX, RangeTotals},

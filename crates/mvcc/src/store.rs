@@ -17,8 +17,8 @@ use bytes::BytesMut;
 use cetera_storage::revlog::{LogError, RevLog};
 
 use crate::{
+    changes::Changes,
     error::MvccError,
-    event::EventRec,
     garbage::Garbage,
     hash::{CompactionHash, remember},
     query::Bounds,
@@ -52,8 +52,7 @@ pub struct Store {
     pub(crate) hashes: Arc<[HashKv]>,
     /// The buffer events are encoded into.
     pub(crate) arena: BytesMut,
-    /// Events of the current transaction.
-    pub(crate) events: Vec<EventRec>,
+    pub(crate) changes: Changes,
 }
 
 impl Store {
@@ -84,8 +83,13 @@ impl Store {
             moving: None,
             hashes: Arc::default(),
             arena: BytesMut::with_capacity(ARENA_BYTES),
-            events: Vec::new(),
+            changes: Changes::default(),
         }
+    }
+
+    /// Sets the number of changes above which a revision is summarized instead of producing events. For tests.
+    pub fn set_events_max(&mut self, events: usize) {
+        self.changes.events_max = events;
     }
 
     /// Returns the revision of the last committed transaction.
@@ -161,7 +165,7 @@ impl Store {
     pub fn check_invariants(&self) {
         let Compaction { watermark, finished, .. } = self.compaction;
         assert!(finished <= watermark && watermark <= self.current, "{finished} {watermark} {}", self.current);
-        assert!(self.events.is_empty(), "a transaction left {} events", self.events.len());
+        assert!(self.changes.is_empty(), "a transaction left its changes behind");
         if finished == watermark {
             assert!(self.garbage.is_empty(), "a finished pass left {} records", self.garbage.iter().count());
         }

@@ -15,6 +15,7 @@ use cetera_storage::{
 };
 
 use crate::{
+    changes::Kind,
     encode::KeyValueRef,
     error::MvccError,
     event::{EventRec, encode_delete, encode_put, key_range},
@@ -101,8 +102,7 @@ impl WriteTxn<'_> {
     /// Writes one pair (KV-13) and returns the location of the pair that it replaces.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) -> Option<Location> {
         let revision = self.next();
-        let begin = self.begin;
-        let Store { log, index, arena, events, sum, .. } = &mut *self.store;
+        let Store { log, index, arena, changes, sum, .. } = &mut *self.store;
         let mut replaced = None;
         index.upsert(key, |old| {
             let live = old.as_ref().map(KeyEntry::newest).filter(|newest| !newest.is_tombstone());
@@ -119,9 +119,7 @@ impl WriteTxn<'_> {
             let payload = &arena[start..];
             let location = log.append(revision, false, &[payload]);
             *sum = sum.wrapping_add(record_hash(revision, false, payload));
-            let previous = old.as_ref().filter(|_| live.is_some()).and_then(|old| old.at(begin));
-            let event = cut_event(arena, start, key.len(), revision, false, previous.map(|it| it.location));
-            events.push(EventRec { creates: live.is_none(), ..event });
+            changes.push(arena, start, key, revision, if live.is_some() { Kind::Update } else { Kind::Create });
             match old {
                 Some(old) => old.put(revision, location),
                 None => KeyEntry::first_put(revision, location),
@@ -162,29 +160,24 @@ impl WriteTxn<'_> {
         }
     }
 
-    /// Reserves capacity for the events of `changes` more changes. For large transactions, growing incrementally would
-    /// cost more than the changes themselves.
+    /// Reserves capacity for the events of `changes` more changes.
     pub fn expect(&mut self, changes: usize) {
-        self.store.events.reserve(changes);
+        self.store.changes.reserve(changes);
     }
 
     /// Deletes one live key.
     fn delete(&mut self, key: &[u8], last: Location, deleted: &mut dyn FnMut(&[u8], Location)) {
         let revision = self.next();
-        let begin = self.begin;
-        let Store { log, index, arena, events, sum, .. } = &mut *self.store;
+        let Store { log, index, arena, changes, sum, .. } = &mut *self.store;
         let start = encode_delete(arena, key, revision.main);
         // A tombstone's payload is a KeyValue with only the key, which is the event's KeyValue without its last field.
         let payload = &arena[start..key_range(start, key.len()).end];
         let location = log.append(revision, true, &[payload]);
         *sum = sum.wrapping_add(record_hash(revision, true, payload));
-        let previous = index.update(key, |entry| {
-            let previous = entry.at(begin).map(|previous| previous.location);
-            *entry = entry.clone().delete(revision, location);
-            previous
-        });
-        let previous = previous.expect("a live key is in the index");
-        events.push(cut_event(arena, start, key.len(), revision, true, previous));
+        index
+            .update(key, |entry| *entry = entry.clone().delete(revision, location))
+            .expect("a live key is in the index");
+        changes.push(arena, start, key, revision, Kind::Delete);
         self.written += 1;
         deleted(key, last);
     }
@@ -193,11 +186,7 @@ impl WriteTxn<'_> {
     /// only if the transaction wrote something (TX-10, KV-20).
     pub fn commit(mut self, events: &mut Vec<EventRec>) -> i64 {
         let revision = self.revision();
-        if events.is_empty() {
-            std::mem::swap(events, &mut self.store.events);
-        } else {
-            events.append(&mut self.store.events);
-        }
+        self.store.changes.commit(&mut self.store.log, events);
         self.store.current = revision;
         self.written = 0;
         revision
@@ -206,20 +195,6 @@ impl WriteTxn<'_> {
     fn next(&self) -> Revision {
         Revision::new(self.begin + 1, self.written)
     }
-}
-
-/// Splits the most recently encoded event off the arena without copying it.
-fn cut_event(
-    arena: &mut BytesMut,
-    payload: usize,
-    key_len: usize,
-    revision: Revision,
-    tombstone: bool,
-    previous: Option<Location>,
-) -> EventRec {
-    let event = arena.split().freeze();
-    let key = event.slice(key_range(payload, key_len));
-    EventRec { revision, tombstone, creates: false, key, event, previous }
 }
 
 impl Drop for WriteTxn<'_> {

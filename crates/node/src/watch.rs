@@ -8,6 +8,7 @@
 //!   from a view's history. Each [`Hub::turn`] reads a bounded amount, so the thread's other requests are not starved.
 //! - A watcher is *parked* when a change matches it while its stream is under backpressure. When the stream drains, the
 //!   watcher catches up from that change.
+//! - A watcher is *transferring* while it is sent a revision that is too large to encode at once (`watch/large.rs`).
 //! - A watcher that needs *compacted* changes is canceled.
 //!
 //! Invariants:
@@ -20,6 +21,7 @@
 mod catch_up;
 mod encode;
 mod intervals;
+mod large;
 mod ring;
 mod serve;
 mod state;
@@ -27,13 +29,14 @@ mod table;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_mvcc::{LogError, View};
+use cetera_mvcc::{LogError, RESPONSE_BYTES_MAX, View};
 use cetera_plant::{Bug, is_planted};
 
 use self::encode::Head;
@@ -54,6 +57,13 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 /// Minimum interval between progress notifications, in milliseconds (W-16).
 const NOTIFY_MS_MIN: u64 = 100;
+/// How long a large revision stays available to slow clients after it has been compacted. It pins disk space meanwhile.
+const STALE_MS_MAX: u64 = 60_000;
+/// Divides the sizes of responses and parts while memory is scarce.
+const FRUGAL_DIVISOR: usize = 16;
+/// Approximate memory of a stream, and of a watcher in addition to its keys.
+const STREAM_BYTES: usize = 512;
+const WATCHER_BYTES: usize = 384;
 const LIVE: u8 = 0;
 /// The group of watchers that start within the ring. It is separate so that they do not wait for history reads.
 const RECENT: u8 = 1;
@@ -72,6 +82,10 @@ pub struct HubOptions {
     pub stream_turn_bytes: usize,
     /// Size at which a response is split, if the watcher enabled fragments (W-10): `--max-request-bytes` + 512 KiB.
     pub fragment_bytes: usize,
+    /// Size of the parts of a large response, and bytes read for such responses per turn.
+    pub part_bytes: usize,
+    /// Size above which a message cannot be sent.
+    pub message_bytes: usize,
     /// `--watch-progress-notify-interval` in milliseconds (W-16).
     pub notify_ms: u64,
     /// Seed for the jitter of that interval.
@@ -87,6 +101,8 @@ impl Default for HubOptions {
             response_bytes: 64 << 10,
             stream_turn_bytes: 1 << 20,
             fragment_bytes: (1536 << 10) + (512 << 10),
+            part_bytes: 256 << 10,
+            message_bytes: RESPONSE_BYTES_MAX,
             notify_ms: 10 * 60 * 1_000,
             seed: 0,
         }
@@ -96,8 +112,46 @@ impl Default for HubOptions {
 pub trait Sink {
     /// Sends one `WatchResponse`, which is `head` followed by `events`. Other responses share the `events` bytes.
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes);
-    /// Reports that the stream was closed because the log could not be read. The client must be notified.
-    fn broken(&mut self, stream: StreamKey, error: &LogError);
+    /// Sends a piece of a large `WatchResponse`. Unless it is the last, the stream then waits for [`Hub::drained`].
+    fn part(&mut self, stream: StreamKey, part: Part);
+    /// Reports that the stream was closed, possibly in the middle of a message. The client must be notified.
+    fn broken(&mut self, stream: StreamKey, failure: &Failure);
+    /// Sees each buffer of events once before it is sent, so that the sink can account for its memory.
+    fn retain(&mut self, events: Bytes) -> Bytes {
+        events
+    }
+}
+
+/// The bytes at `offset` of a message.
+#[derive(Debug)]
+pub struct Part {
+    pub data: Bytes,
+    pub offset: usize,
+    pub message_len: usize,
+}
+
+impl Part {
+    pub fn is_last(&self) -> bool {
+        self.offset + self.data.len() == self.message_len
+    }
+}
+
+/// The reason why the hub closed a stream.
+#[derive(Debug)]
+pub enum Failure {
+    Log(LogError),
+    /// A message of this length exceeds [`HubOptions::message_bytes`].
+    TooLong(usize),
+    /// The client did not read a large response in time. It can resume from its last revision.
+    Stale,
+}
+
+/// The sizes that shrink while memory is scarce.
+#[derive(Copy, Clone)]
+struct Sizes {
+    response_bytes: usize,
+    turn_bytes: usize,
+    part_bytes: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -120,6 +174,13 @@ pub struct Create {
     pub fragment: bool,
     /// Whether to send progress notifications (W-16).
     pub progress_notify: bool,
+}
+
+impl Create {
+    /// Estimates the memory of the watcher.
+    pub fn memory_bytes(&self) -> usize {
+        WATCHER_BYTES + self.key.len() + self.range_end.len()
+    }
 }
 
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -153,6 +214,13 @@ pub struct Hub {
     watchers: Slab<Watcher>,
     /// Streams that have parked watchers and can accept output again.
     resumable: Vec<u32>,
+    /// Streams that have transfers.
+    transferring: BTreeSet<u32>,
+    /// Those of them that can accept output, in the order of their turns.
+    scheduled: VecDeque<u32>,
+    is_frugal: bool,
+    /// Total size of the watchers' keys.
+    key_bytes: usize,
     /// Streams whose progress request is waiting for changes in flight or for a watcher to catch up.
     progress_requests: Vec<u32>,
     /// The time of each stream's next progress notification.
@@ -185,6 +253,10 @@ impl Hub {
             streams: Slab::default(),
             watchers: Slab::default(),
             resumable: Vec::new(),
+            transferring: BTreeSet::new(),
+            scheduled: VecDeque::new(),
+            is_frugal: false,
+            key_bytes: 0,
             progress_requests: Vec::new(),
             notify: BTreeSet::new(),
             now_ms: 0,
@@ -228,6 +300,32 @@ impl Hub {
         StreamKey(self.streams.insert(Stream { notify_every_ms, ..Stream::default() }))
     }
 
+    /// Opens a stream for a consumer that takes no parts. It receives a large revision as fragments instead.
+    pub fn open_internal(&mut self) -> StreamKey {
+        let stream = self.open();
+        self.streams.at_mut(stream.0).is_internal = true;
+        stream
+    }
+
+    /// Sets whether memory is scarce. If so, each stream is handed less at a time, so that a stalled one holds less.
+    pub fn set_frugal(&mut self, is_frugal: bool) {
+        self.is_frugal = is_frugal;
+    }
+
+    fn sizes(&self) -> Sizes {
+        let HubOptions { response_bytes, stream_turn_bytes: turn_bytes, part_bytes, .. } = self.options;
+        let least = part_bytes.div_ceil(FRUGAL_DIVISOR);
+        match self.is_frugal {
+            true => Sizes { response_bytes: response_bytes.min(least), turn_bytes: least, part_bytes: least },
+            false => Sizes { response_bytes, turn_bytes, part_bytes },
+        }
+    }
+
+    /// Estimates the memory of the streams and watchers, excluding their output.
+    pub fn memory_bytes(&self) -> usize {
+        self.streams.len() * STREAM_BYTES + self.watchers.len() * WATCHER_BYTES + self.key_bytes
+    }
+
     /// Closes a stream and removes its watchers without sending anything.
     pub fn close(&mut self, stream: StreamKey) {
         let ids: Vec<u32> = self.streams.at(stream.0).watchers.values().copied().collect();
@@ -237,6 +335,10 @@ impl Hub {
         let closed = self.streams.remove(stream.0);
         if let Some(at) = closed.notify_at_ms {
             self.notify.remove(&(at, stream.0));
+        }
+        self.transferring.remove(&stream.0);
+        if closed.is_scheduled {
+            self.scheduled.retain(|other| *other != stream.0);
         }
         if closed.resuming {
             self.resumable.retain(|other| *other != stream.0);
@@ -287,6 +389,7 @@ impl Hub {
             from => from,
         };
         let (state, place) = (State::Unplaced { behind: false }, Place::default());
+        self.key_bytes += keys.len();
         let keys = Arc::new(keys);
         let watcher = self.watchers.insert(Watcher { stream: stream.0, id, start, from, keys, flags, state, place });
         owner.watchers.insert(id, watcher);
@@ -317,6 +420,9 @@ impl Hub {
     pub fn cancel(&mut self, stream: StreamKey, watch_id: i64, sink: &mut impl Sink) {
         let owner = self.streams.at_mut(stream.0);
         let Some(watcher) = owner.watchers.remove(&watch_id) else { return };
+        if self.watchers.at(watcher).state == State::Transferring {
+            self.abandon_transfer(stream.0, watcher);
+        }
         let gone = self.remove(watcher);
         self.streams.at_mut(stream.0).notified -= u32::from(gone.flags & NOTIFY != 0);
         let head = Head::new(&self.origin, self.view.revision()).id(watch_id).canceled();
@@ -354,12 +460,15 @@ impl Hub {
     /// Lifts the backpressure on a stream.
     pub fn drained(&mut self, stream: StreamKey) {
         self.streams.at_mut(stream.0).full = false;
+        self.schedule_transfer(stream.0);
         self.resume_later(stream.0);
     }
 
-    /// Advances the clock and sends the progress notifications that are due (W-16).
+    /// Advances the clock, releases old views, and sends the progress notifications that are due (W-16).
     pub fn tick(&mut self, now_ms: u64, sink: &mut impl Sink) {
         self.now_ms = now_ms;
+        self.ring.expire(now_ms);
+        self.check_transfers(sink);
         while let Some(&(at, stream)) = self.notify.first().filter(|(at, _)| *at <= now_ms) {
             self.notify.remove(&(at, stream));
             let owner = self.streams.at_mut(stream);
@@ -376,6 +485,7 @@ impl Hub {
     fn notify_stream(&mut self, stream: u32, sink: &mut impl Sink) {
         let revision = self.head - 1;
         let owner = self.streams.at_mut(stream);
+        let is_blocked = owner.is_blocked();
         for (id, watcher) in &owner.watchers {
             let watcher = self.watchers.at_mut(*watcher);
             if watcher.flags & NOTIFY == 0 {
@@ -383,7 +493,7 @@ impl Hub {
             }
             let quiet = watcher.flags & QUIET != 0;
             watcher.flags |= QUIET;
-            if quiet && watcher.state == State::Live && watcher.start <= revision && !owner.full {
+            if quiet && watcher.state == State::Live && watcher.start <= revision && !is_blocked {
                 let head = Head::new(&self.origin, revision).id(*id);
                 sink.response(StreamKey(stream), head.bytes(), &Bytes::new());
             }
@@ -427,12 +537,18 @@ impl Hub {
     /// Unlinks a watcher from its list and removes it.
     fn remove(&mut self, watcher: u32) -> Watcher {
         self.transition(watcher, State::Unplaced { behind: false });
-        self.watchers.remove(watcher)
+        let removed = self.watchers.remove(watcher);
+        self.key_bytes -= removed.keys.len();
+        removed
     }
 
     /// Sends a response without events.
     fn control(&mut self, stream: u32, head: &Head, sink: &mut impl Sink) {
-        self.streams.at_mut(stream).sent(self.turn, head.bytes().len());
+        let owner = self.streams.at_mut(stream);
+        if owner.is_mid_transfer() {
+            return owner.held.push(head.clone());
+        }
+        owner.sent(self.turn, head.bytes().len());
         sink.response(StreamKey(stream), head.bytes(), &Bytes::new());
     }
 }

@@ -141,15 +141,22 @@ impl Metrics {
     }
 
     pub fn applied(&self, batch: &EventBatch) {
-        let deletes = batch.events.iter().filter(|event| event.tombstone).count() as u64;
-        let puts = batch.events.len() as u64 - deletes;
-        let several = batch.events.chunk_by(|a, b| a.revision.main == b.revision.main).filter(|txn| txn.len() > 1);
-        let put_bytes: usize =
-            batch.events.iter().filter(|event| !event.tombstone).map(|event| event.event.len()).sum();
+        let (mut puts, mut deletes, mut put_bytes) = (0, 0, 0);
+        for event in &batch.events {
+            match event.large.as_ref().map(|large| large.summary()) {
+                Some(all) => {
+                    (puts, deletes, put_bytes) = (puts + all.puts, deletes + all.deletes, put_bytes + all.put_bytes)
+                }
+                None if event.tombstone => deletes += 1,
+                None => (puts, put_bytes) = (puts + 1, put_bytes + event.event.len() as u64),
+            }
+        }
+        let txns = batch.events.chunk_by(|a, b| a.revision.main == b.revision.main);
+        let several = txns.filter(|txn| txn.len() > 1 || txn[0].large.is_some());
         self.puts.fetch_add(puts, Ordering::Relaxed);
         self.deletes.fetch_add(deletes, Ordering::Relaxed);
         self.txns.fetch_add(several.count() as u64, Ordering::Relaxed);
-        self.put_bytes.fetch_add(put_bytes as u64, Ordering::Relaxed);
+        self.put_bytes.fetch_add(put_bytes, Ordering::Relaxed);
     }
 
     pub fn served(&self, counts: &Counts) {

@@ -9,31 +9,31 @@
 //! wake it. Before it opens its first stream, it subscribes and then reloads the view, whereas the node publishes a
 //! view and then checks for subscribers. Every change is therefore either in that view or delivered to the hub.
 
+mod output;
+
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use cetera_mvcc::{LogError, RESPONSE_BYTES_MAX};
+use bytes::Bytes;
 use cetera_node::event::EventBatch;
 use cetera_node::published::Published;
-use cetera_node::watch::{Create, Hub, HubOptions, HubStats, Origin, Sink, StreamKey};
+use cetera_node::watch::{Create, Hub, HubOptions, HubStats, Origin, StreamKey};
 use cetera_proto::etcdserverpb::watch_create_request::FilterType;
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
-use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use cetera_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use cetera_proto::services::ServiceId;
 use cetera_state::auth::Requirement;
-use prost::Message as _;
 
+use self::output::{Ending, Output};
 use crate::access::NodeAccess;
+use crate::budget::{Category, Charge};
 use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
+use crate::context::internal::FIRST_INTERNAL_CALL;
 use crate::context::{Context, decode_of_stream};
 use crate::log::{Level, LogLine};
 use crate::service::Service;
-use crate::status::{Error, too_long};
-use crate::transport::{CallId, Framed, Outbound, Status};
-
-/// The ID of a watcher that could not be created (`clientv3.InvalidWatchID`).
-const NO_WATCH: i64 = -1;
+use crate::status::{Code, Error, other, too_long};
+use crate::transport::{CallId, Outbound, Status};
 
 pub struct WatchService {
     hub: Hub,
@@ -44,70 +44,8 @@ pub struct WatchService {
     is_alone: bool,
     /// The statistics last reported to the metrics.
     counted: HubStats,
-}
-
-/// The hub's output in this turn.
-#[derive(Default)]
-struct Output {
-    /// Indexed by stream key.
-    streams: Vec<Option<Stream>>,
-    /// Streams with pending output, in the order of their first response.
-    touched: Vec<StreamKey>,
-    /// Streams that the hub closed, with the reason.
-    broken: Vec<(CallId, LogLine)>,
-}
-
-struct Stream {
-    call: CallId,
-    framed: Framed,
-    /// The length of a response that exceeded the message size limit. It ends the stream, and later responses are
-    /// dropped.
-    too_long: Option<usize>,
-}
-
-impl Output {
-    fn stream(&mut self, key: StreamKey) -> &mut Option<Stream> {
-        let at = key.0 as usize;
-        if self.streams.len() <= at {
-            self.streams.resize_with(at + 1, || None);
-        }
-        &mut self.streams[at]
-    }
-
-    fn send(&mut self, key: StreamKey, out: &mut Vec<Outbound>) {
-        if let Some(Stream { call, framed, .. }) = self.stream(key)
-            && !framed.is_empty()
-        {
-            out.push(Outbound::Messages { call: *call, messages: std::mem::take(framed) });
-        }
-    }
-}
-
-impl Sink for Output {
-    fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes) {
-        let Some(Stream { framed, too_long, .. }) = &mut self.streams[stream.0 as usize] else {
-            unreachable!("the hub only responds on open streams");
-        };
-        if too_long.is_some() {
-            return;
-        }
-        if framed.is_empty() {
-            self.touched.push(stream);
-        }
-        let len = head.len() + events.len();
-        if len > RESPONSE_BYTES_MAX {
-            *too_long = Some(len);
-        } else {
-            framed.push(head, events);
-        }
-    }
-
-    fn broken(&mut self, stream: StreamKey, error: &LogError) {
-        if let Some(Stream { call, .. }) = self.stream(stream).take() {
-            let line = LogLine::new(Level::Error, "failed to read the history of a watch stream");
-            self.broken.push((call, line.with("error", error)));
-        }
-    }
+    /// The memory of the hub's streams and watchers.
+    charge: Option<Charge>,
 }
 
 fn origin(published: &Published) -> Origin {
@@ -124,8 +62,8 @@ impl<N: NodeAccess> Service<N> for WatchService {
             self.begin(&cx.published);
         }
         cx.stream(call.id, ServiceId::Watch);
-        let key = self.hub.open();
-        *self.output.stream(key) = Some(Stream { call: call.id, framed: Framed::default(), too_long: None });
+        let key = if call.id.0 < FIRST_INTERNAL_CALL { self.hub.open() } else { self.hub.open_internal() };
+        self.output.open(key, call.id, &cx.memory);
         self.calls.insert(call.id, (key, call.caller));
     }
 
@@ -133,6 +71,9 @@ impl<N: NodeAccess> Service<N> for WatchService {
     fn message(&mut self, cx: &mut Context<N>, call: CallId, body: Bytes) {
         let Some((stream, caller)) = self.calls.get(&call) else { return };
         let stream = *stream;
+        if !self.output.is_open(stream, call) {
+            return;
+        }
         let request = match decode_of_stream::<WatchRequest>(body) {
             Ok(request) => request.request_union,
             Err(status) => return self.finish(cx, call, status),
@@ -147,9 +88,9 @@ impl<N: NodeAccess> Service<N> for WatchService {
                     Err(_) if request.start_revision < 0 => {
                         self.hub.create(stream, create(request), &mut self.output);
                     }
-                    Ok(()) => self.hub.create(stream, create(request), &mut self.output),
+                    Ok(()) => self.create(cx, call, stream, create(request)),
                     Err(error) => {
-                        self.output.response(stream, &rejected(cx, error), &Bytes::new());
+                        self.hub.reject(stream, &rejection(error), &mut self.output);
                         let WatchCreateRequest { key, range_end, .. } = request;
                         cx.out.push(Outbound::Rejected { call, key, range_end, status: error.into() });
                     }
@@ -169,14 +110,14 @@ impl<N: NodeAccess> Service<N> for WatchService {
     }
 
     fn full(&mut self, _: &mut Context<N>, call: CallId) {
-        if let Some((stream, _)) = self.calls.get(&call) {
-            self.hub.full(*stream);
+        if let Some(stream) = self.stream_of(call) {
+            self.hub.full(stream);
         }
     }
 
     fn drained(&mut self, _: &mut Context<N>, call: CallId) {
-        if let Some((stream, _)) = self.calls.get(&call) {
-            self.hub.drained(*stream);
+        if let Some(stream) = self.stream_of(call) {
+            self.hub.drained(stream);
         }
     }
 }
@@ -186,12 +127,28 @@ impl WatchService {
     pub fn new(options: HubOptions, published: &Published) -> Self {
         let hub = Hub::new(options, published.view.clone(), origin(published));
         let (calls, output, counted) = (IdMap::default(), Output::default(), HubStats::default());
-        WatchService { hub, calls, output, is_subscribed: false, is_alone: true, counted }
+        WatchService { hub, calls, output, is_subscribed: false, is_alone: true, counted, charge: None }
+    }
+
+    /// Creates a watcher if there is memory for it. Otherwise ends the stream, because clients treat a rejected watcher
+    /// as final but reopen a stream that was unavailable.
+    fn create<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, stream: StreamKey, create: Create) {
+        if call.0 < FIRST_INTERNAL_CALL && cx.memory.try_charge(Category::Watchers, create.memory_bytes()).is_none() {
+            let status = cx.memory.exhausted();
+            return self.finish(cx, call, status);
+        }
+        self.hub.create(stream, create, &mut self.output);
+        self.update_charge(cx);
+    }
+
+    fn update_charge<N: NodeAccess>(&mut self, cx: &Context<N>) {
+        self.charge.get_or_insert_with(|| cx.memory.charge(Category::Watchers, 0)).resize(self.hub.memory_bytes());
     }
 
     /// Starts a turn with the latest published state.
     pub(crate) fn begin(&mut self, published: &Published) {
         self.is_alone = published.is_alone;
+        self.hub.set_frugal(self.output.is_backlogged());
         self.hub.begin_turn(&published.view, published.applied_index, origin(published));
     }
 
@@ -231,25 +188,28 @@ impl WatchService {
 
     /// Ends a turn and sends all of its output.
     pub(crate) fn flush<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        let mut touched = std::mem::take(&mut self.output.touched);
-        for key in touched.drain(..) {
-            match self.output.stream(key) {
-                &mut Some(Stream { call, too_long: Some(len), .. }) => self.finish(cx, call, too_long(len)),
-                _ => self.output.send(key, &mut cx.out),
-            }
-        }
-        self.output.touched = touched;
-        for (call, line) in std::mem::take(&mut self.output.broken) {
-            cx.node.log(&line);
+        self.output.flush(&mut cx.out);
+        for (call, ending) in self.output.take_ended() {
+            let status = match ending {
+                Ending::Unreadable(error) => {
+                    let line = LogLine::new(Level::Error, "failed to read the history of a watch stream");
+                    cx.node.log(&line.with("error", error));
+                    // Clients fail over on `Unhealthy`, which helps only if there is another member.
+                    if self.is_alone { Error::Corrupt } else { Error::Unhealthy }.into()
+                }
+                Ending::TooLong(len) => too_long(len),
+                Ending::Stale => other(Code::Unavailable, "etcdserver: watch response was not read in time"),
+            };
             self.calls.remove(&call);
-            cx.forget(call);
-            // Clients fail over on `Unhealthy`, which helps only if there is another member.
-            cx.finish(call, if self.is_alone { Error::Corrupt } else { Error::Unhealthy });
+            cx.end(call, status);
         }
         let stats = self.hub.stats();
         if stats != self.counted {
             let before = std::mem::replace(&mut self.counted, stats);
             cx.counts.watches.add(&before, &stats);
+            if (before.streams, before.watchers) != (stats.streams, stats.watchers) {
+                self.update_charge(cx);
+            }
         }
         if self.is_subscribed && !self.hub.wants_changes() {
             self.is_subscribed = false;
@@ -264,38 +224,32 @@ impl WatchService {
 
     /// Sends a stream's pending output and then ends it.
     fn finish<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, status: Status) {
-        if let Some(Stream { call, framed, .. }) = self.close(call) {
-            if !framed.is_empty() {
-                cx.out.push(Outbound::Messages { call, messages: framed });
-            }
+        if let Some(key) = self.stream_of(call) {
+            self.output.seal(key);
+            self.output.hand_over(&mut cx.out);
+            self.close(call);
             cx.end(call, status);
         }
     }
 
-    /// Removes a stream and returns it with its unsent output.
-    fn close(&mut self, call: CallId) -> Option<Stream> {
-        let (key, _) = self.calls.remove(&call)?;
-        self.hub.close(key);
-        self.output.touched.retain(|touched| *touched != key);
-        self.output.stream(key).take()
+    /// Returns the stream of an RPC, unless the hub has closed it in this turn.
+    fn stream_of(&self, call: CallId) -> Option<StreamKey> {
+        self.calls.get(&call).map(|(key, _)| *key).filter(|key| self.output.is_open(*key, call))
+    }
+
+    /// Removes a stream and drops its unsent output.
+    fn close(&mut self, call: CallId) {
+        let Some((key, _)) = self.calls.remove(&call) else { return };
+        if self.output.close(key, call) {
+            self.hub.close(key);
+        }
     }
 }
 
-/// Builds the response for a rejected watcher (W-7). The stream stays open.
-fn rejected<N: NodeAccess>(cx: &Context<N>, error: Error) -> BytesMut {
+/// Returns the reason for a rejected watcher (W-7), formatted as Go formats a gRPC error.
+fn rejection(error: Error) -> String {
     let (code, text) = error.row();
-    let mut response = BytesMut::new();
-    cx.headers.put(cx.published.view.revision(), &mut response);
-    let body = WatchResponse {
-        watch_id: NO_WATCH,
-        created: true,
-        canceled: true,
-        // This is how Go formats a gRPC error.
-        cancel_reason: format!("rpc error: code = {code:?} desc = {text}"),
-        ..WatchResponse::default()
-    };
-    body.encode(&mut response).expect("the buffer grows as needed");
-    response
+    format!("rpc error: code = {code:?} desc = {text}")
 }
 
 fn create(request: WatchCreateRequest) -> Create {

@@ -582,6 +582,7 @@ impl Options {
                 fragment_bytes: 600,
                 notify_ms: 2_000,
                 seed: 1,
+                ..HubOptions::default()
             },
             stream_budget_bytes: 512,
             sync_us: (100, 300),

@@ -255,6 +255,7 @@ impl Options {
                 fragment_bytes: dice.pick(&[600, 4 << 10, 2 << 20]),
                 notify_ms: dice.pick(&[500, 2_000, 10_000]),
                 seed: dice.bits(),
+                ..HubOptions::default()
             },
             stream_budget_bytes: dice.pick(&[512, 4 << 10, 1 << 20]),
             sync_us: dice.pick(&[(20, 200), (100, 5_000), (500, 30_000)]),

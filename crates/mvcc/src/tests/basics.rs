@@ -116,7 +116,6 @@ fn events_are_encoded_messages_with_their_predecessors() {
     assert_eq!((&kv.key[..], kv.mod_revision, kv.create_revision, kv.version), (&b"a"[..], 3, 0, 0));
     let previous = mvccpb::KeyValue::decode(view.previous(&events[0]).unwrap().unwrap()).unwrap();
     assert_eq!((&previous.value[..], previous.mod_revision), (&b"1"[..], 2));
-    assert_eq!(view.at(events[0].previous.unwrap()).unwrap(), previous.encode_to_vec());
 }
 
 #[test]
@@ -137,7 +136,7 @@ fn watermark_rules_of_compact_range_and_history() {
     assert!(matches!(view.history(2, 100, &mut |_| true), Err(MvccError::Compacted)));
     let (events, next) = view.history(3, 1, &mut |_| true).unwrap();
     assert_eq!((events.len(), next), (1, 4));
-    assert_eq!((events[0].previous, view.previous(&events[0]).unwrap()), (None, None), "2 is compacted");
+    assert_eq!(view.previous(&events[0]).unwrap(), None, "2 is compacted");
     assert_eq!(view.history(9, 1, &mut |_| true).unwrap(), (vec![], 9));
 }
 

@@ -445,7 +445,6 @@ impl World {
                 .filter(|previous| !previous.tombstone && before >= model.compacted && change.kv.version != 1)
                 .map(|previous| previous.payload());
             assert_eq!(view.previous(event).unwrap().map(|bytes| bytes.to_vec()), previous);
-            assert_eq!(event.previous.map(|location| view.at(location).unwrap().to_vec()), previous);
         }
     }
 

@@ -1,29 +1,34 @@
 //! Reads missed changes for groups of watchers, one slice at a time, until they are live.
 
-use cetera_mvcc::{EventRec, MvccError};
+use cetera_mvcc::{EventRec, LogError, MvccError, Summary};
 use cetera_plant::{Bug, is_planted};
 
 use super::serve::{HeaderRevision, Pass};
 use super::state::State;
-use super::table::Watcher;
+use super::table::{Group, Watcher};
 use super::{Hub, PAST, RECENT, Sink};
 
 /// A watcher joins a group that is at most this many revisions behind its cursor.
 const NEAR_REVISIONS: i64 = 1_000;
+/// A past revision larger than this many parts is summarized, and then transferred to each watcher separately.
+const LARGE_PARTS: usize = 4;
 
 impl Hub {
     /// Returns whether any watcher can catch up further. While it does, call [`Hub::turn`], interleaved with other
     /// work.
     pub fn pending(&self) -> bool {
-        !self.resumable.is_empty() || self.groups[1..].iter().any(|group| group.targets.len() > 0)
+        !self.resumable.is_empty()
+            || !self.scheduled.is_empty()
+            || self.groups[1..].iter().any(|group| group.targets.len() > 0)
     }
 
     /// Runs one bounded round of catching up.
     pub fn turn(&mut self, sink: &mut impl Sink) {
+        self.advance_transfers(sink);
         for stream in std::mem::take(&mut self.resumable) {
             let owner = self.streams.at_mut(stream);
             owner.resuming = false;
-            if !owner.full {
+            if !owner.is_blocked() {
                 // Placing a watcher removes it from the stream's parked list.
                 for watcher in owner.parked.clone() {
                     self.place(watcher);
@@ -95,8 +100,7 @@ impl Hub {
             self.cancel_compacted(group, sink);
             return compacted.min(self.head);
         }
-        let targets = &self.groups[usize::from(group)].targets;
-        match self.view.history(at, self.options.slice_bytes, &mut |key| targets.covers(key)) {
+        match self.read_history(group, at) {
             Ok((events, next)) => {
                 // The view may contain changes that the hub has not received yet. Those are sent when they arrive.
                 let known = events.partition_point(|event| event.revision.main < self.head);
@@ -104,17 +108,33 @@ impl Hub {
                 self.serve(Pass { group, events: &events, revision: HeaderRevision::Store(self.head - 1) }, sink);
                 next.min(self.head)
             }
-            Err(MvccError::Log(error)) => {
+            Err(error) => {
+                let targets = &self.groups[usize::from(group)].targets;
                 let mut streams: Vec<u32> = targets.all().iter().map(|slot| self.watchers.at(*slot).stream).collect();
                 streams.sort_unstable();
                 streams.dedup();
-                self.break_streams(streams, &error, sink);
+                self.break_streams(streams, error, sink);
                 at
             }
-            Err(MvccError::Compacted | MvccError::FutureRevision) => {
-                unreachable!("revision {at} is neither compacted nor above the head")
+        }
+    }
+
+    /// Returns a group's next changes from the log, and the revision at which it continues.
+    fn read_history(&mut self, group: u8, at: i64) -> Result<(Vec<EventRec>, i64), LogError> {
+        let Group { targets, summary, .. } = &mut self.groups[usize::from(group)];
+        let large_bytes = LARGE_PARTS * self.options.part_bytes;
+        if summary.revision != at {
+            let matches = &mut |key: &[u8]| targets.covers(key);
+            match self.view.history_of_small_revisions(at, self.options.slice_bytes, large_bytes, matches) {
+                Ok((_, next)) if next == at && at <= self.view.revision() => *summary = Summary::new(at),
+                Ok(slice) => return Ok(slice),
+                Err(MvccError::Log(error)) => return Err(error),
+                Err(MvccError::Compacted | MvccError::FutureRevision) => {
+                    unreachable!("revision {at} is neither compacted nor above the head")
+                }
             }
         }
+        Ok(self.view.summarize(summary, large_bytes)?.map_or((Vec::new(), at), |large| (vec![large], at + 1)))
     }
 
     /// Cancels the group's watchers whose next changes are compacted (W-6). The others resume at the compacted
@@ -198,7 +218,7 @@ impl Hub {
     /// Schedules a stream's parked watchers to resume in the next turn, if it has any and can accept output.
     pub(super) fn resume_later(&mut self, stream: u32) {
         let owner = self.streams.at_mut(stream);
-        if !owner.resuming && !owner.full && !owner.parked.is_empty() {
+        if !owner.resuming && !owner.is_blocked() && !owner.parked.is_empty() {
             owner.resuming = true;
             self.resumable.push(stream);
         }

@@ -25,7 +25,7 @@ pub struct Origin {
     pub term: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Head(Vec<u8>);
 
 impl Head {
@@ -87,7 +87,12 @@ impl Head {
         &self.0
     }
 
-    fn fragment(&mut self) {
+    /// Returns the length that the head would have with `fragment` set.
+    pub(super) fn fragment_len(&self) -> usize {
+        self.0.len() + int_field_len(1)
+    }
+
+    pub(super) fn fragment(&mut self) {
         put_int_field(&mut self.0, FRAGMENT, 1);
     }
 }
@@ -112,6 +117,14 @@ pub(super) fn put_event(out: &mut BytesMut, event: &EventRec, previous: Option<&
         out.put_slice(&kv);
     }
     Ok(())
+}
+
+/// Returns the number of bytes that [`put_event`] appends, without reading the previous pair.
+pub(super) fn event_len(event: &EventRec, previous: Option<&View>) -> usize {
+    let field_len = |len: usize| 1 + varint_len(len as u64) + len;
+    let previous =
+        previous.filter(|_| !event.creates).and_then(|view| view.get(&event.key, event.revision.main - 1).ok());
+    field_len(event.event.len() + previous.flatten().map_or(0, |kv| field_len(kv.location.len as usize)))
 }
 
 /// Splits a response of `limit` bytes or more into fragments (W-10), and calls `f` with the head and events of each. A

@@ -3,15 +3,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::STALE_MS_MAX;
 use crate::event::EventBatch;
-
-/// Estimated memory per change in addition to its data, for the ring's size limit.
-const EVENT_OVERHEAD_BYTES: usize = 96;
 
 /// Consecutive batches in revision order, limited in size and number.
 #[derive(Debug)]
 pub(super) struct Ring {
     batches: VecDeque<(Arc<EventBatch>, usize)>,
+    /// The last revision of each batch that contains a large revision, and when it must stop pinning the log's files.
+    pinning: VecDeque<(i64, u64)>,
     bytes: usize,
     bytes_max: usize,
     batches_max: usize,
@@ -19,12 +19,15 @@ pub(super) struct Ring {
 
 impl Ring {
     pub(super) fn new(bytes_max: usize, batches_max: usize) -> Self {
-        Ring { batches: VecDeque::new(), bytes: 0, bytes_max, batches_max }
+        Ring { batches: VecDeque::new(), pinning: VecDeque::new(), bytes: 0, bytes_max, batches_max }
     }
 
     /// Appends a batch and evicts the oldest ones that exceed the limits.
-    pub(super) fn push(&mut self, batch: Arc<EventBatch>) {
-        let bytes = batch.events.iter().map(|event| event.event.len() + EVENT_OVERHEAD_BYTES).sum();
+    pub(super) fn push(&mut self, batch: Arc<EventBatch>, now_ms: u64) {
+        if batch.events.iter().any(|event| event.large.is_some()) {
+            self.pinning.push_back((batch.revision, now_ms + STALE_MS_MAX));
+        }
+        let bytes = batch.memory_bytes();
         self.bytes += bytes;
         self.batches.push_back((batch, bytes));
         while self.bytes > self.bytes_max || self.batches.len() > self.batches_max {
@@ -33,8 +36,18 @@ impl Ring {
         }
     }
 
+    /// Evicts the batches that have pinned the log's files for too long, and all before them.
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        while let Some((revision, _)) = self.pinning.pop_front_if(|(_, until_ms)| *until_ms <= now_ms) {
+            while let Some((_, bytes)) = self.batches.pop_front_if(|(batch, _)| batch.revision <= revision) {
+                self.bytes -= bytes;
+            }
+        }
+    }
+
     pub(super) fn clear(&mut self) {
         self.batches.clear();
+        self.pinning.clear();
         self.bytes = 0;
     }
 
@@ -54,5 +67,15 @@ impl Ring {
             more
         });
         within.map(|(batch, _)| Arc::clone(batch)).collect()
+    }
+}
+
+/// Estimated memory per change in addition to its data.
+const EVENT_OVERHEAD_BYTES: usize = 96;
+
+impl EventBatch {
+    /// Estimates the memory of the batch.
+    pub fn memory_bytes(&self) -> usize {
+        self.events.iter().map(|event| event.event.len() + EVENT_OVERHEAD_BYTES).sum()
     }
 }

@@ -3,15 +3,21 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use cetera_mvcc::{EventRec, LogError, View};
+use cetera_mvcc::{EventRec, LogError, Summary, View};
 use cetera_plant::{Bug, is_planted};
 
 use super::encode::{Head, Origin, fragments, put_event};
 use super::state::State;
 use super::table::{FRAGMENT, NO_DELETE, NO_PUT, PREV_KV, QUIET, StreamKey, VARIANT};
 use super::targets::Target;
-use super::{Hub, LIVE, Sink};
+use super::{Failure, Hub, LIVE, Sink, Sizes};
 use crate::event::EventBatch;
+
+/// Live watchers share one buffer, so their responses are encoded at once up to this many parts instead of one.
+const LIVE_PARTS: usize = 16;
+/// A pass encodes twice the size of its events plus this many parts. Previous pairs and overlapping targets can multiply
+/// that size, in which case the remaining watchers are parked until the next turn.
+const PASS_PARTS: usize = 8;
 
 #[derive(Copy, Clone)]
 pub(super) enum HeaderRevision {
@@ -21,12 +27,26 @@ pub(super) enum HeaderRevision {
     Store(i64),
 }
 
-/// The events of one target, encoded once for all watchers with the same options and position.
+impl HeaderRevision {
+    /// Returns the revision for a response whose last event is at `last`.
+    pub(super) fn of(self, last: i64) -> i64 {
+        match self {
+            HeaderRevision::LastEvent => last,
+            HeaderRevision::Store(revision) => revision,
+        }
+    }
+}
+
+/// The events of one target, encoded on demand and once for all watchers with the same options and position.
 struct Body {
     variant: u8,
     /// Index of the first hit included.
     start: usize,
     chunks: Vec<Chunk>,
+    /// Index of the first hit that is not in `chunks`.
+    end: usize,
+    /// Whether the revision at `end` is too large to encode at once.
+    ends_at_large: bool,
 }
 
 /// One response without its watch ID.
@@ -34,6 +54,8 @@ struct Chunk {
     /// The first revision in the response.
     first: i64,
     count: u64,
+    /// Index of the first hit after the response.
+    end: usize,
     head: Head,
     events: Bytes,
 }
@@ -50,16 +72,24 @@ struct Encoder<'a> {
     view: &'a View,
     origin: &'a Origin,
     response_bytes: usize,
+    /// Size above which a revision is transferred in parts.
+    large_bytes: usize,
+    /// Whether that also applies to a revision with a single event.
+    cuts_events: bool,
 }
 
 impl Encoder<'_> {
-    fn body(&self, hits: &[u32], variant: u8) -> Result<Vec<Chunk>, LogError> {
-        let mut chunks = Vec::new();
+    /// Encodes the next response of `body`, if any of the remaining hits passes its filters. Returns the bytes encoded.
+    fn extend(&self, body: &mut Body, hits: &[u32], sink: &mut impl Sink) -> Result<usize, LogError> {
         let mut out = BytesMut::new();
         let (mut first, mut last, mut count) = (0, 0, 0);
-        for hit in hits {
+        // The state before the first event of revision `last`.
+        let mut before = (body.end, 0, last, count);
+        let mut discarded = 0;
+        while let Some(hit) = hits.get(body.end) {
             let event = self.pass.events[*hit as usize];
-            if variant & (if event.tombstone { NO_DELETE } else { NO_PUT }) != 0 {
+            if body.variant & (if event.tombstone { NO_DELETE } else { NO_PUT }) != 0 {
+                body.end += 1;
                 continue;
             }
             let main = event.revision.main;
@@ -69,28 +99,32 @@ impl Encoder<'_> {
                 main != last && out.len() >= self.response_bytes
             };
             if count > 0 && split {
-                chunks.push(self.chunk(&mut out, first, last, count));
-                count = 0;
+                break;
             }
             if count == 0 {
                 first = main;
             }
-            put_event(&mut out, event, Some(self.view).filter(|_| variant & PREV_KV != 0))?;
-            last = main;
-            count += 1;
+            if main != last {
+                before = (body.end, out.len(), last, count);
+            }
+            put_event(&mut out, event, Some(self.view).filter(|_| body.variant & PREV_KV != 0))?;
+            let is_divisible = main == last || self.cuts_events;
+            (body.end, last, count) = (body.end + 1, main, count + 1);
+            // A compacted revision has no previous pairs, so it is no larger than the events that are in memory.
+            if out.len() - before.1 > self.large_bytes && is_divisible && self.view.has_whole(main) {
+                let len;
+                (body.end, len, last, count) = before;
+                (body.ends_at_large, discarded) = (true, out.len() - len);
+                out = BytesMut::from(&out[..len]);
+                break;
+            }
         }
+        let encoded = out.len() + discarded;
         if count > 0 {
-            chunks.push(self.chunk(&mut out, first, last, count));
+            let head = Head::new(self.origin, self.pass.revision.of(last));
+            body.chunks.push(Chunk { first, count, end: body.end, head, events: sink.retain(out.freeze()) });
         }
-        Ok(chunks)
-    }
-
-    fn chunk(&self, out: &mut BytesMut, first: i64, last: i64, count: u64) -> Chunk {
-        let revision = match self.pass.revision {
-            HeaderRevision::LastEvent => last,
-            HeaderRevision::Store(revision) => revision,
-        };
-        Chunk { first, count, head: Head::new(self.origin, revision), events: out.split().freeze() }
+        Ok(encoded)
     }
 }
 
@@ -99,6 +133,10 @@ impl Encoder<'_> {
 struct Deferred {
     /// Watchers to park, each with the revision at which it resumes.
     parked: Vec<(u32, i64)>,
+    /// Watchers that continue with the transfer of a revision.
+    large: Vec<(u32, i64)>,
+    /// Bytes that the pass may still encode.
+    budget: usize,
     broken: Vec<u32>,
     error: Option<LogError>,
 }
@@ -118,6 +156,9 @@ impl Hub {
         };
         if is_old {
             return;
+        }
+        if batch.events.is_empty() {
+            self.groups.iter_mut().for_each(|group| group.summary = Summary::default());
         }
         if batch.events.is_empty() && batch.revision + 1 < self.head {
             // A bad state with higher revisions was replaced. Changes continue from this batch's revision.
@@ -146,7 +187,7 @@ impl Hub {
             }
         }
         if !events.is_empty() {
-            self.ring.push(Arc::clone(batch));
+            self.ring.push(Arc::clone(batch), self.now_ms);
         }
         self.serve(Pass { group: LIVE, events: &events, revision: HeaderRevision::LastEvent }, sink);
         self.serve_progress_requests(sink);
@@ -154,12 +195,24 @@ impl Hub {
 
     /// Sends each watcher in a group the matching changes that it has not seen.
     pub(super) fn serve(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
+        let mut events = pass.events;
+        while let Some((at, large)) = events.iter().enumerate().find_map(|(at, it)| Some((at, it.large.as_ref()?))) {
+            self.serve_events(Pass { events: &events[..at], ..pass }, sink);
+            self.serve_large(pass, large);
+            events = &events[at + 1..];
+        }
+        self.serve_events(Pass { events, ..pass }, sink);
+    }
+
+    fn serve_events(&mut self, pass: Pass<'_>, sink: &mut impl Sink) {
         let group = usize::from(pass.group);
+        let mut budget = PASS_PARTS * self.options.part_bytes;
         let mut targets = std::mem::take(&mut self.groups[group].targets);
         for (position, event) in pass.events.iter().enumerate() {
             targets.hit(&event.key, position as u32);
+            budget += 2 * event.event.len();
         }
-        let mut deferred = Deferred::default();
+        let mut deferred = Deferred { budget, ..Deferred::default() };
         let touched = targets.take_touched();
         for target in &touched {
             self.serve_target(pass, targets.target(*target), &mut deferred, sink);
@@ -169,19 +222,23 @@ impl Hub {
         for (watcher, from) in deferred.parked {
             self.park(watcher, from);
         }
+        for (watcher, revision) in deferred.large {
+            self.start_transfer(watcher, self.view.revision_reader(revision), pass.revision);
+        }
         if let Some(error) = deferred.error {
             deferred.broken.sort_unstable();
             deferred.broken.dedup();
-            self.break_streams(deferred.broken, &error, sink);
+            self.break_streams(deferred.broken, error, sink);
         }
     }
 
     fn serve_target(&mut self, pass: Pass<'_>, target: &mut Target, deferred: &mut Deferred, sink: &mut impl Sink) {
         let hits = &target.hits;
         let main = |hit: u32| pass.events[hit as usize].revision.main;
-        let encoder =
-            Encoder { pass, view: &self.view, origin: &self.origin, response_bytes: self.options.response_bytes };
-        let (turn, turn_bytes) = (self.turn, self.options.stream_turn_bytes);
+        let (turn, Sizes { response_bytes, turn_bytes, part_bytes }) = (self.turn, self.sizes());
+        let large_bytes = part_bytes * if pass.group == LIVE && !self.is_frugal { LIVE_PARTS } else { 1 };
+        let (view, origin, cuts_events) = (&self.view, &self.origin, self.is_frugal);
+        let encoder = Encoder { pass, view, origin, response_bytes, large_bytes, cuts_events };
         let mut bodies: Vec<Body> = Vec::new();
         for slot in &target.watchers {
             let watcher = self.watchers.at_mut(*slot);
@@ -199,21 +256,31 @@ impl Hub {
             }
             let variant = watcher.flags & VARIANT;
             let known = bodies.iter().position(|body| body.variant == variant && body.start == start);
-            let body = match known {
-                Some(known) => &bodies[known],
-                None => match encoder.body(&hits[start..], variant) {
-                    Ok(chunks) => {
-                        bodies.push(Body { variant, start, chunks });
-                        &bodies[bodies.len() - 1]
+            let known = known.unwrap_or_else(|| {
+                bodies.push(Body { variant, start, chunks: Vec::new(), end: start, ends_at_large: false });
+                bodies.len() - 1
+            });
+            let body = &mut bodies[known];
+            for number in 0.. {
+                if number == body.chunks.len() && body.end < hits.len() && !body.ends_at_large {
+                    if deferred.budget == 0 || !stream.has_capacity(turn, turn_bytes) {
+                        deferred.parked.push((*slot, main(hits[body.end])));
+                        break;
                     }
-                    Err(error) => {
-                        deferred.broken.push(watcher.stream);
-                        deferred.error = Some(error);
-                        continue;
+                    match encoder.extend(body, hits, sink) {
+                        Ok(encoded) => deferred.budget = deferred.budget.saturating_sub(encoded),
+                        Err(error) => {
+                            body.end = body.chunks.last().map_or(start, |chunk| chunk.end);
+                            deferred.broken.push(watcher.stream);
+                            deferred.error = Some(error);
+                            break;
+                        }
                     }
-                },
-            };
-            for chunk in &body.chunks {
+                }
+                let Some(chunk) = body.chunks.get(number) else {
+                    deferred.large.extend(body.ends_at_large.then(|| (*slot, main(hits[body.end]))));
+                    break;
+                };
                 if !stream.has_capacity(turn, turn_bytes) {
                     deferred.parked.push((*slot, chunk.first));
                     break;
@@ -256,11 +323,16 @@ impl Hub {
         }
     }
 
-    pub(super) fn break_streams(&mut self, streams: Vec<u32>, error: &LogError, sink: &mut impl Sink) {
+    pub(super) fn break_streams(&mut self, streams: Vec<u32>, error: LogError, sink: &mut impl Sink) {
+        let failure = Failure::Log(error);
         for stream in streams {
-            self.close(StreamKey(stream));
-            sink.broken(StreamKey(stream), error);
+            self.fail(stream, &failure, sink);
         }
+    }
+
+    pub(super) fn fail(&mut self, stream: u32, failure: &Failure, sink: &mut impl Sink) {
+        self.close(StreamKey(stream));
+        sink.broken(StreamKey(stream), failure);
     }
 
     /// Parks a watcher. It will resume at `from`, the first revision that its stream could not accept.

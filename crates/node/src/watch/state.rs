@@ -15,6 +15,8 @@ pub(super) enum State {
     CatchingUp { group: u8, behind: bool },
     /// Waiting for its stream to accept more output. etcd calls this a victim.
     Parked,
+    /// Receiving a large revision, or waiting for other watchers of its stream to receive theirs.
+    Transferring,
     /// Canceled because it needed compacted changes. It keeps its ID until the client cancels it, as in etcd.
     Compacted,
 }
@@ -25,13 +27,13 @@ impl State {
         match self {
             State::Live => Some(usize::from(LIVE)),
             State::CatchingUp { group, .. } => Some(usize::from(group)),
-            State::Unplaced { .. } | State::Parked | State::Compacted => None,
+            State::Unplaced { .. } | State::Parked | State::Transferring | State::Compacted => None,
         }
     }
 
     /// Returns whether the watcher counts as slow: it is placed but not live.
     pub(super) fn is_slow(self) -> bool {
-        matches!(self, State::CatchingUp { .. } | State::Parked | State::Compacted)
+        matches!(self, State::CatchingUp { .. } | State::Parked | State::Transferring | State::Compacted)
     }
 
     /// Returns whether the watcher was parked and has not been live since.

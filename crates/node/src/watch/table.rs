@@ -1,10 +1,15 @@
 //! Defines the streams and watchers of a hub, and the slab that stores them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 
+use cetera_mvcc::{ChangeFilter, Summary};
+
+use super::encode::Head;
 use super::state::State;
 use super::targets::{Keys, Targets};
+use super::transfer::Transfer;
 
 /// Identifies a stream within one hub, until the stream is closed.
 #[derive(Copy, Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -24,6 +29,15 @@ pub(super) const FRAGMENT: u8 = 1 << 3;
 pub(super) const NOTIFY: u8 = 1 << 4;
 /// No event has been sent in the current notification interval.
 pub(super) const QUIET: u8 = 1 << 5;
+
+/// Returns the filter for a watcher with these keys and flags.
+pub(super) fn filter(keys: &Keys, flags: u8) -> ChangeFilter<'_> {
+    let (start, end) = match keys {
+        Keys::One(key) => (key, Bound::Included(&key[..])),
+        Keys::Span(start, end) => (start, end.as_deref().map_or(Bound::Unbounded, Bound::Excluded)),
+    };
+    ChangeFilter { start, end, puts: flags & NO_PUT == 0, deletes: flags & NO_DELETE == 0 }
+}
 
 /// A watcher's position in the list for its state.
 #[derive(Copy, Clone, Debug, Default)]
@@ -61,6 +75,14 @@ pub(super) struct Stream {
     pub(super) parked: Vec<u32>,
     /// Whether the stream is in the hub's `resumable` list.
     pub(super) resuming: bool,
+    /// Large revisions to send, at most one per watcher. Only the first can have started.
+    pub(super) transfers: VecDeque<Transfer>,
+    /// Whether the stream is in the hub's `scheduled` list.
+    pub(super) is_scheduled: bool,
+    /// Responses without events that wait for the end of the first transfer.
+    pub(super) held: Vec<Head>,
+    /// See [`super::Hub::open_internal`].
+    pub(super) is_internal: bool,
     pub(super) slow: u32,
     pub(super) behind: u32,
     /// The turn that `sent_bytes` refers to.
@@ -78,7 +100,20 @@ pub(super) struct Stream {
 impl Stream {
     /// Returns whether the stream can accept more output in this turn.
     pub(super) fn has_capacity(&self, turn: u64, bytes_max: usize) -> bool {
-        !self.full && (self.turn != turn || self.sent_bytes < bytes_max)
+        !self.is_blocked() && self.is_within_turn(turn, bytes_max)
+    }
+
+    pub(super) fn is_within_turn(&self, turn: u64, bytes_max: usize) -> bool {
+        self.turn != turn || self.sent_bytes < bytes_max
+    }
+
+    /// Returns whether the watchers must wait for the client or for a transfer.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.full || self.is_mid_transfer()
+    }
+
+    pub(super) fn is_mid_transfer(&self) -> bool {
+        self.transfers.front().is_some_and(|transfer| transfer.has_started)
     }
 
     /// Counts sent bytes against this turn's budget.
@@ -96,6 +131,8 @@ pub(super) struct Group {
     pub(super) targets: Targets,
     /// The next revision to read.
     pub(super) next: i64,
+    /// The part of a large revision that has been examined so far.
+    pub(super) summary: Summary,
 }
 
 /// Stores values by slot number and reuses free slots.

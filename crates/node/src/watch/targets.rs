@@ -16,6 +16,15 @@ pub(super) enum Keys {
     Span(Bytes, End),
 }
 
+impl Keys {
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Keys::One(key) => key.len(),
+            Keys::Span(start, end) => start.len() + end.as_ref().map_or(0, Bytes::len),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) keys: Arc<Keys>,

@@ -1,5 +1,6 @@
 //! Tests the hub against individual contract rows, and against a naive model under random load.
 
+mod large;
 mod model;
 mod rows;
 
@@ -8,13 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_mvcc::{EventRec, LogError, Store, WriteTxn};
+use cetera_mvcc::{EventRec, Store, WriteTxn};
 use cetera_proto::etcdserverpb::WatchResponse;
 use cetera_storage::revlog::{RevLog, RevLogOptions};
 use cetera_storage::vfs::{MemoryVfs, Vfs};
 use prost::Message as _;
 
-use super::{Create, Hub, HubOptions, Origin, Sink, StreamKey};
+use super::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, StreamKey};
 use crate::event::EventBatch;
 
 const ORIGIN: Origin = Origin { cluster_id: 11, member_id: 12, term: 3 };
@@ -24,16 +25,43 @@ const ORIGIN: Origin = Origin { cluster_id: 11, member_id: 12, term: 3 };
 struct Received {
     streams: BTreeMap<StreamKey, Vec<WatchResponse>>,
     broken: Vec<StreamKey>,
+    failures: Vec<String>,
+    /// The pieces of incomplete messages.
+    partial: BTreeMap<StreamKey, Vec<u8>>,
+    /// Every complete message, in order.
+    messages: Vec<Vec<u8>>,
+    parts: usize,
+    /// The size of the largest part or whole message.
+    largest: usize,
 }
 
 impl Sink for Received {
     fn response(&mut self, stream: StreamKey, head: &[u8], events: &Bytes) {
-        let response = WatchResponse::decode(&[head, events].concat()[..]).expect("responses decode");
-        self.streams.entry(stream).or_default().push(response);
+        assert!(!self.partial.contains_key(&stream), "a response inside another");
+        self.largest = self.largest.max(head.len() + events.len());
+        self.complete(stream, [head, events].concat());
     }
 
-    fn broken(&mut self, stream: StreamKey, _: &LogError) {
+    fn part(&mut self, stream: StreamKey, part: Part) {
+        self.parts += 1;
+        self.largest = self.largest.max(part.data.len());
+        let mut message = self.partial.remove(&stream).unwrap_or_default();
+        assert_eq!(message.len(), part.offset);
+        message.extend_from_slice(&part.data);
+        if part.is_last() { self.complete(stream, message) } else { _ = self.partial.insert(stream, message) }
+    }
+
+    fn broken(&mut self, stream: StreamKey, failure: &Failure) {
+        self.partial.remove(&stream);
         self.broken.push(stream);
+        self.failures.push(format!("{failure:?}"));
+    }
+}
+
+impl Received {
+    fn complete(&mut self, stream: StreamKey, message: Vec<u8>) {
+        self.streams.entry(stream).or_default().push(WatchResponse::decode(&message[..]).expect("responses decode"));
+        self.messages.push(message);
     }
 }
 
@@ -108,11 +136,18 @@ impl World {
         self.hub.create(stream, create, &mut self.received);
     }
 
-    /// Runs turns until no work remains.
-    fn settle(&mut self) {
-        for _ in 0..100_000 {
+    /// Runs turns until no work remains, with clients that read every part. Returns the number of turns.
+    fn settle(&mut self) -> usize {
+        self.run(true)
+    }
+
+    fn run(&mut self, reads_parts: bool) -> usize {
+        for turns in 0..100_000 {
+            for stream in self.received.partial.keys().filter(|_| reads_parts) {
+                self.hub.drained(*stream);
+            }
             if !self.hub.pending() {
-                return;
+                return turns;
             }
             self.publish();
             self.hub.turn(&mut self.received);

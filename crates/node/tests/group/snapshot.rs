@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetera_node::watch::{Create, Hub, HubOptions, Origin, Sink, StreamKey};
+use cetera_node::watch::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, StreamKey};
 use cetera_proto::ceterapb::SnapshotPosition;
 use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeRemoveNode};
@@ -309,8 +309,12 @@ impl Sink for Received {
         self.revisions.extend(response.events.iter().filter_map(|event| event.kv.as_ref()).map(|kv| kv.mod_revision));
     }
 
-    fn broken(&mut self, _: StreamKey, error: &LogError) {
-        panic!("{error}");
+    fn part(&mut self, _: StreamKey, part: Part) {
+        panic!("a small response in parts: {part:?}");
+    }
+
+    fn broken(&mut self, _: StreamKey, failure: &Failure) {
+        panic!("{failure:?}");
     }
 }
 

@@ -26,9 +26,16 @@ pub struct Framed {
     open: BytesMut,
     count: usize,
     bytes: usize,
+    /// The part of `bytes` that is in shared tails.
+    shared: usize,
 }
 
 impl Framed {
+    /// Returns whether [`Framed::push`] shares this tail instead of copying it.
+    pub(crate) fn shares(tail: &Bytes) -> bool {
+        tail.len() >= COPY_BYTES_MAX
+    }
+
     /// Appends a message that consists of `head` and `tail`. The tail may be shared with other RPCs.
     pub fn push(&mut self, head: &[u8], tail: &Bytes) {
         let len = head.len() + tail.len();
@@ -46,6 +53,7 @@ impl Framed {
             self.open.extend_from_slice(tail);
         } else {
             self.seal();
+            self.shared += tail.len();
             self.pieces.push(tail.clone());
         }
     }
@@ -67,6 +75,16 @@ impl Framed {
     /// Returns the total size of the messages, excluding prefixes.
     pub fn message_bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// If much was copied, passes that size and the last piece, which is sent last, to `wrap` and keeps the result.
+    pub(crate) fn account(&mut self, wrap: impl FnOnce(usize, Bytes) -> Bytes) {
+        let copied = self.bytes - self.shared;
+        if copied >= COPY_BYTES_MAX {
+            self.seal();
+            let last = self.pieces.pop().map(|last| wrap(copied, last));
+            self.pieces.extend(last);
+        }
     }
 
     pub fn into_pieces(mut self) -> Vec<Bytes> {

@@ -19,6 +19,7 @@ struct Watched {
     from: i64,
     /// Position of its next expected change in the list.
     next: usize,
+    created: bool,
     canceled: bool,
     compacted: bool,
 }
@@ -32,6 +33,7 @@ struct Counts {
     parked: usize,
     came_back: usize,
     finished: usize,
+    parts: usize,
 }
 
 struct Model {
@@ -84,10 +86,15 @@ impl Model {
             response_bytes: 1 + rng.below(200) as usize,
             stream_turn_bytes: 50 + rng.below(500) as usize,
             fragment_bytes: 100 + rng.below(400) as usize,
+            part_bytes: if seed.is_multiple_of(2) { 20 + rng.below(200) as usize } else { 1 << 20 },
             notify_ms: 100,
             seed,
+            ..HubOptions::default()
         };
         let mut world = World::new(options);
+        if seed.is_multiple_of(4) {
+            world.store.set_events_max(2);
+        }
         let streams = (0..3).map(|_| world.hub.open()).collect();
         Model {
             world,
@@ -176,11 +183,9 @@ impl Model {
         // The view may be ahead of the changes delivered to the hub.
         self.world.publish();
         self.world.create(stream, create.clone());
-        let created = self.world.received.streams[&stream].last().expect("a creation is answered").clone();
-        // A watcher that starts at a compacted revision is canceled immediately.
-        let id = created.watch_id;
+        let id = self.world.hub.streams.at(stream.0).next_id - 1;
         let from = if start_revision == 0 { current + 1 } else { start_revision };
-        let watched = Watched { create, from, next: 0, canceled: false, compacted: false };
+        let watched = Watched { create, from, next: 0, created: false, canceled: false, compacted: false };
         assert!(self.watched.insert((stream, id), watched).is_none(), "ids are not used twice");
         self.check();
     }
@@ -194,7 +199,8 @@ impl Model {
         let Some((stream, id)) = compacted.or(any) else { return };
         self.world.hub.cancel(stream, id, &mut self.world.received);
         self.check();
-        assert!(self.watched[&(stream, id)].canceled, "nobody was told");
+        let is_held = self.world.hub.streams.at(stream.0).is_mid_transfer();
+        assert!(self.watched[&(stream, id)].canceled || is_held, "the cancellation was not confirmed");
     }
 
     fn step(&mut self) {
@@ -205,7 +211,13 @@ impl Model {
                 }
             }
             40..60 => self.notify(),
-            60..75 => self.world.hub.turn(&mut self.world.received),
+            60..75 => {
+                self.world.hub.set_frugal(self.rng.chance(10));
+                for stream in self.world.received.partial.keys() {
+                    self.world.hub.drained(*stream);
+                }
+                self.world.hub.turn(&mut self.world.received);
+            }
             75..78 => self.create(),
             78..81 => self.cancel(),
             81..82 => self.compact(),
@@ -276,6 +288,7 @@ impl Model {
             self.world.hub.close(stream);
         }
         self.watched.clear();
+        self.world.received.partial.clear();
         self.full.clear();
         if self.rng.chance(50) {
             late.push(self.world.batch());
@@ -318,6 +331,9 @@ impl Model {
     fn check(&mut self) {
         let compacted = self.world.hub.view.compacted();
         let store = self.world.store.revision();
+        // A response that is sent in parts, or waits for one, reflects an earlier state.
+        let is_prompt = self.world.hub.options.part_bytes == 1 << 20;
+        assert_eq!(self.world.received.broken, []);
         for (stream, responses) in std::mem::take(&mut self.world.received.streams) {
             for response in responses {
                 if response.watch_id == super::super::NO_WATCHER {
@@ -330,14 +346,17 @@ impl Model {
                 };
                 let header = response.header.as_ref().expect("responses have headers").revision;
                 if response.created {
-                    assert_eq!(header, store);
+                    assert!(header == store || (header < store && !is_prompt));
+                    watched.created = true;
                     continue;
                 }
+                assert!(watched.created, "before its creation: {}", line(&response));
                 assert!(!watched.compacted || response.canceled, "after its end: {}", line(&response));
                 assert!(!watched.canceled, "after its end: {}", line(&response));
                 if response.canceled {
                     if response.compact_revision != 0 {
-                        assert_eq!((response.compact_revision, header), (compacted, 0));
+                        assert!(response.compact_revision == compacted || !is_prompt);
+                        assert_eq!(header, 0);
                         watched.compacted = true;
                         self.counts.compacted += 1;
                     } else {
@@ -352,7 +371,8 @@ impl Model {
                 }
                 for event in &response.events {
                     let mut expected = watched.peek(&self.changes).expect("a change the model has too").clone();
-                    if !watched.create.prev_kv || revision_of(&expected) - 1 < compacted {
+                    let is_compacted = revision_of(&expected) - 1 < compacted;
+                    if !watched.create.prev_kv || (is_compacted && (is_prompt || event.prev_kv.is_none())) {
                         expected.prev_kv = None;
                     }
                     assert_eq!(*event, expected, "watcher {} of {stream:?}", response.watch_id);
@@ -375,7 +395,7 @@ impl Model {
         assert!(response.events.is_empty());
         self.counts.progress += 1;
         for ((of, watcher), watched) in &mut self.watched {
-            if *of == stream && id.is_none_or(|id| id == *watcher) && !watched.canceled {
+            if *of == stream && id.is_none_or(|id| id == *watcher) && watched.created && !watched.canceled {
                 assert!(!watched.compacted);
                 let next = watched.peek(&self.changes).map_or(i64::MAX, revision_of);
                 assert!(next > revision, "progress {revision} before the change at {next}");
@@ -397,6 +417,7 @@ impl Model {
 
     fn finish(&mut self) {
         self.rest();
+        self.counts.parts = self.world.received.parts;
         for ((stream, id), watched) in &mut self.watched {
             if !watched.canceled && !watched.compacted {
                 assert_eq!(watched.peek(&self.changes), None, "watcher {id} of {stream:?} misses a change");
@@ -429,6 +450,7 @@ fn every_watcher_gets_what_the_model_gets() {
         total.parked += counts.parked;
         total.came_back += counts.came_back;
         total.finished += counts.finished;
+        total.parts += counts.parts;
     }
     // Check that the workload exercised every scenario.
     assert!(total.events > 100_000, "{} events", total.events);
@@ -437,5 +459,6 @@ fn every_watcher_gets_what_the_model_gets() {
     assert!(total.progress > 250, "{} progress responses", total.progress);
     assert!(total.parked > 1_000, "{} steps with slow watchers", total.parked);
     assert!(total.came_back > 100, "{} times without a stream", total.came_back);
+    assert!(total.parts > 1_000, "{} parts", total.parts);
     assert!(total.finished > 1_000, "{} watchers to the end", total.finished);
 }
