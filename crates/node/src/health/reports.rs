@@ -150,6 +150,10 @@ impl Reports {
 
     /// Compares the full hashes where both members had finished the same compaction, and the outlines everywhere.
     pub(super) fn compare(&self, member_id: u64, voters: &[u64]) -> Verdict {
+        // A member without peers never reports, so a comparison is due in each of its steps.
+        if !self.others.keys().any(|member| voters.contains(member)) {
+            return Verdict::Equal;
+        }
         let sums = self.compare_by(member_id, voters, |own, it| (it.finished == own.finished).then_some(it.sum));
         if is_planted(Bug::ComparedAtEqualCompactionOnly) {
             return sums;
