@@ -41,8 +41,7 @@ impl LogError {
     }
 
     pub(crate) fn io(file: &str, action: &'static str) -> impl FnOnce(io::Error) -> LogError {
-        let file = file.to_owned();
-        move |source| LogError::Io { file, action, source }
+        move |source| LogError::Io { file: file.to_owned(), action, source }
     }
 }
 

@@ -74,6 +74,7 @@ pub(crate) fn encode(out: &mut Vec<u8>, revision: Revision, tombstone: bool, pay
 }
 
 /// Returns the payload length and revision from a header without verifying them. Requires [`RECORD_HEADER`] bytes.
+#[inline]
 pub(crate) fn peek(header: &[u8]) -> (usize, Revision) {
     let sub = u32_at(header, 16) & !TOMBSTONE;
     let main = i64::from(u32_at(header, 8)) | i64::from(u32_at(header, 12)) << 32;
@@ -101,8 +102,9 @@ pub(crate) fn parse(bytes: &[u8]) -> Parsed<'_> {
     Parsed::Record(Record { revision, tombstone, payload: &bytes[RECORD_HEADER..size] })
 }
 
+#[inline]
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice is four bytes long"))
 }
 
 #[cfg(test)]

@@ -184,6 +184,7 @@ impl Segment {
         self.end.store(growth.end, Ordering::Release);
     }
 
+    #[inline]
     pub(crate) fn end(&self) -> u64 {
         self.end.load(Ordering::Acquire)
     }
@@ -245,6 +246,7 @@ impl Segment {
         self.file.read_ahead(u64::from(location.offset), location.record_bytes());
     }
 
+    #[inline]
     pub(crate) fn prefetch(&self, location: Location) {
         self.file.prefetch(u64::from(location.offset), location.record_bytes() as usize);
     }

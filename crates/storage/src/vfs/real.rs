@@ -142,13 +142,16 @@ impl RealFile {
         Ok(Self { file, len, maps, direct: Mutex::default(), cached: AtomicBool::new(false), lost: AtomicI32::new(0) })
     }
 
+    #[inline]
     fn map(&self, file_len: u64) -> io::Result<&Mmap> {
         let log2 = file_len.next_power_of_two().trailing_zeros().max(SMALLEST_MAP_LOG2);
         let class = (log2 - SMALLEST_MAP_LOG2) as usize;
         let slot = self.maps.get(class).ok_or(io::ErrorKind::FileTooLarge)?;
-        if let Some(map) = slot.get() {
-            return Ok(map);
-        }
+        slot.get().map_or_else(|| self.create_map(slot, log2), |map| Ok(map))
+    }
+
+    #[cold]
+    fn create_map<'a>(&self, slot: &'a OnceLock<GuardedMap>, log2: u32) -> io::Result<&'a Mmap> {
         let len = usize::try_from(1u64 << log2).map_err(|_| io::ErrorKind::FileTooLarge)?;
         // SAFETY: the map is read-only and outlives every slice borrowed from it. Bytes past the end of the file are
         // never accessed, because `view` checks the length first. Owners neither truncate a file nor overwrite bytes
