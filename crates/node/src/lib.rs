@@ -18,6 +18,7 @@ pub mod evidence;
 mod failover;
 mod health;
 pub mod history;
+pub mod id_map;
 pub mod job;
 mod leases;
 pub mod limits;

@@ -2,9 +2,6 @@
 
 pub(crate) mod wait;
 
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
-
 use bytes::Bytes;
 use cetera_proto::services::{Method, ServiceId};
 
@@ -51,25 +48,4 @@ pub(crate) struct RetryState {
     pub(crate) retries_left: u32,
 }
 
-/// A map keyed by IDs that the server generates, so it needs no protection against hash flooding.
-pub(crate) type IdMap<V> = HashMap<CallId, V, BuildHasherDefault<IdHasher>>;
-
-/// Spreads small numbers over the upper bits of the hash, from which the map takes its tags.
-#[derive(Default)]
-pub(crate) struct IdHasher(u64);
-
-impl Hasher for IdHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u64(u64::from(*byte));
-        }
-    }
-
-    fn write_u64(&mut self, number: u64) {
-        self.0 = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(26);
-    }
-}
+pub(crate) type IdMap<V> = cetera_node::id_map::IdMap<CallId, V>;

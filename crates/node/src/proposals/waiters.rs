@@ -1,13 +1,14 @@
 //! Tracks the waiter and deadline of each proposal in flight.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::event::{Rejection, Ticket};
+use crate::id_map::IdMap;
 
 /// Proposals in flight, by request ID. The caller enforces [`crate::limits::WAITING_BYTES_MAX`].
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
-    waiting: HashMap<u64, Waiter>,
+    waiting: IdMap<u64, Waiter>,
     /// In arrival order, which is also deadline and term order. Entries of completed requests are skipped.
     deadlines: VecDeque<Deadline>,
     bytes: usize,
