@@ -23,6 +23,9 @@ use self::audit::{AuditLog, Line};
 use self::slow::Slow;
 use crate::transport::{CallMetadata, PeerIdentity, Status};
 
+/// Requests up to this length are copied whole, which is cheaper than trimming them. Most are never logged.
+const UNTRIMMED_BYTES_MAX: usize = 8 << 10;
+
 /// Resolves a token or a certificate's common name to a user. Returns `None` if there is none or auth is disabled.
 pub(crate) type UserLookup = Box<dyn Fn(Option<&[u8]>, Option<&str>) -> Option<Arc<str>>>;
 
@@ -44,7 +47,7 @@ pub(crate) struct RequestRecord {
     /// Set only if the audit log is enabled.
     user: Option<Arc<str>>,
     token: Option<Bytes>,
-    /// The request as trimmed by [`summary::trim_request`], once it has arrived.
+    /// The request, once it has arrived. A long one is trimmed by [`summary::trim_request`].
     request: Option<Box<[u8]>>,
     /// From the response header.
     revision: i64,
@@ -53,7 +56,9 @@ pub(crate) struct RequestRecord {
 
 impl RequestRecord {
     fn summary(&mut self, method: &Method) -> RequestSummary {
-        self.request.take().map_or_else(RequestSummary::default, |request| summary::summarize(method, request.into()))
+        let Some(request) = self.request.take() else { return RequestSummary::default() };
+        // The summary's keys keep their buffer alive while an audit line is queued, so drop the values first.
+        summary::summarize(method, summary::trim_request(method, &request.into()).into())
     }
 
     fn address(&self) -> &str {
@@ -88,7 +93,8 @@ impl RequestObserver {
                 }
             }
         } else if record.request.is_none() {
-            record.request = Some(summary::trim_request(method, body));
+            let is_short = body.len() <= UNTRIMMED_BYTES_MAX;
+            record.request = Some(if is_short { body[..].into() } else { summary::trim_request(method, body) });
         }
     }
 
