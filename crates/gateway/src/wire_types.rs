@@ -89,23 +89,30 @@ fn accepts(field: &Field, wire_type: u64) -> bool {
 }
 
 /// Consumes the value that follows `key`. For a group, the result starts at its end key.
+#[inline(always)]
 fn take_value<'a>(key: u64, rest: &mut &'a [u8], depth: usize) -> Option<&'a [u8]> {
     let len = match key & 7 {
         VARINT => take_varint(rest).map(|_| 0)?,
         FIXED_64 => 8,
         BYTES => usize::try_from(take_varint(rest)?).ok()?,
         FIXED_32 => 4,
-        START_GROUP => loop {
-            let start = *rest;
-            let inner = take_varint(rest)?;
-            if inner == key - START_GROUP + END_GROUP {
-                return Some(start);
-            }
-            take_value(inner, rest, depth.checked_sub(1)?)?;
-        },
+        START_GROUP => return take_group(key, rest, depth),
         _ => return None,
     };
     rest.split_off(..len)
+}
+
+/// Consumes a group through its end key. The result starts at that key.
+#[cold]
+fn take_group<'a>(key: u64, rest: &mut &'a [u8], depth: usize) -> Option<&'a [u8]> {
+    loop {
+        let start = *rest;
+        let inner = take_varint(rest)?;
+        if inner == key - START_GROUP + END_GROUP {
+            return Some(start);
+        }
+        take_value(inner, rest, depth.checked_sub(1)?)?;
+    }
 }
 
 #[cfg(test)]

@@ -319,6 +319,8 @@ fn has_capacity(stream: &mut SendStream<Bytes>, len: usize) -> bool {
 
 fn head() -> Response<()> {
     let mut response = Response::new(());
+    // An empty map would allocate room for six headers.
+    *response.headers_mut() = HeaderMap::with_capacity(1);
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
@@ -336,7 +338,7 @@ fn put_status(status: &Status, headers: &mut HeaderMap) {
 }
 
 fn trailers(status: &Status) -> HeaderMap {
-    let mut headers = HeaderMap::with_capacity(2);
+    let mut headers = HeaderMap::with_capacity(1);
     put_status(status, &mut headers);
     headers
 }

@@ -53,15 +53,22 @@ impl Scanner {
             if bytes.is_empty() {
                 return;
             }
-            let taken = (HEADER_BYTES - self.filled).min(bytes.len());
-            self.header[self.filled..self.filled + taken].copy_from_slice(&bytes[..taken]);
-            self.filled += taken;
-            bytes = &bytes[taken..];
-            if self.filled < HEADER_BYTES {
-                return;
-            }
-            self.filled = 0;
-            let [a, b, c, kind, flags, ..] = self.header;
+            let [a, b, c, kind, flags, ..] = if self.filled == 0
+                && let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>()
+            {
+                bytes = rest;
+                *header
+            } else {
+                let taken = (HEADER_BYTES - self.filled).min(bytes.len());
+                self.header[self.filled..self.filled + taken].copy_from_slice(&bytes[..taken]);
+                self.filled += taken;
+                bytes = &bytes[taken..];
+                if self.filled < HEADER_BYTES {
+                    return;
+                }
+                self.filled = 0;
+                self.header
+            };
             self.skip = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
             self.found += u32::from((self.counts)(kind, flags));
         }
