@@ -44,6 +44,8 @@ cargo xtask COMMAND
   soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
   bench --peer PATH [--cluster] [--server PATH]
                         Benchmark the dist build against another etcd-compatible server
+  bench --kubernetes|--scale|--overload [--peer PATH] [--server PATH] [--only PART,...]
+                        Run a benchmark with a million keys or more; --help lists its options
   upstream [common|e2e|robustness] [--server PATH] [--ci] [--jobs N] [TEST]...
                         Run etcd's own test suites against the release build, or the subset for CI
   compat --server PATH  Run etcd-client's own tests and examples on cetera-compat
@@ -81,10 +83,7 @@ fn main() -> ExitCode {
         "chaos" => chaos(rest),
         "clients" => clients(rest),
         "plants" => plants(rest),
-        "bench" => match rest.iter().position(|arg| arg == "--cluster") {
-            Some(n) => bench("cluster", &[&rest[..n], &rest[n + 1..]].concat()),
-            None => bench("compare", rest),
-        },
+        "bench" => bench(rest),
         "gate" => shell::server().and_then(|_| measure("gate", rest)),
         "fuzz" => fuzz::run(rest),
         "seeds" => shell::cargo(&["run", "--release", "--quiet", "-p", "cetera-sim", "--bin", "seeds", "--"], rest),
@@ -160,9 +159,19 @@ fn measure(program: &str, rest: &[String]) -> Result {
 }
 
 /// Runs a comparison on the dist build, which is what users install, unless `rest` names another server.
-fn bench(program: &str, rest: &[String]) -> Result {
-    if rest.iter().any(|arg| arg == "--server") {
-        return measure(program, rest);
+fn bench(rest: &[String]) -> Result {
+    let mut rest = rest.to_vec();
+    let kind = rest.iter().position(|arg| ["--cluster", "--kubernetes", "--scale", "--overload"].contains(&&**arg));
+    let program = match kind.map(|n| rest.remove(n)).as_deref() {
+        None => "compare",
+        Some("--cluster") => "cluster",
+        Some(flag) => {
+            rest.insert(0, flag.trim_start_matches('-').to_owned());
+            "suite"
+        }
+    };
+    if !rest.iter().any(|arg| arg == "--server" || arg == "--help") {
+        rest.extend(["--server".to_owned(), dist::server()?]);
     }
-    measure(program, &[rest, &["--server".to_owned(), dist::server()?]].concat())
+    measure(program, &rest)
 }

@@ -7,11 +7,15 @@ pub mod cluster;
 pub mod compare;
 pub mod files;
 pub mod gate;
+pub mod kubernetes;
 pub mod load;
 pub mod logins;
 pub mod machine;
+pub mod overload;
+pub mod scale;
 pub mod serving;
 pub mod side_by_side;
+pub mod suite;
 pub mod users;
 
 pub use cetera_rng as rng;

@@ -4,10 +4,13 @@
 //! of a server can be measured on a machine that it shares with its clients. Never decodes header blocks: a call that
 //! ends without a message counts as failed, and the raw block of the first one is kept.
 
+pub mod batches;
 pub mod connection;
+pub mod discard;
 pub mod histogram;
 pub mod keepalive;
 pub mod meter;
+pub mod pace;
 pub mod requests;
 mod socket;
 pub mod steady;

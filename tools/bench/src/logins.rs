@@ -94,7 +94,7 @@ pub fn table(records: &[Record]) -> String {
                 let is_met = took <= SECONDS_MAX && during <= TIMES_MAX * before;
                 format!("<= {SECONDS_MAX} s, <= {TIMES_MAX}x | {}", met(is_met))
             }
-            Side::Peer => " | ".to_owned(),
+            Side::Peer | Side::Previous => " | ".to_owned(),
         };
         let (name, before, during) = (side.label(), digits(before / 1e3), digits(during / 1e3));
         let _ = writeln!(rows, "| {name} | {} | {before} -> {during} | {target} |", digits(took));

@@ -77,7 +77,7 @@ pub async fn run(group: &mut Group, times: usize) -> Result<Figures, String> {
         sorted.sort_by(f64::total_cmp);
         figures.set(median, sorted[sorted.len() / 2]);
         figures.set(worst, sorted[sorted.len() - 1]);
-        figures.series.insert(series, all);
+        figures.set_series(series, all);
     }
     Ok(figures)
 }

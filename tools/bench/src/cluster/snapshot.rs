@@ -69,8 +69,8 @@ pub async fn run(group: &mut Group, bytes: u64, in_flight: usize) -> Result<Figu
     figures.set("rss_growth_mb", (during as f64 - before as f64) / 1e6);
     note(&mut figures, &control, ["control_ops_s", "control_p99_us", "control_max_us"]);
     note(&mut figures, &meter, ["during_ops_s", "during_p99_us", "during_max_us"]);
-    figures.series.insert("during_p99_us_by_second", meter.seconds.iter().map(|s| s.quantile_us(0.99)).collect());
-    figures.series.insert("control_p99_us_by_second", control.seconds.iter().map(|s| s.quantile_us(0.99)).collect());
+    figures.set_series("during_p99_us_by_second", meter.seconds.iter().map(|s| s.quantile_us(0.99)).collect());
+    figures.set_series("control_p99_us_by_second", control.seconds.iter().map(|s| s.quantile_us(0.99)).collect());
     Ok(figures)
 }
 

@@ -14,8 +14,6 @@ use crate::load::wire;
 use crate::serving;
 use crate::side_by_side::record::Figures;
 
-/// `etcdserverpb.KV/Compact`.
-const COMPACT: &str = "/etcdserverpb.KV/Compact";
 /// Each is written twice: half of the million revisions are garbage.
 const KEYS: u32 = 500_000;
 /// Revision after both fills of an empty store.
@@ -47,7 +45,7 @@ pub async fn run(bench: &Bench, warm_up: Duration) -> Result<Figures, String> {
     let mut body = Vec::new();
     wire::number(&mut body, 1, FILLED_REVISION);
     wire::number(&mut body, 2, 1); // physical
-    let answered = tokio::time::timeout(PATIENCE, serving::ask(&bench.address, COMPACT, &body)).await;
+    let answered = tokio::time::timeout(PATIENCE, serving::ask(&bench.address, wire::COMPACT, &body)).await;
     match answered {
         Ok(Ok(true)) => figures.set("compaction_s", begun.elapsed().as_secs_f64()),
         Ok(Ok(false)) => return Err("the compaction was refused".to_owned()),
@@ -60,11 +58,11 @@ pub async fn run(bench: &Bench, warm_up: Duration) -> Result<Figures, String> {
     note(&mut figures, &control, ["control_ops_s", "control_p99_us", "control_least_ops_s", "control_most_p99_us"]);
     note(&mut figures, &during, ["during_ops_s", "during_p99_us", "during_least_ops_s", "during_most_p99_us"]);
     let seconds = whole_seconds(&control);
-    figures.series.insert("control_ops_by_second", seconds.0);
-    figures.series.insert("control_p99_us_by_second", seconds.1);
+    figures.set_series("control_ops_by_second", seconds.0);
+    figures.set_series("control_p99_us_by_second", seconds.1);
     let seconds = whole_seconds(&during);
-    figures.series.insert("during_ops_by_second", seconds.0);
-    figures.series.insert("during_p99_us_by_second", seconds.1);
+    figures.set_series("during_ops_by_second", seconds.0);
+    figures.set_series("during_p99_us_by_second", seconds.1);
     Ok(figures)
 }
 

@@ -90,11 +90,19 @@ impl Connection {
     /// # Errors
     /// No connection.
     pub async fn open(address: &str) -> io::Result<Connection> {
+        Connection::with_window(address, RECEIVE_WINDOW).await
+    }
+
+    /// Connects like [`Connection::open`], but lets the server send only `stream_window` bytes on each stream.
+    ///
+    /// # Errors
+    /// No connection.
+    pub async fn with_window(address: &str, stream_window: u32) -> io::Result<Connection> {
         let (socket, authority) = Socket::open(address).await?;
         let mut output = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         head(&mut output, 12, SETTINGS, 0, 0);
         output.extend_from_slice(&[0, 4]); // INITIAL_WINDOW_SIZE
-        output.extend_from_slice(&RECEIVE_WINDOW.to_be_bytes());
+        output.extend_from_slice(&stream_window.to_be_bytes());
         output.extend_from_slice(&[0, 2, 0, 0, 0, 0]); // ENABLE_PUSH: no
         head(&mut output, 4, WINDOW_UPDATE, 0, 0);
         output.extend_from_slice(&RECEIVE_WINDOW.to_be_bytes());
@@ -111,6 +119,11 @@ impl Connection {
             token: None,
             frames: Vec::new(),
         })
+    }
+
+    /// Grows the receive buffer, so that large responses take fewer reads.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.received.reserve(bytes);
     }
 
     /// All calls show this token from now on.

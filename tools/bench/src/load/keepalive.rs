@@ -1,10 +1,10 @@
 //! Lease renewals over streams.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::connection::{Connection, Messages};
 use super::meter::Meter;
@@ -16,6 +16,8 @@ use crate::rng::Rng;
 pub struct Renewals {
     /// What was measured.
     pub meter: RefCell<Meter>,
+    /// The leases that [`hold`] found expired.
+    pub lost: RefCell<BTreeSet<i64>>,
     /// Nothing more is to be sent.
     pub stop: Cell<bool>,
 }
@@ -67,5 +69,52 @@ pub async fn renew(address: String, in_flight: usize, leases: u64, seed: u64, sh
             })?;
         }
         connection.give_back(frames);
+    }
+}
+
+/// Renews leases 1 to `leases` once per `period` on one stream, and one last time after being told to stop.
+///
+/// # Errors
+/// The connection broke or the stream ended.
+pub async fn hold(address: String, leases: i64, period: Duration, shared: Rc<Renewals>) -> io::Result<()> {
+    let mut connection = Connection::open(&address).await?;
+    let (mut stream, mut messages) = (None, Messages::default());
+    loop {
+        let (sent, is_last) = (Instant::now(), shared.stop.get());
+        let (mut asked, mut answered) = (0, 0);
+        while answered < leases {
+            while asked < leases && connection.has_room(64) {
+                asked += 1;
+                let mut body = Vec::new();
+                wire::number(&mut body, 1, asked);
+                match stream {
+                    None => stream = Some(connection.start(wire::LEASE_KEEP_ALIVE, &body, false)),
+                    Some(stream) => connection.send(stream, &body, false),
+                }
+            }
+            for frame in connection.pump().await? {
+                if frame.ends {
+                    return Err(io::Error::other("the server ended the keep-alive stream"));
+                }
+                if frame.is_data
+                    && let Some(bytes) = messages.take(connection.payload(&frame))
+                {
+                    connection.reopen(frame.stream, bytes);
+                }
+            }
+            messages.drain(|message| {
+                answered += 1;
+                if wire::integer(message, 3) > 0 {
+                    shared.meter.borrow_mut().succeeded(sent, message.len());
+                } else {
+                    shared.lost.borrow_mut().insert(wire::integer(message, 2));
+                }
+                Ok::<_, io::Error>(())
+            })?;
+        }
+        if is_last {
+            return Ok(());
+        }
+        tokio::time::sleep_until((sent + period).into()).await;
     }
 }

@@ -14,6 +14,11 @@ pub trait Requests {
     /// It is not what was asked for.
     fn answered(&mut self, slot: usize, bytes: usize, message: &[u8]) -> Result<(), String>;
 
+    /// Reports that the server refused a slot's request. Returns true if it will be retried and is not an error.
+    fn retries(&mut self, _slot: usize) -> bool {
+        false
+    }
+
     /// Whether answers are kept to be looked at.
     fn wants_answers(&self) -> bool {
         false
@@ -107,6 +112,11 @@ impl Puts {
         Puts { names: KeyNames::SIXTEEN, order, value: vec![b'v'; len], token: None }
     }
 
+    /// Uses these key names.
+    pub fn named(self, names: KeyNames) -> Puts {
+        Puts { names, ..self }
+    }
+
     /// The same by a user with this token.
     pub fn as_user(self, token: String) -> Puts {
         Puts { token: Some(token), ..self }
@@ -129,13 +139,14 @@ impl Requests for Puts {
     }
 
     fn largest(&self) -> usize {
-        self.value.len() + 64
+        self.value.len() + self.names.len + 48
     }
 }
 
 /// Linearizable reads of one key, which must exist.
 #[derive(Clone, Debug)]
 pub struct Gets {
+    names: KeyNames,
     order: Order,
     value_len: usize,
 }
@@ -143,14 +154,19 @@ pub struct Gets {
 impl Gets {
     /// Values are `value_len` bytes.
     pub fn new(order: Order, value_len: usize) -> Gets {
-        Gets { order, value_len }
+        Gets { names: KeyNames::SIXTEEN, order, value_len }
+    }
+
+    /// Uses these key names.
+    pub fn named(self, names: KeyNames) -> Gets {
+        Gets { names, ..self }
     }
 }
 
 impl Requests for Gets {
     fn next(&mut self, _slot: usize, body: &mut Vec<u8>) -> Option<&'static str> {
         let key = self.order.next()?;
-        wire::range(body, &KeyNames::SIXTEEN.name(key), b"", 0);
+        wire::range(body, &self.names.name(key), b"", 0);
         Some(wire::RANGE)
     }
 
@@ -224,9 +240,7 @@ impl Requests for Swaps {
         if self.revisions[slot] != 0 {
             return Err("a transaction on a key of its own failed".to_owned());
         }
-        let range = wire::message(message, 3).and_then(|op| wire::message(op, 1));
-        let kv = range.and_then(|range| wire::message(range, 2));
-        self.revisions[slot] = kv.map_or(0, |kv| wire::integer(kv, 3));
+        self.revisions[slot] = wire::conflicting_revision(message);
         Ok(())
     }
 

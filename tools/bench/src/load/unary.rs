@@ -1,4 +1,4 @@
-//! Calls with one answer, in a closed loop: as many in flight as asked for, always.
+//! Sends unary requests, either in a closed loop with a fixed number in flight, or on a schedule.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -10,7 +10,11 @@ use tokio::task::JoinSet;
 
 use super::connection::{Connection, MESSAGE_HEAD};
 use super::meter::Meter;
+use super::pace::Pace;
 use super::requests::Requests;
+
+/// Limits the requests in flight on a paced connection. Further requests wait, and the wait counts as latency.
+const PACED_IN_FLIGHT: usize = 1_000;
 
 /// What the connections of one load share.
 #[derive(Debug, Default)]
@@ -53,10 +57,31 @@ impl Load {
         for n in 0..connections {
             let slots = (n..in_flight).step_by(connections);
             let address = addresses[n % addresses.len()].clone();
-            let run = run(address, slots.collect(), Rc::clone(&requests), Rc::clone(&shared));
+            let run = run(address, slots.collect(), None, Rc::clone(&requests), Rc::clone(&shared));
             tasks.spawn_local(run);
         }
         Load { shared, tasks }
+    }
+
+    /// Sends `rate` requests per second in total, on one connection per address, without waiting for responses.
+    /// Latency is measured from the scheduled send time. Loads with the same `seed` have the same schedule.
+    ///
+    /// # Errors
+    /// If a timer cannot be created.
+    pub fn paced(
+        addresses: &[String],
+        rate: f64,
+        seed: u64,
+        requests: Rc<RefCell<dyn Requests>>,
+    ) -> Result<Load, String> {
+        let shared = Rc::new(Shared::default());
+        let mut tasks = JoinSet::new();
+        for (n, address) in addresses.iter().enumerate() {
+            let pace = Pace::new(rate / addresses.len() as f64, seed + n as u64)?;
+            let slots = (n * PACED_IN_FLIGHT..(n + 1) * PACED_IN_FLIGHT).collect();
+            tasks.spawn_local(run(address.clone(), slots, Some(pace), Rc::clone(&requests), Rc::clone(&shared)));
+        }
+        Ok(Load { shared, tasks })
     }
 
     /// Begins to measure.
@@ -110,6 +135,7 @@ impl Load {
 async fn run(
     address: String,
     slots: Vec<usize>,
+    mut pace: Option<Pace>,
     requests: Rc<RefCell<dyn Requests>>,
     shared: Rc<Shared>,
 ) -> io::Result<()> {
@@ -125,20 +151,34 @@ async fn run(
         (requests.wants_answers(), requests.largest())
     };
     loop {
-        while !shared.stop.get() && connection.has_room(largest) {
+        let mut is_exhausted = slots.is_empty();
+        while !shared.stop.get() && connection.has_room(largest) && pace.as_ref().is_none_or(Pace::is_due) {
             let Some(&n) = idle.last() else { break };
             body.clear();
-            let Some(path) = requests.borrow_mut().next(slots[n].number, &mut body) else { break };
+            let Some(path) = requests.borrow_mut().next(slots[n].number, &mut body) else {
+                is_exhausted = true;
+                break;
+            };
             idle.pop();
             let slot = &mut slots[n];
             slot.answer.clear();
-            (slot.bytes, slot.sent) = (0, Instant::now());
+            (slot.bytes, slot.sent) = (0, pace.as_mut().map_or_else(Instant::now, Pace::advance));
             flying.insert(connection.start(path, &body, true), n);
         }
-        if flying.is_empty() {
+        if flying.is_empty() && (is_exhausted || shared.stop.get()) {
             return Ok(());
         }
-        let frames = connection.pump().await?;
+        let frames = match &pace {
+            Some(pace) if !shared.stop.get() && !idle.is_empty() && connection.has_room(largest) => {
+                // Flush first, because the timer could cancel a write halfway.
+                connection.flush().await?;
+                tokio::select! {
+                    frames = connection.pump() => frames?,
+                    due = pace.wait() => due.map(|()| Vec::new())?,
+                }
+            }
+            _ => connection.pump().await?,
+        };
         for frame in &frames {
             let Some(&n) = flying.get(&frame.stream) else { continue };
             let slot = &mut slots[n];
@@ -154,7 +194,9 @@ async fn run(
             flying.remove(&frame.stream);
             idle.push(n);
             if slot.bytes < MESSAGE_HEAD {
-                shared.meter.borrow_mut().failed(connection.payload(frame));
+                if !requests.borrow_mut().retries(slot.number) {
+                    shared.meter.borrow_mut().failed(connection.payload(frame));
+                }
                 continue;
             }
             let message = slot.answer.get(MESSAGE_HEAD..).unwrap_or_default();

@@ -47,20 +47,38 @@ impl Default for Fanout {
     }
 }
 
+impl Fanout {
+    /// Writes the current time to the first eight bytes of a value, so that watchers can compute the event's delay.
+    pub fn stamp(&self, value: &mut [u8]) {
+        value[..8].copy_from_slice(&(self.begun.elapsed().as_nanos() as u64).to_le_bytes());
+    }
+}
+
 /// Watches key 0 `watchers` times over, all on one stream, for ever.
 ///
 /// # Errors
 /// The connection broke, or the stream or a watch ended.
 pub async fn watch(address: String, watchers: usize, shared: Rc<Fanout>) -> io::Result<()> {
-    let mut connection = Connection::open(&address).await?;
     let mut body = Vec::new();
     wire::watch_create(&mut body, &KeyNames::SIXTEEN.name(0));
-    let stream = connection.start(wire::WATCH, &body, false);
+    watch_each(address, vec![body; watchers], shared).await
+}
+
+/// Sends each create request on one stream, and counts the events forever. There must be at least one request.
+///
+/// # Errors
+/// The connection broke, or the stream or a watch ended.
+pub async fn watch_each(address: String, creates: Vec<Vec<u8>>, shared: Rc<Fanout>) -> io::Result<()> {
+    let mut connection = Connection::open(&address).await?;
+    let stream = connection.start(wire::WATCH, &creates[0], false);
     let mut asked = 1;
     let mut messages = Messages::default();
     loop {
-        while asked < watchers && asked - shared.created.get() < CREATES_IN_FLIGHT && connection.has_room(body.len()) {
-            connection.send(stream, &body, false);
+        while let Some(body) = creates.get(asked)
+            && asked < shared.created.get() + CREATES_IN_FLIGHT
+            && connection.has_room(body.len())
+        {
+            connection.send(stream, body, false);
             asked += 1;
         }
         let frames = connection.pump().await?;
@@ -114,8 +132,7 @@ pub async fn put(address: String, watchers: u64, in_flight: u64, len: usize, sha
             && shared.expected.get() < shared.received.get() + in_flight * watchers
             && connection.has_room(len + 64)
         {
-            let sent = shared.begun.elapsed().as_nanos() as u64;
-            value[..8].copy_from_slice(&sent.to_le_bytes());
+            shared.stamp(&mut value);
             body.clear();
             wire::put(&mut body, &KeyNames::SIXTEEN.name(0), &value);
             connection.start(wire::PUT, &body, true);

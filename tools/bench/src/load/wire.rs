@@ -8,6 +8,12 @@ pub const PUT: &str = "/etcdserverpb.KV/Put";
 pub const RANGE: &str = "/etcdserverpb.KV/Range";
 /// `etcdserverpb.KV/Txn`.
 pub const TXN: &str = "/etcdserverpb.KV/Txn";
+/// `etcdserverpb.KV/DeleteRange`.
+pub const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
+/// `etcdserverpb.KV/Compact`.
+pub const COMPACT: &str = "/etcdserverpb.KV/Compact";
+/// `etcdserverpb.Maintenance/Status`.
+pub const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// `etcdserverpb.Lease/LeaseGrant`.
 pub const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 /// `etcdserverpb.Lease/LeaseKeepAlive`.
@@ -53,12 +59,7 @@ pub fn compare_and_put(to: &mut Vec<u8>, key: &[u8], revision: i64, value: &[u8]
     put_varint(&mut compare, 6 << 3); // mod_revision, a oneof: 0 is sent too
     put_varint(&mut compare, revision as u64);
     bytes(to, 1, &compare);
-    let put_len = 2 + varint_len(key.len() as u64) + varint_len(value.len() as u64) + key.len() + value.len();
-    put_varint(to, 2 << 3 | 2);
-    put_varint(to, (1 + varint_len(put_len as u64) + put_len) as u64);
-    put_varint(to, 2 << 3 | 2);
-    put_varint(to, put_len as u64);
-    put(to, key, value);
+    then_put(to, key, value);
     let mut get = Vec::with_capacity(key.len() + 8);
     range(&mut get, key, b"", 0);
     let mut failure = Vec::with_capacity(get.len() + 4);
@@ -66,11 +67,36 @@ pub fn compare_and_put(to: &mut Vec<u8>, key: &[u8], revision: i64, value: &[u8]
     bytes(to, 3, &failure);
 }
 
+/// Appends a put to the success branch of a `TxnRequest`.
+pub fn then_put(to: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    let put_len = 2 + varint_len(key.len() as u64) + varint_len(value.len() as u64) + key.len() + value.len();
+    put_varint(to, 2 << 3 | 2);
+    put_varint(to, (1 + varint_len(put_len as u64) + put_len) as u64);
+    put_varint(to, 2 << 3 | 2);
+    put_varint(to, put_len as u64);
+    put(to, key, value);
+}
+
 /// `WatchRequest` that creates a watch of one key.
 pub fn watch_create(to: &mut Vec<u8>, key: &[u8]) {
     let mut create = Vec::with_capacity(key.len() + 4);
     bytes(&mut create, 1, key);
     bytes(to, 1, &create);
+}
+
+/// `WatchRequest` that creates a watch of a range, with `prev_kv`, as the Kubernetes API server does.
+pub fn watch_range(to: &mut Vec<u8>, key: &[u8], end: &[u8]) {
+    let mut create = Vec::new();
+    bytes(&mut create, 1, key);
+    bytes(&mut create, 2, end);
+    number(&mut create, 6, 1);
+    bytes(to, 1, &create);
+}
+
+/// Returns the `mod_revision` of the key that a failed [`compare_and_put`] read, or 0 if the key does not exist.
+pub fn conflicting_revision(response: &[u8]) -> i64 {
+    let range = message(response, 3).and_then(|op| message(op, 1));
+    range.and_then(|range| message(range, 2)).map_or(0, |kv| integer(kv, 3))
 }
 
 /// One field of a message.

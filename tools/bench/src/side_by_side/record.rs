@@ -3,21 +3,46 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use serde_json::Value;
+
 use crate::load::meter::Meter;
 
 /// The figures of one run of one cell.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Figures {
     /// Single numbers.
-    pub numbers: BTreeMap<&'static str, f64>,
+    pub numbers: BTreeMap<String, f64>,
     /// Numbers second by second.
-    pub series: BTreeMap<&'static str, Vec<f64>>,
+    pub series: BTreeMap<String, Vec<f64>>,
+    /// Why the run is incomplete.
+    pub failure: Option<String>,
 }
 
 impl Figures {
     /// Adds a number.
-    pub fn set(&mut self, name: &'static str, number: f64) {
-        self.numbers.insert(name, number);
+    pub fn set(&mut self, name: impl Into<String>, number: f64) {
+        self.numbers.insert(name.into(), number);
+    }
+
+    /// Adds a series.
+    pub fn set_series(&mut self, name: impl Into<String>, series: Vec<f64>) {
+        self.series.insert(name.into(), series);
+    }
+
+    /// Returns a number, if it was measured.
+    pub fn get(&self, name: &str) -> Option<f64> {
+        self.numbers.get(name).copied()
+    }
+
+    /// Adds the rate, latencies and error count of one kind of operation, with `name` as their prefix.
+    pub fn set_meter(&mut self, name: &str, meter: &Meter) {
+        self.set(format!("{name}_ops_s"), meter.rate());
+        self.set(format!("{name}_errors"), meter.errors as f64);
+        if meter.count() > 0 {
+            self.set(format!("{name}_p50_ms"), meter.latency.quantile_us(0.5) / 1e3);
+            self.set(format!("{name}_p99_ms"), meter.latency.quantile_us(0.99) / 1e3);
+            self.set(format!("{name}_max_ms"), meter.latency.max_us() / 1e3);
+        }
     }
 
     /// What every load tells: rate, latencies, the server's processor time per operation.
@@ -38,6 +63,8 @@ pub enum Side {
     Ours,
     /// The other.
     Peer,
+    /// An older build of Cetera.
+    Previous,
 }
 
 impl Side {
@@ -46,6 +73,7 @@ impl Side {
         match self {
             Side::Ours => "ours",
             Side::Peer => "peer",
+            Side::Previous => "previous",
         }
     }
 
@@ -54,6 +82,7 @@ impl Side {
         match self {
             Side::Ours => "Cetera",
             Side::Peer => "Baseline",
+            Side::Previous => "Older build",
         }
     }
 }
@@ -90,8 +119,29 @@ impl Record {
             let numbers: Vec<String> = series.iter().map(|n| short(*n)).collect();
             let _ = write!(line, ",\"{name}\":[{}]", numbers.join(","));
         }
+        if let Some(failure) = &self.figures.failure {
+            let _ = write!(line, ",\"failure\":{}", Value::from(failure.as_str()));
+        }
         line.push('}');
         line
+    }
+
+    /// Parses a line that [`Record::json`] wrote. Returns `None` if it is malformed or belongs to none of `cells`.
+    pub fn parse(line: &str, cells: &[&'static str]) -> Option<Record> {
+        let Value::Object(mut fields) = serde_json::from_str(line).ok()? else { return None };
+        let mut text = |name| Some(fields.remove(name)?.as_str()?.to_owned());
+        let (cell, side, version, failure) = (text("cell")?, text("server")?, text("version")?, text("failure"));
+        let cell = *cells.iter().find(|known| **known == cell)?;
+        let side = [Side::Ours, Side::Peer, Side::Previous].into_iter().find(|known| known.name() == side)?;
+        let run = fields.remove("run")?.as_u64()? as usize;
+        let mut figures = Figures { failure, ..Figures::default() };
+        for (name, value) in fields {
+            match value {
+                Value::Array(series) => figures.set_series(name, series.iter().filter_map(Value::as_f64).collect()),
+                number => figures.set(name, number.as_f64()?),
+            }
+        }
+        Some(Record { cell, side, version, run, figures })
     }
 }
 
@@ -114,8 +164,19 @@ mod tests {
     use super::*;
 
     fn record(run: usize, number: f64) -> Record {
-        let figures = Figures { numbers: [("ops_s", number)].into(), series: [("by_second", vec![1.0, 2.5])].into() };
+        let mut figures = Figures::default();
+        figures.set("ops_s", number);
+        figures.set_series("by_second", vec![1.0, 2.5]);
         Record { cell: "put", side: Side::Ours, version: "1".to_owned(), run, figures }
+    }
+
+    #[test]
+    fn a_line_can_be_read_back() {
+        let mut written = record(2, 0.25);
+        written.figures.failure = Some("a \"quoted\" reason".to_owned());
+        let read = Record::parse(&written.json(), &["get", "put"]).unwrap();
+        assert_eq!((read.json(), read.figures), (written.json(), written.figures.clone()));
+        assert!(Record::parse(&written.json(), &["get"]).is_none());
     }
 
     #[test]

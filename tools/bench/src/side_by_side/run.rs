@@ -219,7 +219,10 @@ pub fn flags() -> Vec<String> {
 }
 
 /// What a server says of itself, `cetera 0.0.0` or `etcd 3.5.30`.
-fn version(program: &Path) -> Result<String, String> {
+///
+/// # Errors
+/// If the program cannot be run, or prints no version.
+pub fn version(program: &Path) -> Result<String, String> {
     let out = Command::new(program).arg("--version").output().map_err(|e| format!("{}: {e}", program.display()))?;
     let text = String::from_utf8_lossy(&out.stdout);
     let after = |label: &str| text.lines().find_map(|line| line.strip_prefix(label)).map(str::trim);

@@ -1,0 +1,191 @@
+//! Loads the objects, runs all clients of the Kubernetes workload at once, and collects their figures.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinSet;
+use tokio::time::{sleep, sleep_until, timeout};
+
+use super::Kubernetes;
+use super::clients::{Lists, Reads, Updates, list};
+use super::objects::{self, MAX_KEY_BYTES, MAX_VALUE_BYTES, RESOURCES, Values};
+use crate::load::meter::Meter;
+use crate::load::pace::Pace;
+use crate::load::unary::Load;
+use crate::load::watch::{Fanout, watch_each};
+use crate::load::{batches, wire};
+use crate::rng::Rng;
+use crate::serving;
+use crate::side_by_side::record::Figures;
+use crate::suite::members::{Members, megabytes};
+
+/// Compactions during the measured time.
+const COMPACTIONS: u32 = 4;
+/// The warm-up lasts the measured time divided by this.
+const WARM_UP_DIVISOR: u32 = 12;
+/// Connections that list. Each runs one list at a time.
+const LISTERS: u64 = 3;
+/// The time allowed for loading a million keys.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(420);
+/// The time allowed for members to catch up after loading, and for watches to be created.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time allowed for the last responses and events.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Runs the workload on started members.
+pub(super) async fn run(settings: &Kubernetes, members: &Members, figures: &mut Figures) -> Result<(), String> {
+    let started = Instant::now();
+    let limit = LOAD_TIMEOUT * settings.keys.div_ceil(1_000_000) as u32;
+    let revisions = members.guard(limit, load(settings.keys, members)).await?;
+    figures.set("load_s", started.elapsed().as_secs_f64());
+    figures.set("load_cpu_s", members.cpu().as_secs_f64());
+    eprintln!("loaded {} keys in {:.0} s", settings.keys, started.elapsed().as_secs_f64());
+
+    let clients = members.guard(READY_TIMEOUT, Clients::start(settings, members, revisions)).await?;
+    let length = Duration::from_secs(settings.seconds);
+    let warm_up = async {
+        sleep(length / WARM_UP_DIVISOR).await;
+        Ok(())
+    };
+    members.guard(length + READY_TIMEOUT, warm_up).await?;
+    clients.measure();
+    members.take_peak();
+    let (started, cpu) = (Instant::now(), members.cpu());
+    let (mut memory, mut compactions) = (Vec::new(), Vec::new());
+    let sample = async {
+        for second in 1..=settings.seconds {
+            sleep_until((started + Duration::from_secs(second)).into()).await;
+            memory.push(megabytes(members.take_peak()));
+        }
+    };
+    let compact = compact(members.address(), &clients.updater, started, length / COMPACTIONS, &mut compactions);
+    let work = async {
+        tokio::select! {
+            () = sample => Ok(()),
+            () = compact => Ok(()),
+        }
+    };
+    let outcome = members.guard(length + READY_TIMEOUT, work).await;
+    figures.set("cpu_cores", members.cpu().saturating_sub(cpu).as_secs_f64() / started.elapsed().as_secs_f64());
+    figures.set("memory_peak_mb", memory.iter().copied().fold(megabytes(members.take_peak()), f64::max));
+    figures.set("memory_mean_mb", memory.iter().sum::<f64>() / memory.len().max(1) as f64);
+    figures.set_series("memory_mb_by_second", memory);
+    figures.set("compactions", compactions.len() as f64);
+    figures.set_series("compactions_at_s", compactions);
+    clients.record(figures);
+    outcome?;
+    members.guard(DRAIN_TIMEOUT * 3, clients.finish(members.addresses().len() as u64, figures)).await
+}
+
+/// Writes the objects in random order, so that the objects of a list are not adjacent on disk. Returns their revisions.
+async fn load(keys: usize, members: &Members) -> Result<Vec<i64>, String> {
+    let mut order: Vec<usize> = (0..keys).collect();
+    Rng::new(1).shuffle(&mut order);
+    let (shuffled, values) = (order.clone(), Values::new());
+    let put =
+        move |n: usize, body: &mut Vec<u8>| wire::then_put(body, &objects::key(shuffled[n]), values.of(shuffled[n]));
+    let written = batches::load(&members.leader().await, keys, MAX_KEY_BYTES + MAX_VALUE_BYTES, put).await?;
+    let mut revisions = vec![0; keys];
+    for (object, revision) in order.into_iter().zip(written) {
+        revisions[object] = revision;
+    }
+    Ok(revisions)
+}
+
+/// Compacts once per `interval` to the revision seen at the previous compaction, as the API server does, and records
+/// the second of each success. Never returns.
+async fn compact(address: String, updater: &RefCell<Updates>, started: Instant, interval: Duration, at: &mut Vec<f64>) {
+    let mut revision = updater.borrow().revision;
+    for n in 0.. {
+        sleep_until((started + interval / 2 + interval * n).into()).await;
+        let (mut body, second) = (Vec::new(), started.elapsed().as_secs_f64());
+        wire::number(&mut body, 1, std::mem::replace(&mut revision, updater.borrow().revision));
+        if let Ok(Ok(true)) = timeout(interval, serving::ask(&address, wire::COMPACT, &body)).await {
+            at.push(second);
+        }
+    }
+}
+
+/// The clients of one simulated API server per member.
+struct Clients {
+    updater: Rc<RefCell<Updates>>,
+    updates: Load,
+    gets: Load,
+    lists: Rc<RefCell<Lists>>,
+    watchers: Rc<Fanout>,
+    /// The listers and watch streams, which end only on an error.
+    tasks: JoinSet<io::Result<()>>,
+}
+
+impl Clients {
+    async fn start(settings: &Kubernetes, members: &Members, revisions: Vec<i64>) -> Result<Clients, String> {
+        let (addresses, watchers, mut tasks) = (members.addresses(), Rc::new(Fanout::default()), JoinSet::new());
+        let mut probe = Vec::new();
+        wire::range(&mut probe, b"k", b"", 0);
+        for address in &addresses {
+            // A follower that is still applying the load would send its events to the watchers.
+            while !serving::ask(address, wire::RANGE, &probe).await.map_err(|error| error.to_string())? {}
+            for prefix in RESOURCES.map(objects::resource_prefix) {
+                let mut create = Vec::new();
+                wire::watch_range(&mut create, prefix.as_bytes(), &objects::prefix_end(&prefix));
+                tasks.spawn_local(watch_each(address.clone(), vec![create], Rc::clone(&watchers)));
+            }
+        }
+        if !serving::wait_until(READY_TIMEOUT, || watchers.created.get() == tasks.len()).await {
+            return Err("the watches were not created".to_owned());
+        }
+        let lists = Rc::new(RefCell::new(Lists::default()));
+        for (n, address) in (0..LISTERS).zip(addresses.iter().cycle()) {
+            let pace = Pace::new(settings.lists_per_second / LISTERS as f64, 10 + n)?;
+            tasks.spawn_local(list(address.clone(), settings.keys, pace, Rng::new(20 + n), Rc::clone(&lists)));
+        }
+        let updater = Rc::new(RefCell::new(Updates::new(revisions, Rc::clone(&watchers))));
+        let reads = Rc::new(RefCell::new(Reads { keys: settings.keys, rng: Rng::new(3) }));
+        let updates = Load::paced(&addresses, settings.updates_per_second, 30, updater.clone())?;
+        let gets = Load::paced(&addresses, settings.gets_per_second, 40, reads)?;
+        Ok(Clients { updater, updates, gets, lists, watchers, tasks })
+    }
+
+    fn measure(&self) {
+        self.updates.measure();
+        self.gets.measure();
+        self.lists.borrow_mut().pages.start();
+        self.lists.borrow_mut().whole.start();
+        self.watchers.meter.borrow_mut().start();
+    }
+
+    fn record(&self, figures: &mut Figures) {
+        let (updates, gets) = (self.updates.meter(), self.gets.meter());
+        let (lists, events) = (self.lists.borrow(), self.watchers.meter.borrow());
+        figures.set_meter("list", &lists.whole);
+        figures.set_meter("page", &lists.pages);
+        figures.set_meter("event", &events);
+        for (name, meter) in [("update", &*updates), ("get", &*gets)] {
+            figures.set_meter(name, meter);
+            figures.set_series(format!("{name}_p99_ms_by_second"), p99_by_second(meter));
+        }
+        figures.set("conflicts", self.updater.borrow().conflicts as f64);
+    }
+
+    /// Stops the clients, and checks that every member delivered an event for every write.
+    async fn finish(mut self, members: u64, figures: &mut Figures) -> Result<(), String> {
+        let drained =
+            timeout(DRAIN_TIMEOUT, async { tokio::join!(self.updates.finish(false), self.gets.finish(false)) });
+        let drained = drained.await;
+        let missing = || (self.updater.borrow().written * members).saturating_sub(self.watchers.received.get());
+        serving::wait_until(DRAIN_TIMEOUT, || missing() == 0).await;
+        figures.set("event_errors", missing() as f64);
+        if let Some(Ok(Err(error))) = self.tasks.try_join_next() {
+            return Err(format!("a lister or watcher stopped: {error}"));
+        }
+        let (updates, gets) = drained.map_err(|_| "requests were still unanswered after the run")?;
+        updates.and(gets).map(drop)
+    }
+}
+
+fn p99_by_second(meter: &Meter) -> Vec<f64> {
+    let seconds = meter.seconds.iter().take(meter.measured().as_secs() as usize);
+    seconds.map(|second| second.quantile_us(0.99) / 1e3).collect()
+}
