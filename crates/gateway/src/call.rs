@@ -1,9 +1,10 @@
 //! Converts an RPC's messages between JSON and protobuf.
 
-use cetera_proto::services::Method;
+use cetera_proto::services::{Kind, Method};
 
 use crate::schema::{Path, Schema};
 use crate::status::Status;
+use crate::transcoder::{LINE_END, LINE_START, Transcoder};
 use crate::{request, response};
 
 #[derive(Copy, Clone)]
@@ -42,10 +43,16 @@ impl Call {
     /// Appends a streamed response as one line.
     pub fn line(self, message: &[u8], out: &mut Vec<u8>) -> Result<(), Status> {
         let begun = out.len();
-        out.extend_from_slice(b"{\"result\":");
+        out.extend_from_slice(LINE_START);
         self.put(message, true, out).inspect_err(|_| out.truncate(begun))?;
-        out.extend_from_slice(b"}\n");
+        out.extend_from_slice(LINE_END);
         Ok(())
+    }
+
+    /// Returns a transcoder for a response of `len` bytes. Its output is that of [`line`](Call::line) if the RPC
+    /// streams, and that of [`response`](Call::response) otherwise.
+    pub fn transcoder(self, len: usize) -> Transcoder {
+        Transcoder::new(self.path.response, len, self.path.method.kind != Kind::Unary)
     }
 
     /// Converts a request message to JSON, for programs that test both protocols.

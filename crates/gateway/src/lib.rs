@@ -1,8 +1,9 @@
 //! Implements etcd's JSON gateway without I/O: maps HTTP requests to RPCs, and converts between JSON and protobuf.
 //!
 //! [`route`] finds the RPC, [`Values`] splits the body into JSON values, and [`Call::request`] converts each to a
-//! message. [`Call::response`], [`Call::line`] and [`Status`] encode the result. [`Metadata`] maps headers, and
-//! [`Access`] checks origins and hosts. [`hide_mistyped_fields`] applies the same schema to protobuf requests.
+//! message. [`Call::response`], [`Call::line`] and [`Status`] encode the result, and a [`Transcoder`] encodes one that
+//! arrives in pieces. [`Metadata`] maps headers, and [`Access`] checks origins and hosts. [`hide_mistyped_fields`]
+//! applies the same schema to protobuf requests.
 //!
 //! Output and errors match etcd 3.7.4 byte for byte (see `tests/recorded`). Where Go varies whitespace by a hash of the
 //! binary, this crate uses the form without extra spaces.
@@ -25,6 +26,7 @@ mod schema;
 mod status;
 mod text;
 mod token;
+mod transcoder;
 mod values;
 mod wire_types;
 
@@ -33,6 +35,7 @@ pub use call::Call;
 pub use metadata::{ANSWERED, Metadata};
 pub use route::{Route, calls, route};
 pub use status::Status;
+pub use transcoder::Transcoder;
 pub use values::Values;
 pub use wire_types::hide_mistyped_fields;
 

@@ -7,7 +7,7 @@ use crate::schema::{Field, Kind, Message, Schema};
 use crate::text::put_string;
 
 /// The nesting limit. A response is a few levels deeper than its transaction, and requests are limited to 100.
-const DEPTH_MAX: usize = 256;
+pub(crate) const DEPTH_MAX: usize = 256;
 
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) struct Malformed;
@@ -23,10 +23,39 @@ pub(crate) fn encode(
     Writer { schema, html, out }.message(which, message, DEPTH_MAX)
 }
 
-struct Writer<'a> {
-    schema: &'a Schema,
-    html: bool,
-    out: &'a mut Vec<u8>,
+pub(crate) struct Writer<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) html: bool,
+    pub(crate) out: &'a mut Vec<u8>,
+}
+
+/// A JSON object that is being written.
+pub(crate) struct Object<'a> {
+    message: &'a Message,
+    /// The index after that of the last field.
+    next: usize,
+    is_empty: bool,
+    /// The repeated field whose array is open.
+    list: Option<usize>,
+}
+
+impl<'a> Object<'a> {
+    /// Moves to the field with this number, or returns `None` if it is unknown. Fails if the field is out of order.
+    #[inline]
+    pub(crate) fn seek(&mut self, number: u32) -> Result<Option<&'a Field>, Malformed> {
+        let Some(place) = self.message.numbered(number, self.next) else { return Ok(None) };
+        let field = &self.message.fields[place];
+        if place + usize::from(field.list) < self.next {
+            return Err(Malformed);
+        }
+        self.next = place + 1;
+        Ok(Some(field))
+    }
+
+    /// Returns the type of the field with this number.
+    pub(crate) fn kind(&self, number: u32) -> Option<Kind> {
+        self.message.numbered(number, self.next).map(|place| self.message.fields[place].kind)
+    }
 }
 
 #[derive(Copy, Clone)]
@@ -36,44 +65,56 @@ enum Value<'a> {
 }
 
 impl Writer<'_> {
-    fn message(&mut self, which: usize, message: &[u8], depth: usize) -> Result<(), Malformed> {
+    pub(crate) fn message(&mut self, which: usize, message: &[u8], depth: usize) -> Result<(), Malformed> {
         let depth = depth.checked_sub(1).ok_or(Malformed)?;
         let sorted = in_order(self.schema, which, message)?;
         let mut rest = sorted.as_deref().unwrap_or(message);
-        let fields = &self.schema.message(which).fields;
-        let (mut next, mut first) = (0, true);
-        // The repeated field whose array is open.
-        let mut list = None;
-        self.out.push(b'{');
+        let mut object = self.open(self.schema.message(which));
         while !rest.is_empty() {
-            let (number, value) = take_field(&mut rest)?;
-            let Some(place) = self.schema.message(which).numbered(number, next) else { continue };
-            next = place + 1;
-            let field = &fields[place];
-            if is_default(field, value) {
-                continue;
-            }
-            if list == Some(place) {
-                self.out.push(b',');
-            } else {
-                if list.take().is_some() {
-                    self.out.push(b']');
-                }
-                if !std::mem::take(&mut first) {
-                    self.out.push(b',');
-                }
-                self.out.push(b'"');
-                self.out.extend_from_slice(field.name.as_bytes());
-                self.out.extend_from_slice(if field.list { b"\":[" } else { b"\":" });
-                list = field.list.then_some(place);
-            }
-            self.value(field, value, depth)?;
+            self.field(&mut object, &mut rest, depth)?;
         }
-        if list.is_some() {
+        self.close(&object);
+        Ok(())
+    }
+
+    pub(crate) fn open<'m>(&mut self, message: &'m Message) -> Object<'m> {
+        self.out.push(b'{');
+        Object { message, next: 0, is_empty: true, list: None }
+    }
+
+    pub(crate) fn close(&mut self, object: &Object<'_>) {
+        if object.list.is_some() {
             self.out.push(b']');
         }
         self.out.push(b'}');
-        Ok(())
+    }
+
+    /// Consumes one field from `rest` and writes it.
+    #[inline]
+    pub(crate) fn field(&mut self, object: &mut Object<'_>, rest: &mut &[u8], depth: usize) -> Result<(), Malformed> {
+        let (number, value) = take_field(rest)?;
+        let Some(field) = object.seek(number)?.filter(|field| !is_default(field, value)) else { return Ok(()) };
+        self.name(object, field);
+        self.value(field, value, depth)
+    }
+
+    /// Writes everything that precedes a value of `field`, which must be the object's current field.
+    #[inline]
+    pub(crate) fn name(&mut self, object: &mut Object<'_>, field: &Field) {
+        let place = object.next - 1;
+        if object.list == Some(place) {
+            return self.out.push(b',');
+        }
+        if object.list.is_some() {
+            self.out.push(b']');
+        }
+        if !std::mem::take(&mut object.is_empty) {
+            self.out.push(b',');
+        }
+        self.out.push(b'"');
+        self.out.extend_from_slice(field.name.as_bytes());
+        self.out.extend_from_slice(if field.list { b"\":[" } else { b"\":" });
+        object.list = field.list.then_some(place);
     }
 
     fn value(&mut self, field: &Field, value: Value<'_>, depth: usize) -> Result<(), Malformed> {
