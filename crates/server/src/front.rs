@@ -15,6 +15,7 @@
 //!   connection sends about 1 MiB per turn ([`buffered`]), and the kernel holds at most 256 KiB unsent ([`listen`]).
 //! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
 
+pub(crate) mod abort;
 mod authority;
 mod buffered;
 pub(crate) mod call;
@@ -35,6 +36,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use cetera_gateway::hide_mistyped_fields;
+use cetera_services::budget::Budget;
 
 pub use self::message::Assembler;
 pub(crate) use cetera_net::grpc as message;
@@ -65,6 +67,7 @@ pub(crate) struct Frontend {
     spare: buffered::Spare,
     pub(crate) counters: Arc<FrontendCounters>,
     observer: RequestObserver,
+    pub(crate) memory: Arc<Budget>,
 }
 
 struct Inner {
@@ -100,6 +103,7 @@ impl Frontend {
         max_message_bytes: usize,
         counters: Arc<FrontendCounters>,
         observer: RequestObserver,
+        memory: Arc<Budget>,
     ) -> Rc<Frontend> {
         let inner = Inner {
             queue: Vec::new(),
@@ -123,6 +127,7 @@ impl Frontend {
             spare: buffered::Spare::default(),
             counters,
             observer,
+            memory,
         })
     }
 

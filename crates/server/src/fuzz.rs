@@ -88,7 +88,7 @@ pub fn connection(
 ) -> Vec<u8> {
     let client = Arc::new(Mutex::new(Client::default()));
     RUNTIME.with(|(runtime, counters)| {
-        let frontend = Frontend::new(64 << 10, Arc::clone(counters), RequestObserver::default());
+        let frontend = Frontend::new(64 << 10, Arc::clone(counters), RequestObserver::default(), Arc::default());
         let mut pump = Pump { frontend: Rc::clone(&frontend), services, settle };
         let http = Endpoints {
             published: Arc::new(move || Arc::clone(&published)),
@@ -116,7 +116,9 @@ pub fn connection(
                     Ok((Protocol::Http2, io)) => {
                         internals::serve_http2(io, client_info, frontend, serving, http, options).await;
                     }
-                    Ok((Protocol::Http1, io)) => internals::serve_http1(io, client_info, frontend, serving, http).await,
+                    Ok((Protocol::Http1, io)) => {
+                        internals::serve_http1(io, client_info, frontend, serving, http).await;
+                    }
                     Err(_) => {}
                 }
             });

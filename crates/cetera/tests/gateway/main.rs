@@ -2,6 +2,7 @@
 
 mod curl;
 mod http;
+mod large;
 mod patroni;
 
 use std::os::unix::net::UnixDatagram;

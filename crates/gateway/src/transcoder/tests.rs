@@ -69,7 +69,8 @@ fn call(path: &str) -> Call {
 #[test]
 fn output_matches_the_buffered_encoder() {
     let large = ["/v3/kv/range", "/v3/kv/txn", "/v3/kv/deleterange", "/v3/kv/put", "/v3/watch"].map(call);
-    for (seed, call) in calls().chain(large).chain(large).cycle().take(1_500).enumerate() {
+    let calls: Vec<Call> = calls().chain(large.repeat(10)).collect();
+    for (seed, call) in calls.repeat(10).into_iter().enumerate() {
         let rng = &mut Rng::new(seed as u64);
         let message = random_message(rng, call.path.response, 7);
         let expected = buffered(call, &message).unwrap();

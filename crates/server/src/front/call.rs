@@ -217,14 +217,12 @@ impl Call {
 
     /// Sends or queues a piece of a large message.
     pub(crate) fn send_part(&mut self, data: Bytes, is_last: bool) -> Sent {
-        self.owes_drained = !is_last;
-        match &self.sink {
-            Sink::Local(sink) => {
-                let is_over = sink.push_part(data);
-                self.update_backpressure(is_over && is_last)
-            }
-            Sink::Http2 { .. } => self.send(std::iter::once(data)),
+        if let Sink::Local(sink) = &self.sink {
+            let is_over = sink.push_part(data);
+            return self.update_backpressure(is_over);
         }
+        self.owes_drained = !is_last;
+        self.send(std::iter::once(data))
     }
 
     /// Returns [`Sent::OverBudget`] only on the transition, so that the services are told once.
@@ -289,8 +287,11 @@ impl Call {
     }
 
     /// Returns true once when a paused call's queue has drained to half its budget, or when the connection has taken
-    /// all of a part.
+    /// all of a part. The reader of a local call reports this itself.
     pub(crate) fn take_drained(&mut self) -> bool {
+        if matches!(self.sink, Sink::Local(_)) {
+            return false;
+        }
         if self.owes_drained {
             self.owes_drained = !self.queue.is_empty();
             self.over_budget &= self.owes_drained;
@@ -464,7 +465,8 @@ mod tests {
     #[test]
     fn ids_never_reach_the_numbers_of_services() {
         let method = cetera_proto::services::method("/etcdserverpb.KV/Put").expect("there is one");
-        let open = |calls: &mut Calls| calls.insert(Call::local(method, LocalSink::default(), u64::MAX));
+        let sink = || LocalSink::new(&Default::default(), method);
+        let open = |calls: &mut Calls| calls.insert(Call::local(method, sink(), u64::MAX));
         let mut calls = Calls::default();
         let first = open(&mut calls);
         calls.remove(first).expect("it was open");

@@ -8,6 +8,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Frontend;
+use super::abort::Abort;
 use crate::transport::PeerIdentity;
 
 /// H-14.
@@ -89,33 +91,44 @@ impl ClientInfo {
     }
 }
 
-/// Serves a connection until it closes or the frontend stops.
-pub(crate) async fn serve(
-    io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+/// Serves a connection until it closes or the frontend stops. If a response is aborted, returns the connection so that
+/// the caller can reset it.
+pub(crate) async fn serve<T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+    io: T,
     client_info: ClientInfo,
     frontend: Rc<Frontend>,
     serving: Serving,
     http: Rc<dyn HttpService>,
-) {
-    let service_frontend = Rc::clone(&frontend);
-    let service = service_fn(move |mut request: Request<Incoming>| {
+) -> Option<T> {
+    // The signal of the current response.
+    let abort = RefCell::new(None::<Abort>);
+    let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(client_info.clone());
-        let response = http.respond(Rc::clone(&service_frontend), serving, request.map(RequestBody::Http1));
-        async move { Ok::<_, Infallible>(response.await) }
+        let response = http.respond(Rc::clone(&frontend), serving, request.map(RequestBody::Http1));
+        async {
+            let mut response = response.await;
+            abort.replace(response.extensions_mut().remove());
+            Ok::<_, Infallible>(response)
+        }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
-    let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(io), service).with_upgrades());
+    let mut connection = builder.serve_connection(TokioIo::new(io), service).with_upgrades();
     let mut guard = None;
     let mut stopping = false;
-    std::future::poll_fn(|cx| {
+    let is_aborted = std::future::poll_fn(|cx| {
         guard.get_or_insert_with(|| frontend.register_connection(cx.waker()));
         if !stopping && frontend.is_stopping() {
             stopping = true;
-            connection.as_mut().graceful_shutdown();
+            Pin::new(&mut connection).graceful_shutdown();
         }
         // Ignore errors: hyper has already responded to a malformed request, and a lost connection needs no response.
-        connection.as_mut().poll(cx).map(drop)
+        if Pin::new(&mut connection).poll(cx).is_ready() {
+            return Poll::Ready(false);
+        }
+        ready!(abort.borrow().as_ref().map_or(Poll::Pending, |abort| abort.poll(cx)));
+        Poll::Ready(true)
     })
     .await;
+    connection.into_parts().filter(|_| is_aborted).map(|parts| parts.io.into_inner())
 }

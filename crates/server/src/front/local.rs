@@ -1,22 +1,28 @@
 //! Makes in-process calls to the services, for the JSON gateway and health checks.
 //!
 //! A local call carries its client's metadata and passes the same checks as a gRPC call. Both directions have
-//! backpressure: the services pause while [`STREAM_BUDGET_BYTES`] are unread, and [`LocalCall::send`] waits if the
-//! caller sends too much or does not read. Dropping a call cancels it.
+//! backpressure: the services pause while responses are unread, and [`LocalCall::send`] waits if the caller sends too
+//! much or does not read. The services produce each part of a large message only after the caller has consumed the
+//! previous one. Dropping a call cancels it.
+
+mod sink;
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use cetera_proto::services::Method;
 
+use self::sink::Responses;
+pub(crate) use self::sink::{Account, LocalSink, Piece};
 use super::Frontend;
-use super::call::{Call, compact};
-use super::message::{Assembler, PREFIX_BYTES, too_large};
+use super::abort::Abort;
+use super::call::Call;
+use super::message::{PREFIX_BYTES, too_large};
 use crate::clock;
-use crate::transport::{CallId, CallMetadata, STREAM_BUDGET_BYTES, Status};
+use crate::transport::{CallId, CallMetadata, Status};
 
 /// Request bytes that one call may add to a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -29,42 +35,6 @@ pub(crate) struct LocalCall {
     batch: Cell<(u64, usize)>,
 }
 
-#[derive(Default)]
-pub(crate) struct LocalSink(Rc<RefCell<Responses>>);
-
-struct Responses {
-    assembler: Assembler,
-    messages: VecDeque<Bytes>,
-    /// Includes the gRPC prefixes.
-    bytes: usize,
-    /// Whether the services have been told to pause.
-    is_full: bool,
-    status: Option<Status>,
-    reader: Option<Waker>,
-    writer: Option<Waker>,
-}
-
-impl Default for Responses {
-    fn default() -> Self {
-        Responses {
-            // Responses have no size limit.
-            assembler: Assembler::new(u32::MAX as usize, None),
-            messages: VecDeque::new(),
-            bytes: 0,
-            is_full: false,
-            status: None,
-            reader: None,
-            writer: None,
-        }
-    }
-}
-
-impl Responses {
-    fn wake(&mut self) {
-        [self.reader.take(), self.writer.take()].into_iter().flatten().for_each(Waker::wake);
-    }
-}
-
 impl Frontend {
     /// Opens a call on this thread. `timeout_ms` covers the whole call.
     pub(crate) fn open_local(
@@ -73,9 +43,10 @@ impl Frontend {
         metadata: CallMetadata,
         timeout_ms: Option<u64>,
     ) -> LocalCall {
-        let responses = Rc::<RefCell<Responses>>::default();
+        let sink = LocalSink::new(&self.memory, method);
+        let responses = Rc::clone(&sink.0);
         let deadline_ms = timeout_ms.map_or(u64::MAX, |ms| clock::now_ms().saturating_add(ms));
-        let call = Call::local(method, LocalSink(Rc::clone(&responses)), deadline_ms);
+        let call = Call::local(method, sink, deadline_ms);
         let call = self.open(call, metadata, None);
         LocalCall { frontend: Rc::clone(self), call, responses, batch: Cell::default() }
     }
@@ -105,7 +76,7 @@ impl LocalCall {
         if message.len() > self.frontend.max_message_bytes {
             self.frontend.reject(self.call, too_large(message.len(), self.frontend.max_message_bytes));
         }
-        std::future::poll_fn(|cx| self.poll_writable(cx)).await?;
+        poll_fn(|cx| self.poll_writable(cx)).await?;
         while self.in_batch() >= BATCH_BYTES_MAX {
             // Let the services take the batch.
             tokio::task::yield_now().await;
@@ -143,71 +114,63 @@ impl LocalCall {
         }
     }
 
-    /// Returns the next response, or `None` after the last.
+    /// Returns the next complete response, or `None` after the last.
     pub(crate) async fn next(&self) -> Option<Bytes> {
-        std::future::poll_fn(|cx| self.poll_next(cx)).await
-    }
-
-    pub(crate) fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Bytes>> {
-        let mut responses = self.responses.borrow_mut();
-        let Some(message) = responses.messages.pop_front() else {
-            if responses.status.is_some() {
-                return Poll::Ready(None);
-            }
-            responses.reader = Some(cx.waker().clone());
-            return Poll::Pending;
-        };
-        responses.bytes -= PREFIX_BYTES + message.len();
-        if responses.is_full && responses.bytes <= STREAM_BUDGET_BYTES / 2 {
-            responses.is_full = false;
-            responses.writer.take().into_iter().for_each(Waker::wake);
-            drop(responses);
-            if self.frontend.with(self.call, |call| call.over_budget = false).is_some() {
-                self.frontend.drained(self.call);
+        let mut message = Vec::new();
+        loop {
+            let piece = poll_fn(|cx| self.poll_piece(cx)).await?;
+            message.extend_from_slice(&piece.data);
+            if piece.left == 0 {
+                return Some(message.into());
             }
         }
-        Poll::Ready(Some(message))
+    }
+
+    /// Returns the next piece of a response, or `None` after the last. A failed call may end within a message.
+    pub(crate) fn poll_piece(&self, cx: &Context<'_>) -> Poll<Option<Piece>> {
+        let mut responses = self.responses.borrow_mut();
+        let piece = responses.pop();
+        if responses.status.is_some() {
+            return Poll::Ready(piece);
+        }
+        if responses.take_drained(piece.is_none()) {
+            self.frontend.with(self.call, |call| call.over_budget = false);
+            self.frontend.drained(self.call);
+        }
+        if piece.is_none() {
+            responses.reader = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(piece)
     }
 
     /// Waits for the final status, discarding unread responses.
     pub(crate) async fn status(&self) -> Status {
-        while self.next().await.is_some() {}
-        self.responses.borrow().status.clone().expect("the call has ended")
+        poll_fn(|cx| self.poll_status(cx)).await
+    }
+
+    pub(crate) fn poll_status(&self, cx: &Context<'_>) -> Poll<Status> {
+        while ready!(self.poll_piece(cx)).is_some() {}
+        Poll::Ready(self.responses.borrow().status.clone().expect("the call has ended"))
+    }
+
+    pub(crate) fn account(&self) -> Account {
+        self.responses.borrow().account.clone()
+    }
+
+    pub(crate) fn clear_deadline(&self) {
+        self.frontend.with(self.call, |call| call.deadline_ms = u64::MAX);
+    }
+
+    /// Triggers `abort` as soon as the call fails within a message, even if the caller is not reading.
+    pub(crate) fn abort_on_failure(&self, abort: &Abort) {
+        self.responses.borrow_mut().abort.get_or_insert_with(|| abort.clone());
     }
 }
 
 impl Drop for LocalCall {
     fn drop(&mut self) {
         self.frontend.cancel(self.call);
-    }
-}
-
-impl LocalSink {
-    /// Queues framed messages. Returns whether the budget is exceeded.
-    pub(super) fn push(&self, data: impl Iterator<Item = Bytes>) -> bool {
-        let responses = &mut *self.0.borrow_mut();
-        for piece in data {
-            let (messages, bytes) = (&mut responses.messages, &mut responses.bytes);
-            let taken = responses.assembler.push(compact(piece), |message| {
-                *bytes += PREFIX_BYTES + message.len();
-                messages.push_back(message);
-            });
-            taken.expect("services' messages are framed here, without compression");
-        }
-        responses.reader.take().into_iter().for_each(Waker::wake);
-        responses.is_full |= responses.bytes > STREAM_BUDGET_BYTES;
-        responses.is_full
-    }
-
-    /// Queues a piece of a large message. Returns whether the budget is exceeded.
-    pub(super) fn push_part(&self, data: Bytes) -> bool {
-        self.push(std::iter::once(data))
-    }
-
-    pub(super) fn finish(&self, status: Status) {
-        let mut responses = self.0.borrow_mut();
-        responses.status = Some(status);
-        responses.wake();
     }
 }
 

@@ -37,6 +37,12 @@ pub(crate) struct Rewind<T> {
     io: T,
 }
 
+impl<T> Rewind<T> {
+    pub(crate) fn into_inner(self) -> T {
+        self.io
+    }
+}
+
 impl<T: AsyncRead + Unpin> AsyncRead for Rewind<T> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.replayed < self.read.len() {

@@ -172,6 +172,7 @@ fn start_with(threads: usize, max_concurrent_streams: u32) -> Server {
         services: Box::new(Playback::default()),
         http: Rc::new(Pages),
         observer: RequestObserver::default(),
+        memory: Arc::default(),
     };
     let frontends =
         Frontends::start(Frontends::inboxes(threads), &options, vec![bound], handlers).expect("threads start");

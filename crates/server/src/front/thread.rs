@@ -13,10 +13,12 @@ use std::task::{Context, Poll, Waker};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cetera_services::budget::Budget;
 use tokio::runtime::Runtime;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Interval, MissedTickBehavior};
 
+use super::abort::reset;
 use super::http1::{ClientInfo, HEADER_READ_TIMEOUT, HttpService, Serving};
 use super::http2::Http2Options;
 pub use super::listen::{Bound, Description};
@@ -118,6 +120,7 @@ pub(crate) struct Handlers {
     pub(crate) services: Box<dyn Services>,
     pub(crate) http: Rc<dyn HttpService>,
     pub(crate) observer: RequestObserver,
+    pub(crate) memory: Arc<Budget>,
 }
 
 pub struct Frontends {
@@ -200,10 +203,10 @@ struct FrontendThread {
 impl FrontendThread {
     fn run(self, runtime: &Runtime, handlers: impl Fn(u16) -> Handlers) {
         let number = u16::try_from(self.number).expect("there are fewer than 2^16 cores");
-        let Handlers { services, http, observer } = handlers(number);
+        let Handlers { services, http, observer, memory } = handlers(number);
         let options = self.options;
         let connections = Connections {
-            frontend: Frontend::new(options.max_message_bytes, FrontendCounters::register(), observer),
+            frontend: Frontend::new(options.max_message_bytes, FrontendCounters::register(), observer, memory),
             http,
             http2: Http2Options {
                 max_concurrent_streams: options.max_concurrent_streams,
@@ -257,7 +260,11 @@ impl Connections {
             match protocol {
                 Protocol::Http2 => http2::serve(io, client_info, this.frontend, serving, this.http, this.http2).await,
                 Protocol::Http1 if serving == Serving::Grpc => {}
-                Protocol::Http1 => http1::serve(io, client_info, this.frontend, serving, this.http).await,
+                Protocol::Http1 => {
+                    if let Some(aborted) = http1::serve(io, client_info, this.frontend, serving, this.http).await {
+                        reset(aborted.into_inner());
+                    }
+                }
             }
         });
     }

@@ -5,6 +5,8 @@
 
 mod body;
 mod lines;
+mod output;
+mod unary;
 pub(super) mod websocket;
 
 use std::rc::Rc;
@@ -83,12 +85,7 @@ async fn call_service(
     if opened.send(first).await.is_ok() {
         opened.half_close();
     }
-    let message = opened.next().await;
-    let status = opened.status().await;
-    if status.code != 0 {
-        return Err(Status::new(status.code, status.message));
-    }
-    Ok(json(StatusCode::OK, true, full(call.response(&message.unwrap_or_default())?)))
+    unary::respond(opened, call).await
 }
 
 /// Drops the certificate's common name: as in etcd, only a token identifies a gateway user.
@@ -145,3 +142,6 @@ fn redirect(mut path: String, query: Option<&str>) -> Response<Body> {
     }
     response
 }
+
+#[cfg(test)]
+mod tests;

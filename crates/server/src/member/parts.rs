@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cetera_node::watch::HubOptions;
+use cetera_services::NodeAccess as _;
 use cetera_tls::Tls;
 
 pub(super) use self::listeners::{bind, bind_peers};
@@ -137,6 +138,7 @@ pub(super) fn start_frontends(
                 slow: Some(Slow::new(apply, unary)),
                 audit: audit.clone(),
             },
+            memory: handle.memory(),
             services: Box::new(RpcServices::new(frontend, handle.clone(), Arc::clone(&settings), watch)),
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),

@@ -525,6 +525,7 @@ fn health_is_told_after_the_log_failed() {
         Handlers {
             services: Box::new(services(&handle, 1, FIRST_ID + 500_000)),
             observer: RequestObserver::default(),
+            memory: Arc::default(),
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes: None,

@@ -8,7 +8,7 @@ use std::task::{Poll, ready};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use futures_util::future::select;
+use futures_util::future::{Either, select};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use http::header::{CONTENT_LENGTH, DATE, EXPECT, HeaderValue};
@@ -17,11 +17,13 @@ use hyper::body::Body as _;
 
 use super::{LATE_END_TIMEOUT, UNREAD_BYTES_MAX};
 use crate::front::Frontend;
+use crate::front::abort::Abort;
 use crate::front::call::CONNECTION_SHARE_BYTES;
-use crate::front::http1::{ClientInfo, HttpService, RequestBody, Serving};
+use crate::front::http1::{Body, ClientInfo, HttpService, RequestBody, Serving};
 
 /// A connection gets no new responses while this much waits for its client to read. HTTP/1.1 needs no such limit,
-/// because it has one response in flight.
+/// because it has one response in flight. A burst of requests passes this check before any has a response, so the
+/// memory budget is what bounds large reads.
 const UNSENT_BYTES_MAX: usize = 64 << 20;
 /// The most that one response counts toward that limit, so that a few large ones do not block other requests.
 const UNSENT_SHARE_BYTES: usize = 1 << 20;
@@ -62,7 +64,7 @@ impl Pages {
         }
     }
 
-    /// Returns `None` if the client has reset the stream or disconnected.
+    /// Returns `None` if the client has reset the stream or disconnected, or if the response was aborted.
     async fn exchange(&self, request: Request<RequestBody>, respond: &mut SendResponse<Bytes>) -> Option<()> {
         if request.headers().get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
             let mut interim = Response::new(());
@@ -75,15 +77,32 @@ impl Pages {
             Poll::Ready(_) => Poll::Ready(None),
             Poll::Pending => pending.as_mut().poll(cx).map(Some),
         });
-        let (mut head, mut body) = response.await?.into_parts();
+        let (mut head, body) = response.await?.into_parts();
         if let Some(len) = body.size_hint().exact().filter(|_| head.status != StatusCode::NOT_MODIFIED) {
             head.headers.insert(CONTENT_LENGTH, len.into());
         }
         if let Ok(date) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())) {
             head.headers.insert(DATE, date);
         }
-        let mut is_last = is_head || body.is_end_stream();
-        let mut stream = respond.send_response(Response::from_parts(head, ()), is_last).ok()?;
+        let abort = head.extensions.remove::<Abort>();
+        let is_empty = is_head || body.is_end_stream();
+        let stream = respond.send_response(Response::from_parts(head, ()), is_empty).ok()?;
+        if is_empty {
+            return Some(());
+        }
+        let sending = pin!(self.send_body(stream, body));
+        let Some(abort) = abort else { return sending.await };
+        match select(sending, pin!(abort.triggered())).await {
+            Either::Left((sent, _)) => sent,
+            Either::Right(_) => {
+                respond.send_reset(Reason::INTERNAL_ERROR);
+                None
+            }
+        }
+    }
+
+    async fn send_body(&self, mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> {
+        let mut is_last = false;
         while !is_last {
             let frame = poll_fn(|cx| match stream.poll_reset(cx) {
                 Poll::Ready(_) => Poll::Ready(None),

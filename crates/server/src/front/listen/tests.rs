@@ -61,8 +61,12 @@ fn serve(bound: Vec<Bound>) -> Frontends {
         progress_notify_interval: Duration::ZERO,
         keepalive_timeout: Duration::from_secs(20),
     };
-    let handlers =
-        |_| Handlers { services: Box::new(Echo), http: Rc::new(Pages), observer: RequestObserver::default() };
+    let handlers = |_| Handlers {
+        services: Box::new(Echo),
+        http: Rc::new(Pages),
+        observer: RequestObserver::default(),
+        memory: Arc::default(),
+    };
     Frontends::start(Frontends::inboxes(options.threads), &options, bound, handlers).expect("threads")
 }
 

@@ -24,6 +24,7 @@ use crate::node_thread::{self, MailBox, NodeHandle, NodeShell};
 use crate::requests::RequestObserver;
 use crate::rpc::watch::WatchService;
 use crate::rpc::{RequestIds, RpcServices, Settings};
+use crate::transport::STREAM_BUDGET_BYTES;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 const TIMEOUT_MS: u64 = 10_000;
@@ -172,7 +173,7 @@ fn local_calls_are_calls_like_those_of_clients() {
     let handlers = move |frontend| {
         let watch = WatchService::new(Default::default(), &node.published());
         let services = Box::new(RpcServices::new(frontend, node.clone(), Arc::clone(&settings), watch));
-        Handlers { services, http: Rc::new(Tests), observer: RequestObserver::default() }
+        Handlers { services, http: Rc::new(Tests), observer: RequestObserver::default(), memory: Arc::default() }
     };
     let frontends = Frontends::start(inboxes, &options, vec![bound], handlers).expect("threads start");
 

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
@@ -12,17 +12,21 @@ use http::{Response, StatusCode};
 use hyper::body::Frame;
 
 use super::body::Requests;
+use super::output::Output;
 use super::{http_status, json};
 use crate::front::http1::{Body, full};
 use crate::front::local::LocalCall;
 
-/// A streaming body. Each line is its own HTTP chunk, because clients such as APISIX parse one object per chunk.
+/// A line up to this long is its own HTTP chunk, as in etcd, because clients such as APISIX parse one object per chunk.
+/// It fits an event with a current and a previous value of the default maximum size.
+const LINE_BYTES_MAX: usize = 6 << 20;
+
+/// A streaming body.
 struct Lines {
-    opened: Rc<LocalCall>,
-    call: Call,
+    output: Output,
     /// Forwards requests until the client stops sending.
     requests: Option<Pin<Box<dyn Future<Output = ()>>>>,
-    /// The line that was read before the headers were sent.
+    /// The chunk that was read before the headers were sent.
     first: Option<Bytes>,
     has_response: bool,
     ended: Option<Result<(), Status>>,
@@ -37,13 +41,17 @@ pub(super) async fn respond(
 ) -> Response<Body> {
     let opened = Rc::new(opened);
     let requests: Pin<Box<dyn Future<Output = ()>>> = Box::pin(forward_requests(Rc::clone(&opened), first, requests));
-    let mut lines = Lines { opened, call, requests: Some(requests), first: None, has_response: false, ended: None };
-    lines.first = std::future::poll_fn(|cx| lines.poll_line(cx)).await;
-    match &lines.ended {
+    let output = Output::new(opened, call, LINE_BYTES_MAX);
+    let abort = output.abort();
+    let mut lines = Lines { output, requests: Some(requests), first: None, has_response: false, ended: None };
+    lines.first = std::future::poll_fn(|cx| lines.poll_chunk(cx)).await;
+    let mut response = match &lines.ended {
         Some(Ok(())) if lines.first.is_none() => Response::new(full(Bytes::new())),
         Some(Err(status)) if !lines.has_response => json(http_status(status), false, Box::pin(lines)),
         _ => json(StatusCode::OK, true, Box::pin(lines)),
-    }
+    };
+    response.extensions_mut().insert(abort);
+    response
 }
 
 /// Stops at the first invalid request, but lets the call continue.
@@ -62,31 +70,21 @@ async fn forward_requests(opened: Rc<LocalCall>, first: Option<Bytes>, mut reque
 }
 
 impl Lines {
-    fn poll_line(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         if self.ended.is_some() {
             return Poll::Ready(None);
         }
         if self.requests.as_mut().is_some_and(|requests| requests.as_mut().poll(cx).is_ready()) {
             self.requests = None;
         }
-        let status = match ready!(self.opened.poll_next(cx)) {
-            Some(message) => {
-                let mut line = Vec::new();
-                match self.call.line(&message, &mut line) {
-                    Ok(()) => {
-                        self.has_response = true;
-                        return Poll::Ready(Some(line.into()));
-                    }
-                    Err(status) => status,
-                }
+        let ended = match ready!(self.output.poll_chunk(cx)) {
+            Ok(Some(chunk)) => {
+                self.has_response = true;
+                return Poll::Ready(Some(chunk.json));
             }
-            None => {
-                let status = ready!(pin!(self.opened.status()).poll(cx));
-                Status::new(status.code, status.message)
-            }
+            ended => ended.map(drop),
         };
         self.requests = None;
-        let ended = if status.code == 0 { Ok(()) } else { Err(status) };
         let line = ended.as_ref().err().map(|status| status.line().into());
         self.ended = Some(ended);
         Poll::Ready(line)
@@ -101,6 +99,6 @@ impl hyper::body::Body for Lines {
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(Ok(Frame::data(first))));
         }
-        self.poll_line(cx).map(|line| line.map(|line| Ok(Frame::data(line))))
+        self.poll_chunk(cx).map(|line| line.map(|line| Ok(Frame::data(line))))
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Messages have the same format as HTTP request bodies and response lines. Both directions have backpressure: a
 //! message is read only after the call has accepted the previous one, and the call pauses while the client does not
-//! read.
+//! read. A large response is one message in several frames.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
@@ -19,8 +20,11 @@ use http::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Message, Role, WebSocketConfig};
 
+use super::output::{CHUNK_BYTES, Chunk, Output};
 use super::{call_metadata, error_response, value_max};
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
@@ -65,7 +69,7 @@ pub(in crate::http) fn respond(
     tokio::task::spawn_local(async move {
         let Ok(io) = upgraded.await else { return };
         // Make a graceful shutdown wait for this connection.
-        let _guard = std::future::poll_fn(|cx| Poll::Ready(frontend.register_connection(cx.waker()))).await;
+        let _guard = poll_fn(|cx| Poll::Ready(frontend.register_connection(cx.waker()))).await;
         let value_max = value_max(&frontend);
         let config = WebSocketConfig::default().max_message_size(Some(value_max)).max_frame_size(Some(value_max));
         let socket = WebSocketStream::from_raw_socket(TokioIo::new(io), Role::Server, Some(config)).await;
@@ -95,14 +99,20 @@ where
     S: Stream<Item = Result<Message, SocketError>> + Sink<Message, Error = SocketError>,
 {
     let (mut sink, mut source) = socket.split();
+    let opened = Rc::new(opened);
+    let mut output = Output::new(Rc::clone(&opened), call, CHUNK_BYTES);
+    let abort = output.abort();
     let ended = {
         let receiving = pin!(receive_requests(&opened, call, &mut source, values));
-        let sending = pin!(send_responses(&opened, call, &mut sink));
-        match select(receiving, sending).await {
-            Either::Left((ended, _)) | Either::Right((ended, _)) => ended,
+        let sending = pin!(send_responses(&mut output, &mut sink));
+        match select(select(receiving, sending), pin!(abort.triggered())).await {
+            Either::Left((ended, _)) => ended.factor_first().0,
+            Either::Right(_) => End::Disconnected,
         }
     };
-    drop(opened);
+    // An error cannot be sent between the frames of a message.
+    let ended = if output.is_mid_message() { End::Disconnected } else { ended };
+    drop((opened, output));
     let sent = match ended {
         End::Disconnected => return,
         End::Done => Ok(()),
@@ -155,28 +165,19 @@ async fn receive_requests(
     End::Disconnected
 }
 
-async fn send_responses(
-    opened: &LocalCall,
-    call: Call,
-    sink: &mut (impl Sink<Message, Error = SocketError> + Unpin),
-) -> End {
-    while let Some(message) = opened.next().await {
-        let mut line = Vec::new();
-        let encoded = if call.method().kind == Kind::Unary {
-            call.response(&message).map(|response| line = response)
-        } else {
-            call.line(&message, &mut line)
+async fn send_responses(output: &mut Output, sink: &mut (impl Sink<Message, Error = SocketError> + Unpin)) -> End {
+    loop {
+        let opcode = OpCode::Data(if output.is_mid_message() { Data::Continue } else { Data::Text });
+        let Chunk { json, is_last } = match poll_fn(|cx| output.poll_chunk(cx)).await {
+            Ok(Some(chunk)) => chunk,
+            Ok(None) => return End::Done,
+            Err(status) => return End::Failed(status),
         };
-        if let Err(status) = encoded {
-            return End::Failed(status);
-        }
-        if sink.send(text(line)).await.is_err() {
+        // The socket copies the frame. Holding `json` until it is flushed keeps that copy within the memory budget.
+        let payload = json.slice(..json.len() - usize::from(json.ends_with(b"\n")));
+        if sink.send(Message::Frame(Frame::message(payload, opcode, is_last))).await.is_err() {
             return End::Disconnected;
         }
-    }
-    match opened.status().await {
-        status if status.code == 0 => End::Done,
-        status => End::Failed(Status::new(status.code, status.message)),
     }
 }
 

@@ -1,0 +1,48 @@
+//! Aborts an HTTP response whose body cannot be completed.
+//!
+//! A body cannot report this itself, because nothing polls it while its client is not reading.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::task::AtomicWaker;
+use socket2::SockRef;
+
+use crate::socket::{Either, Stream};
+
+/// A response extension. Once triggered, the transport drops the response and resets its stream or connection.
+#[derive(Clone, Default)]
+pub(crate) struct Abort(Arc<(AtomicBool, AtomicWaker)>);
+
+impl Abort {
+    pub(crate) fn trigger(&self) {
+        self.0.0.store(true, Ordering::Release);
+        self.0.1.wake();
+    }
+
+    /// Waits for the trigger. Only one task may wait.
+    pub(crate) async fn triggered(&self) {
+        poll_fn(|cx| self.poll(cx)).await;
+    }
+
+    pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<()> {
+        self.0.1.register(cx.waker());
+        if self.0.0.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+/// Closes a connection with a TCP reset. This discards unsent data, and tells an HTTP/1.0 client, which would take an
+/// orderly close for the end of the body, that the response is incomplete.
+pub(super) fn reset(stream: Stream) {
+    let socket = match &stream {
+        Either::Left(socket) => socket,
+        Either::Right(tls) => tls.get_ref().0,
+    };
+    if let Either::Left(tcp) = socket {
+        // This fails only if the connection is already closed.
+        let _ = SockRef::from(tcp).set_linger(Some(Duration::ZERO));
+    }
+}
