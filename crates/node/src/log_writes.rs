@@ -4,11 +4,15 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use cetera_proto::raftpb;
+use cetera_proto::wire::{bytes_key, int_key, put_int_field};
 use cetera_raft::{Entry, Ready};
 use cetera_storage::wal::{WalBatch, WalEntry};
 use prost::Message as _;
 
 use crate::event::{Reply, WalWrite};
+
+/// Maximum size of an encoded entry without its data: four keys, each followed by a varint.
+const FIELDS_BYTES_MAX: usize = 4 * 11;
 
 #[derive(Debug)]
 pub(crate) struct LogWrites {
@@ -71,15 +75,42 @@ impl LogWrites {
     }
 }
 
-/// Encodes the entries in etcd's wire format, using one shared buffer.
+/// Encodes the entries as `raftpb.Entry` messages, using one shared buffer. The generated encoder would clone each
+/// entry's data twice.
 fn encode_entries(entries: &[Entry]) -> Vec<WalEntry> {
-    let wire: Vec<raftpb::Entry> = entries.iter().map(Entry::to_wire).collect();
-    let lengths: Vec<usize> = wire.iter().map(prost::Message::encoded_len).collect();
-    let mut buffer = BytesMut::with_capacity(lengths.iter().sum());
-    let mut out = Vec::with_capacity(entries.len());
-    for (entry, length) in wire.iter().zip(lengths) {
-        entry.encode_raw(&mut buffer);
-        out.push(WalEntry { index: entry.index, term: entry.term, data: buffer.split_to(length).freeze() });
+    let mut buffer = BytesMut::with_capacity(entries.iter().map(|entry| FIELDS_BYTES_MAX + entry.data.len()).sum());
+    let encode = |entry: &Entry| {
+        let mut fields = [0; FIELDS_BYTES_MAX];
+        let mut rest = &mut fields[..];
+        put_int_field(&mut rest, int_key(1), entry.kind as u64);
+        put_int_field(&mut rest, int_key(2), entry.term);
+        put_int_field(&mut rest, int_key(3), entry.index);
+        // The length of a bytes field is encoded like an integer, and an empty field is omitted like a zero.
+        put_int_field(&mut rest, bytes_key(4), entry.data.len() as u64);
+        let len = FIELDS_BYTES_MAX - rest.len();
+        buffer.extend_from_slice(&fields[..len]);
+        buffer.extend_from_slice(&entry.data);
+        WalEntry { index: entry.index, term: entry.term, data: buffer.split().freeze() }
+    };
+    entries.iter().map(encode).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use cetera_raft::EntryKind;
+
+    use super::*;
+
+    #[test]
+    fn entries_match_the_generated_encoding() {
+        let mut entries = Vec::new();
+        for kind in [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2] {
+            for (index, term) in [(1, 0), (127, 128), (u64::MAX, u64::MAX)] {
+                entries.extend([0, 1, 128, 20_000].map(|len| Entry { index, term, kind, data: vec![7; len].into() }));
+            }
+        }
+        let encoded: Vec<_> = encode_entries(&entries).into_iter().map(|entry| entry.data).collect();
+        let expected: Vec<_> = entries.iter().map(|entry| entry.to_wire().encode_to_vec()).collect();
+        assert_eq!(encoded, expected);
     }
-    out
 }
