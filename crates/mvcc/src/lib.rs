@@ -26,6 +26,7 @@ mod large;
 pub mod past;
 mod query;
 mod range;
+mod scan;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -51,7 +52,8 @@ pub use self::{
     large::{ChangeCursor, ChangeFilter, LargeRevision, Summary},
     past::{KeyRevision, KeyRevision as LiveKey},
     query::{RangeQuery, SortOrder, SortTarget, UnknownSortOption},
-    range::{RESPONSE_BYTES_MAX, RangeTotals},
+    range::{KVS_TAG, RESPONSE_BYTES_MAX, RangeTotals},
+    scan::{Allowance, Measure, Measured, Scan, Selection, Walk},
     store::{Store, StoreRewrite},
     tree::{KeyEnd, Records, Totals},
     txn::WriteTxn,

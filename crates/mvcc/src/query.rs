@@ -54,7 +54,7 @@ impl TryFrom<i32> for SortTarget {
 }
 
 /// A range request (contract KV-1 to KV-7).
-#[derive(Copy, Clone, Debug, Default)]
+#[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct RangeQuery<'a> {
     /// First key.
     pub key: &'a [u8],

@@ -1,5 +1,5 @@
-//! Executes range queries and encodes the fields of a `RangeResponse`. Each payload is copied from the log after a tag
-//! and a length, and is not decoded unless the query sorts by value.
+//! Executes small range queries at once and encodes the fields of a `RangeResponse`. Each payload is copied from the log
+//! after a tag and a length, and is not decoded unless the query sorts by value. The `scan` module reads large ranges.
 //!
 //! [`Reading`] serves both views and write transactions. They differ only in their current revision and in their source
 //! of payloads: a view reads flushed segments, while a transaction also sees pending records.
@@ -16,20 +16,22 @@ use crate::{
     error::MvccError,
     past::KeyRevision,
     query::{Bounds, RangeQuery, SortOrder, SortTarget},
-    tree::{KeyEnd, Totals, Tree},
+    tree::{KeyEnd, Tree},
 };
 
 /// `RangeResponse.kvs`.
-const KVS: u8 = bytes_key(2);
+pub const KVS_TAG: u8 = bytes_key(2);
 /// `RangeResponse.more`.
 const MORE: u8 = int_key(3);
 /// `RangeResponse.count`.
 const COUNT: u8 = int_key(4);
-const LOOKAHEAD: usize = 16;
-/// Maximum number of bytes to preallocate for a response whose size is known from the index.
-const RESERVE_BYTES: u64 = 64 << 20;
-/// Maximum size of a gRPC message. Pairs beyond it are omitted, and the caller must fail the request instead of sending
-/// the response.
+/// Number of records that are prefetched ahead of the one being copied.
+pub(crate) const LOOKAHEAD: usize = 16;
+/// The cost of examining one index entry, as the number of bytes that could be copied instead.
+pub(crate) const ENTRY_FUEL: u64 = 16;
+/// An upper bound on the encoded size of a keys-only pair, excluding its key, for all but extreme revisions.
+const INDEXED_FIELDS_BYTES: u64 = 24;
+/// Maximum size of a gRPC message.
 pub const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
@@ -40,6 +42,16 @@ pub struct RangeTotals {
     pub kvs: u64,
     /// Whether the limit truncated the response.
     pub more: bool,
+}
+
+impl RangeTotals {
+    /// Appends the `more` and `count` fields of a `RangeResponse`.
+    pub fn encode(&self, out: &mut BytesMut) {
+        if self.more {
+            out.put_slice(&[MORE, 1]);
+        }
+        put_int_field(out, COUNT, self.count as u64);
+    }
 }
 
 /// A source of record payloads.
@@ -132,24 +144,76 @@ impl<'a, S: Payloads> Reading<'a, S> {
         }
     }
 
-    /// Appends the `kvs`, `more` and `count` fields of the response to `out`. On error, `out` is unchanged.
-    pub(crate) fn range(&self, query: &RangeQuery<'a>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
+    /// Returns the cost of a query at revision `at`, in bytes read, or `None` if it exceeds `max`. The time that this
+    /// takes is bounded by `max` as well.
+    pub(crate) fn cost(&self, query: &RangeQuery<'a>, at: i64, max: u64) -> Option<u64> {
+        let (start, end) = match query.bounds() {
+            Bounds::Single(key) => {
+                return Some(self.get(key, at).map_or(0, |live| pair_cost(query, key.len(), &live)))
+                    .filter(|it| *it <= max);
+            }
+            Bounds::Span(start, end) => (start, end),
+        };
+        let latest = at == self.current;
+        let mut fetch = if query.count_only { 0 } else { query.fetch_limit().unwrap_or(u64::MAX) };
+        // Only at the latest revision does the index know the count without a walk to the end of the range.
+        if (!latest || fetch == u64::MAX) && self.index.totals(start, end).keys * ENTRY_FUEL > max {
+            return None;
+        }
+        let mut cost = 0;
+        for (key, entry) in self.index.range(start, end) {
+            if fetch == 0 && latest {
+                break;
+            }
+            cost += ENTRY_FUEL;
+            if let Some(live) = entry.at(at).filter(|_| fetch > 0) {
+                fetch -= 1;
+                cost += pair_cost(query, key.len(), &live);
+            }
+            if cost > max {
+                return None;
+            }
+        }
+        Some(cost)
+    }
+
+    /// Appends the `kvs`, `more` and `count` fields of the response to `out`, and subtracts their cost from `budget`.
+    /// Returns `None` if the budget is too small. In that case or on error, `out` is unchanged.
+    pub(crate) fn range(
+        &self,
+        query: &RangeQuery<'a>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError> {
         let at = self.resolve(query.revision)?;
         let at = if is_planted(Bug::PastIsPresent) { self.current } else { at };
         let start = out.len();
-        let totals = if query.count_only {
-            Ok(RangeTotals { count: self.count(query.bounds(), at) as i64, ..Default::default() })
-        } else if let Bounds::Single(key) = query.bounds() {
-            self.single(query, key, at, out)
-        } else if query.is_default_ordering() && query.sort_target == SortTarget::Key && !query.has_revision_filters() {
-            self.in_order(query, at, out)
+        let totals = if let Bounds::Single(key) = query.bounds() {
+            let live = self.get(key, at);
+            let Some(left) = budget.checked_sub(live.map_or(0, |live| pair_cost(query, key.len(), &live))) else {
+                return Ok(None);
+            };
+            *budget = left;
+            self.single(query, key, live, out)
         } else {
-            self.arranged(query, at, out)
+            let Some(cost) = self.cost(query, at, *budget) else { return Ok(None) };
+            *budget -= cost;
+            if query.count_only {
+                Ok(RangeTotals { count: self.count(query.bounds(), at) as i64, ..Default::default() })
+            } else if query.is_default_ordering()
+                && query.sort_target == SortTarget::Key
+                && !query.has_revision_filters()
+            {
+                out.reserve(cost as usize);
+                self.in_order(query, at, out)
+            } else {
+                self.arranged(query, at, out)
+            }
         };
         match totals {
             Ok(totals) => {
-                put_totals(out, &totals);
-                Ok(totals)
+                totals.encode(out);
+                Ok(Some(totals))
             }
             Err(error) => {
                 out.truncate(start);
@@ -162,11 +226,11 @@ impl<'a, S: Payloads> Reading<'a, S> {
         &self,
         query: &RangeQuery<'a>,
         key: &'a [u8],
-        at: i64,
+        live: Option<KeyRevision>,
         out: &mut BytesMut,
     ) -> Result<RangeTotals, LogError> {
-        let Some(live) = self.get(key, at) else { return Ok(RangeTotals::default()) };
-        if !query.accepts(live.created, live.modified.main) {
+        let Some(live) = live else { return Ok(RangeTotals::default()) };
+        if query.count_only || !query.accepts(live.created, live.modified.main) {
             return Ok(RangeTotals { count: 1, ..Default::default() });
         }
         self.put_pair(query, key, &live, out)?;
@@ -180,9 +244,6 @@ impl<'a, S: Payloads> Reading<'a, S> {
         };
         let limit = if query.limit > 0 { query.limit as u64 } else { u64::MAX };
         let latest = at == self.current;
-        if latest && limit == u64::MAX && !query.keys_only {
-            reserve(out, self.index.totals(start, end));
-        }
         let mut totals = RangeTotals::default();
         let mut live = self.span(start, end, at);
         // Adjacent keys are scattered across the log, so prefetch a few records ahead of the copy.
@@ -201,9 +262,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
                 totals.more = true;
                 break;
             }
-            if out.len() <= RESPONSE_BYTES_MAX {
-                self.put_pair(query, key, &found, out)?;
-            }
+            self.put_pair(query, key, &found, out)?;
             totals.kvs += 1;
         }
         totals.count = match totals.more {
@@ -239,9 +298,6 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let more = rows.len() > limit;
         rows.truncate(limit);
         for row in &rows {
-            if out.len() > RESPONSE_BYTES_MAX {
-                break;
-            }
             if query.sort_target == SortTarget::Value {
                 put_payload(query.keys_only, &payloads[row.payload.clone()], out);
             } else {
@@ -297,14 +353,21 @@ impl<'a, S: Payloads> Reading<'a, S> {
     }
 }
 
-fn reserve(out: &mut BytesMut, totals: Totals) {
-    // The tag and length add at most six bytes per pair.
-    out.reserve((totals.bytes + 6 * totals.keys + 16).min(RESERVE_BYTES) as usize);
+/// Returns the bytes that a query reads for one live key.
+#[inline]
+fn pair_cost(query: &RangeQuery<'_>, key_len: usize, live: &KeyRevision) -> u64 {
+    if query.count_only || !query.accepts(live.created, live.modified.main) {
+        0
+    } else if query.keys_only && query.sort_target != SortTarget::Value {
+        key_len as u64 + INDEXED_FIELDS_BYTES
+    } else {
+        u64::from(live.location.len)
+    }
 }
 
 fn put_head(out: &mut BytesMut, len: usize) {
     out.reserve(1 + varint_len(len as u64) + len);
-    out.put_u8(KVS);
+    out.put_u8(KVS_TAG);
     put_varint(out, len as u64);
 }
 
@@ -318,13 +381,6 @@ fn put_payload(keys_only: bool, payload: &[u8], out: &mut BytesMut) {
         put_head(out, payload.len());
         out.put_slice(payload);
     }
-}
-
-fn put_totals(out: &mut BytesMut, totals: &RangeTotals) {
-    if totals.more {
-        out.put_slice(&[MORE, 1]);
-    }
-    put_int_field(out, COUNT, totals.count as u64);
 }
 
 /// Sorts the rows, keeping ties in key order. Go's sort leaves their order unspecified (KV-6).

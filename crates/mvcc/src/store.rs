@@ -50,6 +50,8 @@ pub struct Store {
     /// An installed rewrite whose new locations are still being applied to the index.
     pub(crate) moving: Option<Moving>,
     pub(crate) hashes: Arc<[HashKv]>,
+    /// Shared with this store's views, to tell them from those of another store.
+    lineage: Arc<()>,
     /// The buffer events are encoded into.
     pub(crate) arena: BytesMut,
     pub(crate) changes: Changes,
@@ -82,6 +84,7 @@ impl Store {
             garbage: Garbage::default(),
             moving: None,
             hashes: Arc::default(),
+            lineage: Arc::default(),
             arena: BytesMut::with_capacity(ARENA_BYTES),
             changes: Changes::default(),
         }
@@ -147,6 +150,7 @@ impl Store {
             current: self.current,
             compacted: self.compaction.watermark,
             hashes: self.hashes.clone(),
+            lineage: self.lineage.clone(),
         })
     }
 

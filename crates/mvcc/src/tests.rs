@@ -7,6 +7,7 @@ mod hashkv;
 mod kept;
 mod model;
 mod restore;
+mod scan;
 
 use std::{path::Path, sync::Arc};
 

@@ -23,6 +23,7 @@ use crate::{
     past::KeyRevision,
     query::{Bounds, RangeQuery},
     range::{RangeTotals, Reading},
+    scan::Selection,
     store::Store,
     tree::KeyEntry,
 };
@@ -87,11 +88,32 @@ impl WriteTxn<'_> {
         read
     }
 
-    /// Like [`View::range`](crate::View::range), but includes this transaction's writes.
-    pub fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
-        let totals = self.reading().range(query, out);
+    /// Like [`View::range_within`](crate::View::range_within), but includes this transaction's writes.
+    pub fn range_within(
+        &self,
+        query: &RangeQuery<'_>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError> {
+        let totals = self.reading().range(query, budget, out);
         self.broken.set(self.broken.get() || matches!(totals, Err(MvccError::Log(_))));
         totals
+    }
+
+    /// Like [`View::reserve`](crate::View::reserve), but includes this transaction's writes.
+    pub fn reserve(&self, query: &RangeQuery<'_>, budget: &mut u64) -> bool {
+        self.reading().cost(query, self.revision(), *budget).inspect(|cost| *budget -= cost).is_some()
+    }
+
+    /// Selects the pairs of `query` as this transaction sees them now, to be read from a view after it has committed.
+    pub fn select(&self, query: &RangeQuery<'_>) -> Result<Selection, MvccError> {
+        let at = self.reading().resolve(query.revision)?;
+        Ok(Selection::new(query, self.next().min(Revision::new(at + 1, 0))))
+    }
+
+    /// Selects the pair that the most recent operation, a put of `key`, replaced.
+    pub fn select_replaced(&self, key: &[u8]) -> Selection {
+        Selection::new(&RangeQuery { key, ..Default::default() }, Revision::new(self.begin + 1, self.written - 1))
     }
 
     /// Iterates in order over the live keys from `key` to `end`, using etcd's range convention.

@@ -12,13 +12,10 @@ use crate::{
     error::MvccError,
     event::EventRec,
     past::KeyRevision,
-    query::{Bounds, RangeQuery, SortTarget},
+    query::{Bounds, RangeQuery},
     range::{RangeTotals, Reading},
     tree::{Totals, Tree},
 };
-
-/// The cost in bytes that [`View::weight`] assigns to examining one key in the index.
-const KEY_BYTES: u64 = 64;
 
 /// The store at one revision. Cloning increments a few reference counts. A view keeps its index nodes and segment files
 /// alive.
@@ -30,6 +27,8 @@ pub struct View {
     pub(crate) compacted: i64,
     /// Hashes of the most recent compactions, which are served while they are retained (contract D-4).
     pub(crate) hashes: Arc<[HashKv]>,
+    /// Identifies the store. After a repair, the same revision of another store may have other contents.
+    pub(crate) lineage: Arc<()>,
 }
 
 /// etcd's hash of the keyspace (`HashKVResponse`).
@@ -60,30 +59,28 @@ impl View {
     /// Appends the `RangeResponse` fields `kvs` (2), `more` (3) and `count` (4) to `out` (KV-1 to KV-7). On error,
     /// `out` is unchanged.
     pub fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
-        self.reading().range(query, out)
+        Ok(self.range_within(query, &mut { u64::MAX }, out)?.expect("the budget is unlimited"))
     }
 
-    /// Estimates the number of bytes that `query` reads, counting [`KEY_BYTES`] for each key examined. Returns
-    /// `u64::MAX` for a span at another revision, whose size is unknown until it is read. O(log n).
-    pub fn weight(&self, query: &RangeQuery<'_>) -> u64 {
-        let (start, end) = match query.bounds() {
-            Bounds::Single(key) => return self.index.get(key).map_or(0, |entry| u64::from(entry.location().len)),
-            Bounds::Span(start, end) => (start, end),
-        };
-        if query.revision > 0 && query.revision != self.current {
-            return u64::MAX;
-        }
-        if query.count_only {
-            return 0;
-        }
-        let Totals { keys, bytes } = self.index.totals(start, end);
-        let by_value = query.sort_target == SortTarget::Value;
-        let read = match query.limit {
-            _ if query.keys_only && !by_value => 0,
-            1.. if !by_value => keys.min(query.limit as u64),
-            _ => keys,
-        };
-        query.fetch_limit().map_or(keys, |limit| keys.min(limit)) * KEY_BYTES + bytes / keys.max(1) * read
+    /// Like [`View::range`], but subtracts the bytes that the query reads from `budget`. Returns `None`, without
+    /// changing `out`, if the budget is too small. Use [`View::select`] for such a range.
+    pub fn range_within(
+        &self,
+        query: &RangeQuery<'_>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError> {
+        self.reading().range(query, budget, out)
+    }
+
+    /// Subtracts the bytes that `query` reads at the latest revision from `budget`. Returns false if it is too small.
+    pub fn reserve(&self, query: &RangeQuery<'_>, budget: &mut u64) -> bool {
+        self.reading().cost(query, self.current, *budget).inspect(|cost| *budget -= cost).is_some()
+    }
+
+    /// Returns whether this view can take the place of `older` for reads at `revision` or later.
+    pub fn can_replace(&self, older: &View, revision: i64) -> bool {
+        Arc::ptr_eq(&self.lineage, &older.lineage) && self.current >= older.current && self.compacted <= revision
     }
 
     /// Returns the state of `key` at `revision` (the latest if 0 or less), using only the index.

@@ -13,6 +13,7 @@ use crate::budget::Budget;
 use crate::counts::{ClientCalls, Counts};
 use crate::log::LogLine;
 use crate::logins::Logins;
+use crate::settings::ResponseSizes;
 use crate::status::Error;
 use crate::transport::{JobOutput, Status};
 
@@ -67,6 +68,9 @@ pub trait NodeAccess {
     /// Returns the memory budget that this member's threads share. The default is a new one without a limit.
     fn memory(&self) -> Arc<Budget> {
         Arc::default()
+    }
+    fn response_sizes(&self) -> ResponseSizes {
+        ResponseSizes::default()
     }
     /// Checks that the cluster can raise its feature level. The result arrives as
     /// [`Mail::Work`](crate::transport::Mail::Work), and is an error if a running member lacks the level or no quorum

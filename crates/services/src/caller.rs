@@ -12,9 +12,14 @@ use crate::transport::{CallMetadata, PeerIdentity};
 pub(crate) struct Caller {
     /// Whether the caller is this process, which is exempt from the restrictions on clients.
     pub(crate) is_internal: bool,
+    pub(crate) client: ClientId,
     /// `None` if the RPC presents no credentials, which avoids an allocation.
     credentials: Option<Arc<Credentials>>,
 }
+
+/// Identifies a connection among those that are open, for sharing resources between clients.
+#[derive(Copy, Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct ClientId(usize);
 
 #[derive(Debug)]
 struct Credentials {
@@ -41,13 +46,14 @@ impl User {
 impl Caller {
     pub(crate) fn new(metadata: CallMetadata) -> Self {
         let CallMetadata { token, peer, is_internal, .. } = metadata;
+        let client = ClientId(peer.as_ref().map_or(0, |peer| Arc::as_ptr(peer).addr()));
         let peer = peer.filter(|peer| peer.common_name.is_some());
         let shows = token.is_some() || peer.is_some();
-        Caller { is_internal, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
+        Caller { is_internal, client, credentials: shows.then(|| Arc::new(Credentials { token, peer })) }
     }
 
     pub(crate) fn internal() -> Caller {
-        Caller { is_internal: true, credentials: None }
+        Caller { is_internal: true, ..Caller::default() }
     }
 
     pub(crate) fn has_credentials(&self) -> bool {

@@ -26,7 +26,7 @@ use crate::header::Headers;
 use crate::log::{Level, LogLine};
 use crate::logins::Logins;
 use crate::membership::ClusterView;
-use crate::settings::Settings;
+use crate::settings::{ResponseSizes, Settings};
 use crate::status::{Code, malformed, malformed_of_stream, ok, other, too_long};
 use crate::transport::{CallId, JobOutput, Outbound, Status};
 
@@ -40,6 +40,7 @@ pub(crate) struct Context<N> {
     pub(crate) settings: Arc<Settings>,
     pub(crate) logins: Arc<Logins>,
     pub(crate) memory: Arc<Budget>,
+    pub(crate) sizes: ResponseSizes,
     /// The state that this batch is served from.
     pub(crate) published: Arc<Published>,
     /// Whether a peer has reported that this member was removed.
@@ -80,6 +81,7 @@ impl<N: NodeAccess> Context<N> {
             is_removed: false,
             logins: node.logins(),
             memory: node.memory(),
+            sizes: node.response_sizes(),
             node,
             settings,
             calls: IdMap::default(),

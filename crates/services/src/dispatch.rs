@@ -261,13 +261,13 @@ impl<N: NodeAccess> RpcServices<N> {
         let progress = match (wait, reply) {
             (Wait::OverQuota, _) => Err(Error::NoSpace.into()),
             (_, Reply::Rejected(Rejection::Timeout)) if is_write => Err(cx.timed_out().into()),
-            (Wait::Applied, Reply::Applied(result)) => cx.respond_applied(call, result),
+            (Wait::Applied(client), Reply::Applied(result)) => self.kv.respond_applied(cx, (call, client), result),
             (Wait::Kv(wait), reply) => self.kv.resume(cx, call, wait, reply),
             (Wait::Lease(wait), reply) => lease::resume(cx, call, wait, reply),
             (Wait::Cluster(wait), reply) => self.cluster.resume(cx, call, wait, reply),
             (Wait::Maintenance(wait), reply) => self.maintenance.resume(cx, call, wait, reply),
             (Wait::Auth(wait), reply) => auth::resume(cx, call, wait, reply),
-            (Wait::Applied | Wait::Background { .. }, reply) => Err(cx.reply_to_status(reply)),
+            (Wait::Applied(_) | Wait::Background { .. }, reply) => Err(cx.reply_to_status(reply)),
         };
         if let Err(status) = progress {
             cx.finish(call, status);
@@ -345,6 +345,7 @@ impl<N: NodeAccess> RpcServices<N> {
             // Internal RPCs may have created or canceled watchers.
             self.watch.flush(&mut self.cx);
         }
+        self.kv.schedule(&mut self.cx);
         self.cx.flush();
         std::mem::swap(&mut self.cx.out, out);
     }

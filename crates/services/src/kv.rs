@@ -2,42 +2,40 @@
 //! submodules.
 
 mod range;
-mod range_stream;
 mod txn;
-
-use std::collections::VecDeque;
 
 use bytes::Bytes;
 use cetera_node::event::Reply;
-use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest};
+use cetera_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use cetera_proto::services::MethodId;
 use cetera_proto::wire::raft_request;
 use cetera_state::{Applied, ApplyError, quota, validate};
 
-use self::range_stream::RangeStream;
 use crate::access::NodeAccess;
-use crate::calls::wait::kv::{PendingRead, Wait};
-use crate::calls::{Call, IdMap};
+use crate::caller::ClientId;
+use crate::calls::Call;
+use crate::calls::wait::kv::{PendingRead, Read, Wait};
 use crate::context::{Context, decode};
+use crate::fair::FairQueue;
+use crate::responses::{Producer, Responses};
 use crate::service::{Progress, Service};
 use crate::status::unimplemented;
-use crate::transport::CallId;
+use crate::transport::{CallId, JobOutput, Status};
 
-/// Budget for Range response bytes per turn; further ranges wait for the next turn. Connections flush between turns, so
-/// responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large ones.
+/// Budget for the bytes that reads examine per turn; further reads wait for the next turn. Connections flush between
+/// turns, so responses are sent while they are still in the CPU cache, and a small RPC does not queue behind many large
+/// ones.
 pub(crate) const RANGES_PER_TURN_BYTES: usize = 256 << 10;
+/// The largest response that is encoded at once while memory is short.
+const TIGHT_INLINE_BYTES: u64 = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct Kv {
-    /// Ranges that are ready and waiting for their turn, at most one per open RPC.
-    ranges: VecDeque<(CallId, Box<PendingRead<RangeRequest>>)>,
-    /// Range response bytes produced in this turn.
-    range_bytes: usize,
-    streams: IdMap<Box<RangeStream>>,
-    /// Range streams that continue in the next turn, unless they are paused by backpressure.
-    ready_streams: Vec<CallId>,
-    /// The compacted revision against which range streams were last checked.
-    streams_compacted: i64,
+    /// Reads that are ready and waiting for their turn, at most one per open RPC.
+    reads: FairQueue<(CallId, Box<PendingRead>)>,
+    /// The bytes that reads have examined in this turn.
+    read_bytes: usize,
+    responses: Responses,
 }
 
 impl<N: NodeAccess> Service<N> for Kv {
@@ -47,24 +45,26 @@ impl<N: NodeAccess> Service<N> for Kv {
             MethodId::RangeStream => self.range_stream(cx, call, body),
             MethodId::Put => put(cx, &call, body),
             MethodId::DeleteRange => delete_range(cx, &call, body),
-            MethodId::Txn => txn::txn(cx, call, body),
+            MethodId::Txn => self.txn(cx, call, body),
             MethodId::Compact => compact(cx, &call, body),
             _ => Err(unimplemented(call.method)),
         }
     }
 
     fn cancel(&mut self, _: &mut Context<N>, call: CallId) {
-        self.streams.remove(&call);
+        self.responses.remove(call);
+    }
+
+    fn on_job_result(&mut self, cx: &mut Context<N>, call: CallId, output: Result<JobOutput, Status>) {
+        self.responses.on_job_result(cx, call, output.map(drop));
     }
 
     fn full(&mut self, _: &mut Context<N>, call: CallId) {
-        if let Some(stream) = self.streams.get_mut(&call) {
-            stream.paused = true;
-        }
+        self.responses.full(call);
     }
 
-    fn drained(&mut self, cx: &mut Context<N>, call: CallId) {
-        self.resume_stream(cx, call);
+    fn drained(&mut self, _: &mut Context<N>, call: CallId) {
+        self.responses.drained(call);
     }
 }
 
@@ -77,9 +77,7 @@ impl Kv {
         reply: Reply,
     ) -> Progress {
         match (wait, reply) {
-            (Wait::Range(read), Reply::Read) => self.range_in_turn(cx, call, read),
-            (Wait::RangeStream(read), Reply::Read) => self.serve_range_stream(cx, call, *read),
-            (Wait::Txn(read), Reply::Read) => txn::serve(cx, call, *read),
+            (Wait::Read(read), Reply::Read) => self.read_in_turn(cx, call, read),
             (Wait::Compaction, Reply::Applied(result)) => settle(cx, call, result),
             (Wait::Settled(slices), Reply::Settled) => {
                 cx.respond(call, slices);
@@ -89,24 +87,92 @@ impl Kv {
         }
     }
 
+    /// Responds to a write with the result of applying it.
+    pub(crate) fn respond_applied<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        (call, client): (CallId, ClientId),
+        result: Result<Applied, ApplyError>,
+    ) -> Progress {
+        let Ok(Applied { revision, deferred: Some(deferred), .. }) = result else {
+            return cx.respond_applied(call, result);
+        };
+        let producer = Producer::of_outline(cx.headers.shared(revision), deferred.outline);
+        self.responses.start(cx, (call, client), deferred.view, producer);
+        Ok(())
+    }
+
     pub(crate) fn begin(&mut self) {
-        self.range_bytes = 0;
+        self.read_bytes = 0;
     }
 
     pub(crate) fn pending(&self) -> bool {
-        !self.ranges.is_empty() || !self.ready_streams.is_empty()
+        !self.reads.is_empty()
     }
 
+    /// Serves queued reads until the turn's budget is spent.
     pub(crate) fn turn<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        self.serve_ranges(cx);
-        self.serve_streams(cx);
+        while self.read_bytes < RANGES_PER_TURN_BYTES
+            && let Some((call, read)) = self.reads.pop()
+        {
+            if cx.forget(call)
+                && let Err(status) = self.serve(cx, call, &read)
+            {
+                cx.finish(call, status);
+            }
+        }
     }
 
-    /// Ends range streams whose revision has been compacted.
+    pub(crate) fn schedule<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        self.responses.schedule(cx);
+    }
+
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
-        self.end_compacted_streams(cx);
+        self.responses.tick(cx);
+    }
+
+    /// Starts a read. A linearizable one first waits for a read confirmation.
+    fn read<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        call: Call,
+        request: Read,
+        is_serializable: bool,
+    ) -> Progress {
+        let read = Box::new(PendingRead { caller: call.caller, request });
+        if is_serializable {
+            return self.read_in_turn(cx, call.id, read);
+        }
+        cx.confirm(call.id, Wait::Read(read));
+        Ok(())
+    }
+
+    /// Serves a read now, or queues it if others are waiting or the turn's budget is spent.
+    fn read_in_turn<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, read: Box<PendingRead>) -> Progress {
+        if self.reads.is_empty() && self.read_bytes < RANGES_PER_TURN_BYTES {
+            return self.serve(cx, call, &read);
+        }
+        cx.wait(call, Wait::Turn);
+        self.reads.push(read.caller.client, (call, read));
+        Ok(())
+    }
+
+    fn serve<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, read: &PendingRead) -> Progress {
+        let PendingRead { caller, request } = read;
+        let allowed = cx.sizes.inline_bytes.min(if cx.memory.is_tight() { TIGHT_INLINE_BYTES } else { u64::MAX });
+        let mut budget = allowed;
+        let producer = match request {
+            Read::Range(request) => range::serve(cx, call, caller, request, &mut budget),
+            Read::RangeStream(request) => range::serve_stream(cx, caller, request),
+            Read::Txn(request) => txn::serve(cx, call, caller, request, &mut budget),
+        };
+        self.read_bytes += (allowed - budget) as usize;
+        producer?.map_or(Ok(()), |producer| self.responses.start_read(cx, (call, caller.client), *producer))
     }
 }
+
+/// The outcome of a read: `None` if it has been answered, or else the producer of its large response.
+type Served = Result<Option<Box<Producer>>, Status>;
 
 /// Handles Put (KV-13 to KV-16, Q-1).
 fn put<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {

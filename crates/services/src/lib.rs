@@ -21,6 +21,7 @@ mod context;
 mod counts;
 mod dispatch;
 mod election;
+mod fair;
 mod header;
 mod health;
 mod ids;
@@ -34,6 +35,7 @@ mod membership;
 pub mod memory;
 mod permissions;
 mod propose;
+mod responses;
 mod service;
 mod settings;
 pub mod status;
@@ -51,7 +53,7 @@ pub use self::dispatch::RpcServices;
 pub use self::ids::RequestIds;
 pub use self::logins::{LoginOptions, Logins, Signer, Tokens};
 pub use self::maintenance::{CLUSTER_VERSION_MIN, snapshot_tables, storage_version};
-pub use self::settings::Settings;
+pub use self::settings::{ResponseSizes, Settings};
 pub use self::url::{Url, UrlExtras};
 
 /// The name of [`transport`] in older releases.

@@ -96,10 +96,15 @@ impl<S: Services> MemoryFrontend<S> {
     /// Runs turns until the services have no pending work.
     pub fn settle(&mut self) {
         while self.services.pending() {
-            let mut out = Vec::new();
-            self.services.turn(&mut out);
-            self.take(out);
+            self.pending_turn();
         }
+    }
+
+    /// Runs one turn of the services' pending work.
+    pub fn pending_turn(&mut self) {
+        let mut out = Vec::new();
+        self.services.turn(&mut out);
+        self.take(out);
     }
 
     fn take(&mut self, out: Vec<Outbound>) {

@@ -30,7 +30,7 @@ impl<N: NodeAccess> Context<N> {
     /// Proposes the encoded `message` as field `field` of an `InternalRaftRequest`. The RPC responds with the result of
     /// applying it.
     pub(crate) fn propose(&mut self, call: &Call, field: u32, message: &[u8]) -> Progress {
-        self.propose_for(call, field, message, Wait::Applied)
+        self.propose_for(call, field, message, Wait::Applied(call.caller.client))
     }
 
     /// Proposes a write like `propose`, but resumes `wait` with the result.

@@ -22,6 +22,21 @@ pub struct Settings {
     pub ids: Arc<RequestIds>,
 }
 
+/// The sizes at which responses are split. Tests use small ones.
+#[derive(Copy, Clone, Debug)]
+pub struct ResponseSizes {
+    /// The bytes that a frontend thread reads for one response. A larger response is produced in the background.
+    pub inline_bytes: u64,
+    /// The largest part of a response that is produced at once.
+    pub part_bytes: usize,
+}
+
+impl Default for ResponseSizes {
+    fn default() -> Self {
+        ResponseSizes { inline_bytes: 1 << 20, part_bytes: 256 << 10 }
+    }
+}
+
 impl Settings {
     /// Returns the request timeout in milliseconds (G-13).
     pub fn request_timeout_ms(&self) -> u64 {

@@ -7,6 +7,7 @@ mod cluster;
 mod line;
 mod maintenance;
 mod range_stream;
+mod responses;
 mod snapshot;
 mod watch;
 
@@ -30,12 +31,13 @@ use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
 use prost::Message;
 
+use crate::budget::Budget;
 use crate::context::respond;
 use crate::kv::RANGES_PER_TURN_BYTES;
 use crate::log::LogLine;
 use crate::memory::MemoryFrontend;
 use crate::status::{Error, ok};
-use crate::transport::{CallId, CallMetadata, Mail, Outbound, PeerIdentity, STREAM_BUDGET_BYTES, Services, Status};
+use crate::transport::{CallId, CallMetadata, Mail, Outbound, PeerIdentity, Services, Status};
 use crate::watch::WatchService;
 use crate::{ClientCalls, LoginOptions, Logins, NodeAccess, RequestIds, RpcServices, Settings, Tokens, Work, WorkKind};
 
@@ -65,7 +67,15 @@ struct Inner {
     all_know: bool,
     vfs: Arc<dyn Vfs>,
     checkpoints: PathBuf,
-    _data_dir: DataDir,
+    data_dir: DataDir,
+    disk: MemoryVfs,
+    memory: Arc<Budget>,
+}
+
+impl Inner {
+    fn run_work(&mut self) -> Vec<Mail> {
+        self.work.drain(..).map(|(ticket, work)| Mail::Work(ticket, work(&self.published.view))).collect()
+    }
 }
 
 impl NodeAccess for TestNode {
@@ -114,6 +124,10 @@ impl NodeAccess for TestNode {
         Arc::clone(&self.1)
     }
 
+    fn memory(&self) -> Arc<Budget> {
+        Arc::clone(&self.0.borrow().memory)
+    }
+
     fn check_feature_level(&self, ticket: Ticket, _: u64) {
         let response = if self.0.borrow().all_know { Ok((0, Vec::new())) } else { Err(Error::NotCapable.into()) };
         self.run_job(WorkKind::Hash, ticket, Box::new(|_| response));
@@ -130,7 +144,8 @@ impl NodeAccess for TestNode {
 
 impl TestNode {
     fn new() -> TestNode {
-        let vfs: Arc<dyn Vfs> = Arc::new(MemoryVfs::new());
+        let disk = MemoryVfs::new();
+        let vfs: Arc<dyn Vfs> = Arc::new(disk.clone());
         let initial_member = StateMember {
             id: MEMBER,
             peer_urls: vec!["http://localhost:2380".into()],
@@ -171,7 +186,9 @@ impl TestNode {
             all_know: true,
             vfs,
             checkpoints: opened.checkpoints,
-            _data_dir: opened.data_dir,
+            data_dir: opened.data_dir,
+            disk,
+            memory: Arc::default(),
         }));
         TestNode(inner, Arc::new(Logins::new(options)))
     }
@@ -201,10 +218,28 @@ impl TestNode {
                 break;
             }
         }
-        for (ticket, work) in inner.work.drain(..) {
-            mail.push(Mail::Work(ticket, work(&inner.published.view)));
-        }
+        mail.extend(inner.run_work());
         mail
+    }
+
+    /// Runs the background jobs of the services, without stepping the node.
+    fn run_work(&self) -> Vec<Mail> {
+        self.0.borrow_mut().run_work()
+    }
+
+    fn frontend(&self, max_request_bytes: usize, quota_bytes: Option<u64>) -> MemoryFrontend<RpcServices<TestNode>> {
+        let settings = Arc::new(Settings {
+            max_request_bytes,
+            max_txn_ops: 128,
+            quota_bytes,
+            heartbeat_ms: 100,
+            election_ms: 1_000,
+            strict_reconfig_check: true,
+            max_learners: 1,
+            ids: Arc::new(RequestIds::new(MEMBER << 48 | 1 << 47 | 5)),
+        });
+        let watch = WatchService::new(cetera_node::watch::HubOptions::default(), &self.published());
+        MemoryFrontend::new(RpcServices::new(0, self.clone(), settings, watch))
     }
 
     /// Becomes the leader and sets the cluster version.
@@ -242,19 +277,7 @@ impl Harness {
 
     fn leaderless(quota_bytes: Option<u64>) -> Harness {
         let node = TestNode::new();
-        let settings = Arc::new(Settings {
-            max_request_bytes: 4_096,
-            max_txn_ops: 128,
-            quota_bytes,
-            heartbeat_ms: 100,
-            election_ms: 1_000,
-            strict_reconfig_check: true,
-            max_learners: 1,
-            ids: Arc::new(RequestIds::new(MEMBER << 48 | 1 << 47 | 5)),
-        });
-        let watch = WatchService::new(cetera_node::watch::HubOptions::default(), &node.published());
-        let services = RpcServices::new(0, node.clone(), settings, watch);
-        Harness { node, frontend: MemoryFrontend::new(services) }
+        Harness { frontend: node.frontend(4_096, quota_bytes), node }
     }
 
     /// Runs the frontend and the node until both are idle.
@@ -422,8 +445,7 @@ fn what_reads_much_is_answered_in_the_background() {
         harness.frontend.send_bytes(call, request());
         harness.frontend.turn(&mut Vec::new());
         let at_once = harness.frontend.response(call).status.is_some();
-        harness.turn();
-        assert_eq!(harness.frontend.response(call).status, Some(ok()));
+        assert_eq!(harness.read_to_end(call), ok());
         (at_once, harness.frontend.response(call).messages[0].clone())
     };
     let few = RangeRequest { limit: 100, ..all.clone() };

@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cetera_mvcc::View;
-use cetera_proto::etcdserverpb::RangeRequest;
-use cetera_state::range_query;
 
 use crate::access::{NodeAccess, WorkKind};
 use crate::calls::wait::Wait;
@@ -13,15 +11,6 @@ use crate::context::Context;
 use crate::service::Progress;
 use crate::status::Error;
 use crate::transport::{CallId, Status};
-
-/// Maximum number of bytes that a response may read on the frontend thread.
-const INLINE_READ_BYTES_MAX: u64 = 1 << 20;
-
-/// Returns whether these ranges read enough data to run in the background.
-pub(crate) fn is_heavy<'a>(view: &View, requests: impl IntoIterator<Item = &'a RangeRequest>) -> bool {
-    let queries = requests.into_iter().filter_map(|request| range_query(request).ok());
-    queries.map(|query| view.weight(&query)).fold(0, u64::saturating_add) > INLINE_READ_BYTES_MAX
-}
 
 impl<N: NodeAccess> Context<N> {
     /// Builds a response body on a background thread. The job reads the latest published state when it starts, or the

@@ -23,6 +23,7 @@ use crate::kv::{OpResult, WriteContext, compact, delete, put, range, txn};
 use crate::member::{Member, MemberChange, Rejection};
 use crate::quota;
 use crate::request::{Request, decode};
+use crate::response::{Body, Deferred};
 use crate::state::State;
 use crate::version::Version;
 use crate::wire;
@@ -49,6 +50,8 @@ pub struct Applied {
     pub revision: i64,
     /// The encoded response, without its header (field 1).
     pub body: Bytes,
+    /// Replaces `body` if the response is too large to encode during apply.
+    pub deferred: Option<Box<Deferred>>,
     /// An update for the lessor.
     pub lease_effect: Option<LeaseEffect>,
 }
@@ -187,12 +190,22 @@ impl State {
         }
         match request {
             Request::Range(_) if !needs_response => Ok(self.done()),
-            Request::Range(request) => to_applied(range::apply(&self.write_context(needs_response), &request)?),
-            Request::Put(request) => to_applied(put::apply(self.write_context(needs_response), &request, events)?),
-            Request::DeleteRange(request) => {
-                to_applied(delete::apply(self.write_context(needs_response), &request, events)?)
+            Request::Range(request) => {
+                let result = range::apply(&self.write_context(needs_response), &request)?;
+                self.applied(result)
             }
-            Request::Txn(request) => to_applied(txn::apply(self.write_context(needs_response), &request, events)?),
+            Request::Put(request) => {
+                let result = put::apply(self.write_context(needs_response), &request, events)?;
+                self.applied(result)
+            }
+            Request::DeleteRange(request) => {
+                let result = delete::apply(self.write_context(needs_response), &request, events)?;
+                self.applied(result)
+            }
+            Request::Txn(request) => {
+                let result = txn::apply(self.write_context(needs_response), &request, events)?;
+                self.applied(result)
+            }
             Request::Compaction(request) => {
                 side_effects.compaction_hash = compact::apply(&mut self.store, request.revision)?;
                 Ok(self.done())
@@ -295,7 +308,7 @@ impl State {
             assert_eq!(deleted, 1, "a key attached to a lease must exist");
         }
         let revision = txn.commit(events);
-        Ok(Applied { revision, body: Bytes::new(), lease_effect: Some(LeaseEffect::Revoked { id }) })
+        Ok(Applied { revision, lease_effect: Some(LeaseEffect::Revoked { id }), ..Applied::default() })
     }
 
     /// Records remaining TTLs (L-13), skipping leases that no longer exist.
@@ -335,11 +348,17 @@ impl State {
     }
 
     fn write_context(&mut self, needs_response: bool) -> WriteContext<'_> {
-        let compacted = self.store.compacted();
-        WriteContext { txn: self.store.begin(), leases: &mut self.leases, compacted, needs_response }
+        let (compacted, inline_bytes) = (self.store.compacted(), self.limits.inline_response_bytes);
+        WriteContext { txn: self.store.begin(), leases: &mut self.leases, compacted, needs_response, inline_bytes }
     }
-}
 
-fn to_applied(result: OpResult) -> Result<Applied, Failure> {
-    Ok(Applied { revision: result.revision, body: result.body, lease_effect: None })
+    /// Converts the result of a committed operation. An outline gets its view now, because the next entry may be a
+    /// compaction.
+    fn applied(&mut self, OpResult { revision, body }: OpResult) -> Result<Applied, Failure> {
+        let (body, deferred) = match body {
+            Body::Encoded(body) => (body, None),
+            Body::Outlined(outline) => (Bytes::new(), Some(Box::new(Deferred { outline, view: self.store.view()? }))),
+        };
+        Ok(Applied { revision, body, deferred, lease_effect: None })
+    }
 }

@@ -7,19 +7,23 @@
 pub(crate) mod compact;
 mod compare;
 pub(crate) mod delete;
+mod previous;
 pub(crate) mod put;
 pub(crate) mod range;
 mod read;
 pub(crate) mod txn;
 
 use bytes::{Bytes, BytesMut};
-use cetera_mvcc::{EventRec, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, View, WriteTxn};
+use cetera_mvcc::{
+    EventRec, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, Selection, View, WriteTxn,
+};
 
 use crate::error::Failure;
 use crate::lease::LeaseTable;
+use crate::response::Body;
 
 pub use range::query as range_query;
-pub use read::{ReadError, is_read_only, is_serializable, read_txn};
+pub use read::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, read_txn};
 
 /// The state that one entry may modify: keys, at a single main revision, and their attachments to leases.
 pub(crate) struct WriteContext<'a> {
@@ -28,6 +32,8 @@ pub(crate) struct WriteContext<'a> {
     pub(crate) compacted: i64,
     /// Whether a client is waiting for the response. If not, reads that only fill the response are skipped.
     pub(crate) needs_response: bool,
+    /// See [`StateLimits::inline_response_bytes`](crate::StateLimits::inline_response_bytes).
+    pub(crate) inline_bytes: u64,
 }
 
 impl WriteContext<'_> {
@@ -45,17 +51,10 @@ impl WriteContext<'_> {
     }
 }
 
-/// The result of an operation: the revision for its header, and the encoded response without the header.
+/// The result of an operation: the revision for its header, and the response without the header.
 pub(crate) struct OpResult {
     pub(crate) revision: i64,
-    pub(crate) body: Bytes,
-}
-
-impl OpResult {
-    fn new(revision: i64, body: BytesMut) -> Self {
-        // An empty body needs no allocation, and any other is passed on without copying.
-        Self { revision, body: if body.is_empty() { Bytes::new() } else { body.freeze() } }
-    }
+    pub(crate) body: Body,
 }
 
 /// The data that comparisons and ranges read: either the store including a transaction's own writes, or a view.
@@ -71,7 +70,14 @@ pub(crate) trait Source {
         f: &mut dyn FnMut(KeyRevision) -> Result<bool, Failure>,
     ) -> Result<(), Failure>;
     fn payload(&self, location: Location) -> Result<Bytes, Failure>;
-    fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError>;
+    /// See [`View::range_within`].
+    fn range(
+        &self,
+        query: &RangeQuery<'_>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError>;
+    fn select(&self, query: &RangeQuery<'_>) -> Result<Selection, MvccError>;
 }
 
 impl Source for WriteContext<'_> {
@@ -100,8 +106,17 @@ impl Source for WriteContext<'_> {
         Ok(self.txn.read(location)?)
     }
 
-    fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
-        self.txn.range(query, out)
+    fn range(
+        &self,
+        query: &RangeQuery<'_>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError> {
+        self.txn.range_within(query, budget, out)
+    }
+
+    fn select(&self, query: &RangeQuery<'_>) -> Result<Selection, MvccError> {
+        self.txn.select(query)
     }
 }
 
@@ -131,8 +146,17 @@ impl Source for View {
         Ok(self.at(location)?)
     }
 
-    fn range(&self, query: &RangeQuery<'_>, out: &mut BytesMut) -> Result<RangeTotals, MvccError> {
-        View::range(self, query, out)
+    fn range(
+        &self,
+        query: &RangeQuery<'_>,
+        budget: &mut u64,
+        out: &mut BytesMut,
+    ) -> Result<Option<RangeTotals>, MvccError> {
+        self.range_within(query, budget, out)
+    }
+
+    fn select(&self, query: &RangeQuery<'_>) -> Result<Selection, MvccError> {
+        View::select(self, query)
     }
 }
 

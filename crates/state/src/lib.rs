@@ -29,6 +29,7 @@ pub mod lease;
 pub mod member;
 pub mod quota;
 mod request;
+mod response;
 mod state;
 pub mod validate;
 pub mod version;
@@ -42,6 +43,7 @@ pub use self::{
     epochs::Epochs,
     error::{ApplyError, Fatal},
     export::StateExport,
-    kv::{ReadError, is_read_only, is_serializable, range_query, read_txn},
+    kv::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, range_query, read_txn},
+    response::{Body, Deferred, EncodeError, Encoder, Outline},
     state::{EMPTY_ORIGIN, State, StateHash, StateLimits},
 };

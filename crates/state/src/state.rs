@@ -32,11 +32,21 @@ pub struct StateLimits {
     pub server_version: Version,
     /// The highest feature level this server applies. Lower than [`KNOWN_FEATURE_LEVEL`] only in tests.
     pub known_feature_level: u64,
+    /// The bytes that apply reads for one response. The pairs of a larger response are read as it is sent.
+    pub inline_response_bytes: u64,
 }
+
+/// Covers the usual response to a failed compare-and-swap, and keeps the replies to a full batch of entries small.
+const INLINE_RESPONSE_BYTES: u64 = 32 << 10;
 
 impl Default for StateLimits {
     fn default() -> Self {
-        Self { max_learners: 1, server_version: Version::SERVER, known_feature_level: KNOWN_FEATURE_LEVEL }
+        Self {
+            max_learners: 1,
+            server_version: Version::SERVER,
+            known_feature_level: KNOWN_FEATURE_LEVEL,
+            inline_response_bytes: INLINE_RESPONSE_BYTES,
+        }
     }
 }
 

@@ -1,11 +1,8 @@
 //! Provides protobuf primitives that encode responses directly into one buffer, without building message structs.
 
-use std::convert::Infallible;
-
 use bytes::{BufMut, Bytes, BytesMut};
-use prost::encoding::{
-    DecodeContext, WireType, decode_key, decode_varint, encode_varint, encoded_len_varint, skip_field,
-};
+use cetera_proto::wire::int_field_len;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_varint, skip_field};
 
 /// `ResponseHeader.revision`.
 const HEADER_REVISION: u32 = 3;
@@ -33,34 +30,11 @@ pub(crate) fn bytes_field(out: &mut BytesMut, field: u32, message: &[u8]) {
     out.put_slice(message);
 }
 
-/// Appends a message that `write` encodes. If its length needs more than one byte, the encoded bytes are moved once.
-pub(crate) fn message_field<E>(
-    out: &mut BytesMut,
-    field: u32,
-    write: impl FnOnce(&mut BytesMut) -> Result<(), E>,
-) -> Result<(), E> {
-    key(out, field, WireType::LengthDelimited);
-    let start = out.len();
-    out.put_u8(0);
-    write(out)?;
-    let len = out.len() - start - 1;
-    let width = encoded_len_varint(len as u64);
-    if width > 1 {
-        let end = out.len();
-        out.put_bytes(0, width - 1);
-        out.copy_within(start + 1..end, start + width);
-    }
-    encode_varint(len as u64, &mut &mut out[start..start + width]);
-    Ok(())
-}
-
 /// Appends the header of a response inside a transaction, which carries only a revision (TX-9).
 pub(crate) fn revision_header(out: &mut BytesMut, revision: i64) {
-    let done: Result<(), Infallible> = message_field(out, HEADER, |out| {
-        int_field(out, HEADER_REVISION, revision);
-        Ok(())
-    });
-    let Ok(()) = done;
+    key(out, HEADER, WireType::LengthDelimited);
+    out.put_u8(int_field_len(revision as u64) as u8);
+    int_field(out, HEADER_REVISION, revision);
 }
 
 fn key(out: &mut BytesMut, field: u32, wire_type: WireType) {
@@ -102,40 +76,24 @@ pub(crate) fn next_field(input: &mut Bytes) -> Result<Option<(u32, Field)>, Stri
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::response::Builder;
     use cetera_proto::etcdserverpb::{PutResponse, ResponseHeader, ResponseOp, TxnResponse, response_op::Response};
     use prost::Message;
-
-    #[test]
-    fn messages_of_every_length_width() {
-        for len in [0, 1, 127, 128, 300, 16_383, 16_384, 3_000_000] {
-            let mut out = BytesMut::from(&b"before"[..]);
-            let content: Vec<u8> = (0..len).map(|i| i as u8).collect();
-            let done: Result<(), Infallible> = message_field(&mut out, 3, |out| {
-                out.put_slice(&content);
-                Ok(())
-            });
-            done.unwrap();
-            let mut want = BytesMut::from(&b"before"[..]);
-            bytes_field(&mut want, 3, &content);
-            assert!(out == want, "length {len}");
-        }
-    }
 
     #[test]
     fn written_as_the_generated_types_write() {
         let put = PutResponse { header: Some(ResponseHeader { revision: 300, ..Default::default() }), prev_kv: None };
         let op = ResponseOp { response: Some(Response::ResponsePut(put)) };
         let want = TxnResponse { header: None, succeeded: true, responses: vec![op] }.encode_to_vec();
-        let mut out = BytesMut::new();
-        bool_field(&mut out, 2, true);
-        let done: Result<(), Infallible> = message_field(&mut out, 3, |out| {
-            message_field(out, 2, |out| {
-                revision_header(out, 300);
+        let mut out = Builder::new(0);
+        bool_field(&mut out.bytes, 2, true);
+        let Ok(()) = out.message::<std::convert::Infallible>(3, |out| {
+            out.message(2, |out| {
+                revision_header(&mut out.bytes, 300);
                 Ok(())
             })
         });
-        done.unwrap();
-        assert_eq!(out, want);
+        assert_eq!(out.bytes, want);
     }
 
     #[test]

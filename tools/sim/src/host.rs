@@ -22,8 +22,8 @@ use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Start};
 use cetera_plant::{Bug, is_planted};
 use cetera_raft::log::Keep;
-use cetera_state::id;
 use cetera_state::member::Member;
+use cetera_state::{StateLimits, id};
 use cetera_storage::revlog::RevLogOptions;
 use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
 use cetera_storage::wal::WalOptions;
@@ -506,6 +506,10 @@ pub(crate) fn start_of(options: &Options, seat: Seat, member_id: u64, nonce: u64
         checkpoint_log_bytes: Some(options.checkpoint_log_bytes),
         // Otherwise no deletion here would be long enough.
         long_deletions: 1,
+        limits: StateLimits {
+            inline_response_bytes: options.response_sizes.inline_bytes / 32,
+            ..StateLimits::default()
+        },
         laggard_log_bytes: options.laggard_log_bytes,
         nospace_clear_below: options.quota_bytes.map(|quota| nospace_clear_below(Some(quota))),
         ..Start::default()

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cetera_node::limits;
 use cetera_node::watch::HubOptions;
 use cetera_plant::Bug;
+use cetera_services::ResponseSizes;
 
 use crate::dice::{Dice, Stream};
 
@@ -196,6 +197,8 @@ pub struct Options {
     pub hub: HubOptions,
     /// Unsent bytes of a watch stream that make it full.
     pub stream_budget_bytes: usize,
+    /// The sizes at which responses are produced in parts.
+    pub response_sizes: ResponseSizes,
     /// Shortest and longest time of a sync, mostly near the shortest.
     pub sync_us: (u64, u64),
     /// Shortest and longest time of a job, mostly near the shortest.
@@ -258,6 +261,10 @@ impl Options {
                 ..HubOptions::default()
             },
             stream_budget_bytes: dice.pick(&[512, 4 << 10, 1 << 20]),
+            response_sizes: match plan.seed % 3 {
+                0 => ResponseSizes { inline_bytes: 64, part_bytes: 2 << 10 },
+                _ => ResponseSizes::default(),
+            },
             sync_us: dice.pick(&[(20, 200), (100, 5_000), (500, 30_000)]),
             job_us: dice.pick(&[(100, 5_000), (1_000, 200_000), (10_000, 3_000_000)]),
             delay_us: if far { (10_000, 25_000) } else { dice.pick(&[(50, 200), (100, 1_000), (200, 3_000)]) },

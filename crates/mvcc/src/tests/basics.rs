@@ -56,13 +56,19 @@ fn a_transaction_reads_its_own_writes_and_nobody_else_does() {
         assert_eq!(txn.revision(), 3);
         txn.delete_range(b"a", b"", &mut |_, _| {});
         let mut out = BytesMut::new();
-        let totals = txn.range(&RangeQuery { key: b"a", end: b"z", ..Default::default() }, &mut out).unwrap();
+        let totals = txn
+            .range_within(&RangeQuery { key: b"a", end: b"z", ..Default::default() }, &mut 100_000_000, &mut out)
+            .unwrap()
+            .unwrap();
         assert_eq!((totals.count, totals.kvs), (1, 1));
         out.clear();
         let old = RangeQuery { key: b"a", end: b"z", revision: 2, ..Default::default() };
-        assert_eq!(txn.range(&old, &mut out).unwrap().count, 1);
+        assert_eq!(txn.range_within(&old, &mut 100_000_000, &mut out).unwrap().unwrap().count, 1);
         assert_eq!(RangeResponse::decode(&out[..]).unwrap().kvs[0].key, b"a"[..]);
-        assert!(matches!(txn.range(&RangeQuery { revision: 4, ..old }, &mut out), Err(MvccError::FutureRevision)));
+        assert!(matches!(
+            txn.range_within(&RangeQuery { revision: 4, ..old }, &mut 100_000_000, &mut out),
+            Err(MvccError::FutureRevision)
+        ));
     });
     assert_eq!(range(&before, &RangeQuery { key: b"a", end: b"z", ..Default::default() }).kvs[0].key, b"a"[..]);
     assert_eq!(before.revision(), 2);
@@ -279,7 +285,7 @@ fn a_slice_of_compaction_copies_few_long_histories() {
 }
 
 #[test]
-fn a_range_weighs_what_it_reads() {
+fn a_range_is_read_at_once_only_within_its_budget() {
     let mut store = empty_store(1 << 20);
     for n in 0..100_u8 {
         write(&mut store, |txn| {
@@ -289,22 +295,23 @@ fn a_range_weighs_what_it_reads() {
     let view = store.view().unwrap();
     let all = RangeQuery { key: b"k", end: b"l", ..Default::default() };
     let near = |query: &RangeQuery<'_>, bytes: u64| {
-        let weight = view.weight(query);
-        assert!((bytes..bytes + bytes / 10 + 1).contains(&weight), "{query:?} weighs {weight}");
+        let (mut budget, mut out) = (bytes + bytes / 20, BytesMut::new());
+        assert!(view.range_within(query, &mut budget, &mut out).unwrap().is_some(), "{query:?}");
+        assert!(budget <= bytes / 20, "{query:?} leaves {budget}");
+        out.clear();
+        assert!(
+            bytes == 0 || view.range_within(query, &mut (bytes - 1), &mut out).unwrap().is_none() && out.is_empty()
+        );
     };
-    near(&all, 106_400);
-    near(&RangeQuery { limit: 10, ..all }, 10_640);
-    near(&RangeQuery { keys_only: true, ..all }, 6_400);
+    near(&all, 102_000);
+    // One more pair reveals whether the limit truncates the response.
+    near(&RangeQuery { limit: 10, ..all }, 11_200);
+    near(&RangeQuery { keys_only: true, ..all }, 4_200);
     near(&RangeQuery { count_only: true, ..all }, 0);
     near(&RangeQuery { key: &[b'k', 7], end: b"", ..all }, 1_000);
     near(&RangeQuery { end: b"", ..all }, 0);
     near(&RangeQuery { key: b"l", end: b"m", ..all }, 0);
-    // This query examines every key, regardless of the limit.
-    near(&RangeQuery { limit: 10, sort_order: SortOrder::Descend, ..all }, 16_400);
-    let by_value = RangeQuery { limit: 10, keys_only: true, sort_target: SortTarget::Value, ..all };
-    near(&RangeQuery { sort_order: SortOrder::Descend, ..by_value }, 106_400);
-    for past in [RangeQuery { limit: 10, ..all }, RangeQuery { count_only: true, ..all }] {
-        assert_eq!(view.weight(&RangeQuery { revision: 50, ..past }), u64::MAX);
-        assert_eq!(view.weight(&RangeQuery { revision: view.revision(), ..past }), view.weight(&past));
-    }
+    // These queries examine every key, regardless of the limit.
+    near(&RangeQuery { limit: 10, sort_order: SortOrder::Descend, sort_target: SortTarget::Value, ..all }, 102_000);
+    near(&RangeQuery { revision: 50, count_only: true, ..all }, 1_600);
 }

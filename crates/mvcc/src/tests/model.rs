@@ -360,7 +360,7 @@ impl World {
         assert_eq!(txn.revision(), self.model.current);
         let query = RangeQuery { key: b"\0", end: b"\0", ..Default::default() };
         let mut out = BytesMut::new();
-        txn.range(&query, &mut out).unwrap();
+        txn.range_within(&query, &mut 100_000_000, &mut out).unwrap().unwrap();
         assert_eq!(out, self.model.range(&query).unwrap().encode_to_vec());
         assert_eq!(txn.commit(&mut events), self.model.current);
         assert_eq!(events.len(), want.len());

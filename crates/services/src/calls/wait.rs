@@ -9,11 +9,13 @@ pub(crate) mod maintenance;
 
 use std::sync::Arc;
 
+use crate::caller::ClientId;
+
 /// How to handle the reply that an RPC is waiting for.
 #[derive(Debug)]
 pub(crate) enum Wait {
     /// Respond with the result of applying the write.
-    Applied,
+    Applied(ClientId),
     /// The write exceeded the quota and an alarm was proposed. Reject the write.
     OverQuota,
     /// Add a header to a response that is built elsewhere, and send it. A background job is skipped if `_awaited` has

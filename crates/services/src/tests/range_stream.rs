@@ -38,43 +38,32 @@ fn range_streams_add_up_to_the_range() {
     assert_eq!(status.message, "RangeStream does not support revision filters");
 }
 
-/// Starts a range stream that needs more than two turns.
-fn long_range_stream() -> (Harness, CallId) {
+/// Starts a range stream of many chunks, and pauses it as a frontend does when its client stops reading.
+fn paused_range_stream() -> (Harness, CallId) {
     let mut harness = Harness::new();
-    for n in 0..600 {
+    for n in 0..100 {
         let put = PutRequest { key: format!("{n:03}").into(), value: vec![1; 4_000].into(), ..Default::default() };
         let _: PutResponse = harness.ok(PUT, &put);
     }
     let request = RangeRequest { key: "0".into(), range_end: "\0".into(), serializable: true, ..Default::default() };
-    let call = harness.call(RANGE_STREAM, &request);
+    let call = harness.frontend.call(RANGE_STREAM, &request);
+    harness.frontend.turn(&mut Vec::new());
+    harness.frontend.services().full(call);
+    harness.turn();
     (harness, call)
 }
 
 #[test]
 fn a_range_stream_waits_for_its_client() {
-    let (mut harness, call) = long_range_stream();
-    let bytes = |messages: Vec<Bytes>| messages.iter().map(Bytes::len).sum::<usize>();
-    let first = bytes(harness.frontend.take_messages(call));
-    assert!((STREAM_BUDGET_BYTES..2 * STREAM_BUDGET_BYTES).contains(&first), "{first}");
-    harness.frontend.services().full(call);
-    harness.turn();
-    assert!(harness.frontend.take_messages(call).is_empty());
-    harness.frontend.drained(call);
-    harness.turn();
-    let second = bytes(harness.frontend.take_messages(call));
-    assert!(second > 0);
-    harness.frontend.drained(call);
-    harness.turn();
-    assert_eq!(harness.frontend.response(call).status, Some(ok()));
-    let third = bytes(harness.frontend.take_messages(call));
-    assert!(first + second + third > 600 * 4_000);
+    let (mut harness, call) = paused_range_stream();
+    assert_eq!(harness.frontend.response(call).messages.len(), 1);
+    assert_eq!(harness.read_to_end(call), ok());
+    assert!(harness.frontend.take_messages(call).iter().map(Bytes::len).sum::<usize>() > 100 * 4_000);
 }
 
-/// The frontend reports a drained stream only if it reported the stream as full before.
 #[test]
-fn a_range_stream_that_nobody_reads_ends_when_its_revision_is_compacted() {
-    let (mut harness, call) = long_range_stream();
-    harness.frontend.services().full(call);
+fn a_stalled_range_stream_ends_when_its_revision_is_compacted() {
+    let (mut harness, call) = paused_range_stream();
     harness.frontend.tick(1_000);
     assert_eq!(harness.frontend.response(call).status, None);
     harness.put("a", "1");
@@ -82,15 +71,4 @@ fn a_range_stream_that_nobody_reads_ends_when_its_revision_is_compacted() {
     let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision, physical: true });
     harness.frontend.tick(2_000);
     assert_eq!(harness.frontend.response(call).status, Some(Error::Compacted.into()));
-}
-
-#[test]
-fn a_range_stream_goes_on_by_itself_while_its_client_reads() {
-    let (mut harness, call) = long_range_stream();
-    assert_eq!(harness.frontend.response(call).status, None, "it is more than one turn's worth");
-    let mut out = Vec::new();
-    while harness.frontend.services().pending() {
-        harness.frontend.services().turn(&mut out);
-    }
-    assert!(matches!(out.last(), Some(Outbound::Finish { status: Status { code: 0, .. }, .. })));
 }

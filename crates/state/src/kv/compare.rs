@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use cetera_mvcc::KeyRevision;
+use cetera_mvcc::{Allowance, KeyRevision, KeyValueRef, LogError, RangeQuery, Selection, View, Walk};
 use cetera_proto::etcdserverpb::{
     Compare,
     compare::{CompareResult, CompareTarget, TargetUnion},
@@ -44,24 +44,31 @@ fn holds_for_missing(compare: &Compare) -> bool {
 }
 
 fn holds_for(source: &impl Source, compare: &Compare, live: &KeyRevision) -> Result<bool, Failure> {
-    let wanted = wanted(compare);
+    let payload = reads_pairs(compare).then(|| source.payload(live.location)).transpose()?;
+    Ok(holds_for_pair(compare, live, payload.as_deref().map(key_value)))
+}
+
+/// Returns whether a comparison needs a field that the index lacks.
+fn reads_pairs(compare: &Compare) -> bool {
+    matches!(CompareTarget::try_from(compare.target), Ok(CompareTarget::Lease | CompareTarget::Value))
+}
+
+/// Evaluates a comparison for one key. `pair` must be present if the comparison [reads pairs](reads_pairs).
+fn holds_for_pair(compare: &Compare, live: &KeyRevision, pair: Option<KeyValueRef<'_>>) -> bool {
+    let (wanted, pair) = (wanted(compare), pair.unwrap_or_default());
     let ordering = match CompareTarget::try_from(compare.target) {
         Ok(CompareTarget::Version) => live.version.cmp(&wanted),
         Ok(CompareTarget::Create) => live.created.cmp(&wanted),
         Ok(CompareTarget::Mod) => live.modified.main.cmp(&wanted),
-        Ok(CompareTarget::Lease) => key_value(&source.payload(live.location)?).lease.cmp(&wanted),
-        Ok(CompareTarget::Value) => {
-            let payload = source.payload(live.location)?;
-            let wanted: &[u8] = match &compare.target_union {
-                Some(TargetUnion::Value(value)) => value,
-                _ => &[],
-            };
-            key_value(&payload).value.cmp(wanted)
-        }
+        Ok(CompareTarget::Lease) => pair.lease.cmp(&wanted),
+        Ok(CompareTarget::Value) => match &compare.target_union {
+            Some(TargetUnion::Value(value)) => pair.value.cmp(&value[..]),
+            _ => pair.value.cmp(&[]),
+        },
         // As in etcd, an unknown target compares as equal.
         Err(_) => Ordering::Equal,
     };
-    Ok(satisfies(compare, ordering))
+    satisfies(compare, ordering)
 }
 
 /// Returns the number to compare with, or 0 if the request has none for this target.
@@ -82,5 +89,52 @@ fn satisfies(compare: &Compare, ordering: Ordering) -> bool {
         Ok(CompareResult::Greater) => ordering.is_gt(),
         Ok(CompareResult::Less) => ordering.is_lt(),
         Err(_) => true,
+    }
+}
+
+/// Returns the query that reads the same data as a comparison.
+fn query(compare: &Compare) -> RangeQuery<'_> {
+    RangeQuery { key: &compare.key, end: &compare.range_end, keys_only: !reads_pairs(compare), ..Default::default() }
+}
+
+/// Subtracts the bytes that the comparisons read from `budget`. Returns false if it is too small.
+pub(super) fn fit(view: &View, compares: &[Compare], budget: &mut u64) -> bool {
+    compares.iter().all(|compare| view.reserve(&query(compare), budget))
+}
+
+/// Comparisons that are evaluated in bounded steps.
+pub(super) struct Comparisons {
+    /// Those that have not been decided, last first.
+    pending: Vec<(Compare, Selection)>,
+    /// The position in the next one's range, and whether it has had a key.
+    walk: Option<(Walk, bool)>,
+}
+
+impl Comparisons {
+    pub(super) fn new(view: &View, compares: &[Compare]) -> Comparisons {
+        let select = |compare| view.select(&query(compare)).expect("the latest revision is readable");
+        let pending = compares.iter().rev().map(|compare| (compare.clone(), select(compare))).collect();
+        Comparisons { pending, walk: None }
+    }
+
+    /// Returns whether all comparisons hold, or `None` if the fuel ran out first.
+    pub(super) fn step(&mut self, view: &View, allowance: &mut Allowance) -> Result<Option<bool>, LogError> {
+        while let Some((compare, selection)) = self.pending.last() {
+            let (walk, has_keys) = self.walk.get_or_insert_with(|| (Walk::ascending(selection), false));
+            let mut holds = true;
+            let is_done = walk.step(view, allowance, reads_pairs(compare), |live, pair| {
+                *has_keys = true;
+                holds &= holds_for_pair(compare, live, pair);
+            })?;
+            if !holds || is_done && !*has_keys && !holds_for_missing(compare) {
+                return Ok(Some(false));
+            }
+            if !is_done {
+                return Ok(None);
+            }
+            self.walk = None;
+            self.pending.pop();
+        }
+        Ok(Some(true))
     }
 }

@@ -1,17 +1,23 @@
 //! Applies DeleteRange (KV-17).
 
-use bytes::BytesMut;
-use cetera_mvcc::EventRec;
+use cetera_mvcc::{EventRec, RangeQuery};
 use cetera_proto::etcdserverpb::DeleteRangeRequest;
 
-use super::{OpResult, Source, WriteContext};
+use super::previous::Previous;
+use super::{OpResult, WriteContext};
 use crate::error::Failure;
+use crate::response::Builder;
 use crate::wire;
 
 /// `DeleteRangeResponse.deleted`.
 const DELETED: u32 = 2;
 /// `DeleteRangeResponse.prev_kvs`.
-const PREV_KVS: u32 = 3;
+const PREV_KVS: u8 = 3;
+
+pub(super) struct Deleted {
+    count: u64,
+    previous: Previous,
+}
 
 /// Applies a DeleteRange outside a transaction.
 pub(crate) fn apply(
@@ -19,28 +25,37 @@ pub(crate) fn apply(
     request: &DeleteRangeRequest,
     events: &mut Vec<EventRec>,
 ) -> Result<OpResult, Failure> {
-    let mut body = BytesMut::new();
-    let result = write(&mut w, request, &mut body);
+    let mut out = Builder::new(w.inline_bytes);
+    let result = write(&mut w, request, &mut out.inline_bytes).and_then(|deleted| deleted.write(&w, &mut out));
     let (revision, ()) = w.finish(result, events)?;
-    Ok(OpResult::new(revision, body))
+    Ok(OpResult { revision, body: out.finish() })
 }
 
-/// Deletes the keys, detaches them from their leases (L-14), and appends the response's fields.
-pub(super) fn write(w: &mut WriteContext<'_>, request: &DeleteRangeRequest, out: &mut BytesMut) -> Result<(), Failure> {
-    let mut previous = Vec::new();
+/// Deletes the keys and detaches them from their leases (L-14). The size of the pairs to report is subtracted from
+/// `inline_bytes`.
+pub(super) fn write(
+    w: &mut WriteContext<'_>,
+    request: &DeleteRangeRequest,
+    inline_bytes: &mut u64,
+) -> Result<Deleted, Failure> {
     let WriteContext { txn, leases, needs_response, .. } = w;
-    let deleted = txn.delete_range(&request.key, &request.range_end, &mut |key, location| {
+    let reports = request.prev_kv && *needs_response;
+    let query = RangeQuery { key: &request.key, end: &request.range_end, ..Default::default() };
+    let is_large = reports && !txn.reserve(&query, inline_bytes);
+    let mut previous = if is_large { Previous::Deferred(txn.select(&query)?) } else { Previous::NONE };
+    let count = txn.delete_range(&request.key, &request.range_end, &mut |key, location| {
         leases.detach(key);
-        if request.prev_kv && *needs_response {
-            previous.push(location);
+        if let (true, Previous::Inline(locations)) = (reports, &mut previous) {
+            locations.push(location);
         }
     });
-    wire::int_field(out, DELETED, deleted as i64);
-    if previous.len() > 1 {
-        txn.read_ahead(&previous);
+    Ok(Deleted { count, previous })
+}
+
+impl Deleted {
+    /// Appends the response's fields.
+    pub(super) fn write(self, w: &WriteContext<'_>, out: &mut Builder) -> Result<(), Failure> {
+        wire::int_field(&mut out.bytes, DELETED, self.count as i64);
+        self.previous.write(w, PREV_KVS, out)
     }
-    for location in previous {
-        wire::bytes_field(out, PREV_KVS, &w.payload(location)?);
-    }
-    Ok(())
 }

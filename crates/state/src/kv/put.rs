@@ -1,16 +1,16 @@
 //! Applies Put (KV-13 to KV-16).
 
-use bytes::BytesMut;
 use cetera_mvcc::EventRec;
 use cetera_proto::etcdserverpb::PutRequest;
 
+use super::previous::Previous;
 use super::{OpResult, Source, WriteContext, key_value};
 use crate::error::{ApplyError, Failure};
 use crate::lease::NO_LEASE;
-use crate::wire;
+use crate::response::Builder;
 
 /// `PutResponse.prev_kv`.
-const PREV_KV: u32 = 2;
+pub(super) const PREV_KV: u8 = 2;
 
 /// Applies a Put outside a transaction.
 pub(crate) fn apply(
@@ -19,10 +19,10 @@ pub(crate) fn apply(
     events: &mut Vec<EventRec>,
 ) -> Result<OpResult, Failure> {
     check(&w, request)?;
-    let mut body = BytesMut::new();
-    let result = write(&mut w, request, &mut body);
+    let mut out = Builder::new(w.inline_bytes);
+    let result = write(&mut w, request, &mut out.inline_bytes).and_then(|it| it.write(&w, PREV_KV, &mut out));
     let (revision, ()) = w.finish(result, events)?;
-    Ok(OpResult::new(revision, body))
+    Ok(OpResult { revision, body: out.finish() })
 }
 
 /// Validates a put before any write (TX-7; etcd `checkPut`).
@@ -39,8 +39,12 @@ pub(super) fn check(w: &WriteContext<'_>, request: &PutRequest) -> Result<(), Ap
     Ok(())
 }
 
-/// Writes the pair and appends the response's fields.
-pub(super) fn write(w: &mut WriteContext<'_>, request: &PutRequest, out: &mut BytesMut) -> Result<(), Failure> {
+/// Writes the pair and returns the one to report, whose size is subtracted from `inline_bytes`.
+pub(super) fn write(
+    w: &mut WriteContext<'_>,
+    request: &PutRequest,
+    inline_bytes: &mut u64,
+) -> Result<Previous, Failure> {
     let needs_previous = request.ignore_value || request.ignore_lease;
     let live = if needs_previous { w.get(&request.key) } else { None };
     // [`check`] found the key. Only an earlier unbounded delete in the same transaction can have removed it, and
@@ -51,8 +55,10 @@ pub(super) fn write(w: &mut WriteContext<'_>, request: &PutRequest, out: &mut By
     let lease = if request.ignore_lease { previous.lease } else { request.lease };
     let replaced = w.txn.put(&request.key, value, lease);
     w.leases.assign(&request.key, lease, replaced.is_some());
-    if let (true, Some(location)) = (request.prev_kv && w.needs_response, replaced) {
-        wire::bytes_field(out, PREV_KV, &w.payload(location)?);
-    }
-    Ok(())
+    let Some(location) = replaced.filter(|_| request.prev_kv && w.needs_response) else { return Ok(Previous::NONE) };
+    let Some(left) = inline_bytes.checked_sub(location.len.into()) else {
+        return Ok(Previous::Deferred(w.txn.select_replaced(&request.key)));
+    };
+    *inline_bytes = left;
+    Ok(Previous::Inline(vec![location]))
 }

@@ -1,11 +1,11 @@
 //! Evaluates a Range (KV-1 to KV-10) for a transaction or a log entry.
 
-use bytes::BytesMut;
 use cetera_mvcc::{RangeQuery, SortOrder, SortTarget};
 use cetera_proto::etcdserverpb::RangeRequest;
 
-use super::{OpResult, Source};
+use super::{OpResult, Source, WriteContext};
 use crate::error::{ApplyError, Failure};
+use crate::response::Builder;
 
 /// Converts a request to a store query. Fails if an enum value is out of range (KV-6).
 pub fn query(request: &RangeRequest) -> Result<RangeQuery<'_>, ApplyError> {
@@ -27,10 +27,10 @@ pub fn query(request: &RangeRequest) -> Result<RangeQuery<'_>, ApplyError> {
 }
 
 /// Evaluates a Range outside a transaction. The header carries the store's revision (KV-10).
-pub(crate) fn apply(source: &impl Source, request: &RangeRequest) -> Result<OpResult, Failure> {
-    let mut body = BytesMut::new();
-    write(source, request, &mut body)?;
-    Ok(OpResult::new(source.revision(), body))
+pub(crate) fn apply(w: &WriteContext<'_>, request: &RangeRequest) -> Result<OpResult, Failure> {
+    let mut out = Builder::new(w.inline_bytes);
+    write(w, request, &mut out)?;
+    Ok(OpResult { revision: w.revision(), body: out.finish() })
 }
 
 /// Validates a range in a transaction before any write (TX-7; etcd `checkRange`). A negative revision counts as
@@ -47,7 +47,10 @@ pub(super) fn check(source: &impl Source, request: &RangeRequest) -> Result<(), 
 }
 
 /// Appends the response's fields.
-pub(super) fn write(source: &impl Source, request: &RangeRequest, out: &mut BytesMut) -> Result<(), Failure> {
-    source.range(&query(request)?, out)?;
+pub(super) fn write(source: &impl Source, request: &RangeRequest, out: &mut Builder) -> Result<(), Failure> {
+    let query = query(request)?;
+    if source.range(&query, &mut out.inline_bytes, &mut out.bytes)?.is_none() {
+        out.defer_range(source.select(&query)?);
+    }
     Ok(())
 }

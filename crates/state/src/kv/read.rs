@@ -1,11 +1,12 @@
 //! Evaluates read-only transactions (TX-12). They never enter the log, and any thread can run them against a view.
 
-use bytes::{Bytes, BytesMut};
-use cetera_mvcc::{LogError, View};
+use cetera_mvcc::{Allowance, LogError, View};
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
+use super::compare::{self, Comparisons};
 use super::{range, txn};
 use crate::error::{ApplyError, Failure};
+use crate::response::{Body, Builder, Outline};
 use crate::wire;
 
 /// Returns whether both branches contain only ranges (etcd `IsTxnReadonly`). A transaction with a nested transaction is
@@ -51,16 +52,42 @@ impl From<Failure> for ReadError {
     }
 }
 
-/// Evaluates a read-only transaction. Returns the revision for its header, and the encoded `TxnResponse` without the
-/// header.
+/// The result of a read-only transaction.
+pub enum TxnRead {
+    /// The `TxnResponse` without its header, which carries the view's revision.
+    Decided(Body),
+    Slow(Box<SlowTxn>),
+}
+
+/// A read-only transaction whose comparisons cover too much data to evaluate at once.
+pub struct SlowTxn {
+    comparisons: Comparisons,
+    /// The responses if the comparisons fail and if they hold.
+    branches: [Result<Outline, ApplyError>; 2],
+    revision: i64,
+}
+
+/// Evaluates a read-only transaction as far as it can within `budget`, from which it subtracts the bytes read.
 ///
 /// # Panics
 /// Panics unless [`is_read_only`] returns true for the request.
-pub fn read_txn(view: &View, request: &TxnRequest) -> Result<(i64, Bytes), ReadError> {
+pub fn read_txn(view: &View, request: &TxnRequest, budget: &mut u64) -> Result<TxnRead, ReadError> {
     assert!(is_read_only(request), "a transaction that may write must go through the log");
-    let mut path = Vec::new();
-    txn::choose(view, request, &mut path)?;
-    let succeeded = txn::next(&mut path.into_iter());
+    if compare::fit(view, &request.compare, budget) {
+        let succeeded = compare::all_hold(view, &request.compare)?;
+        return Ok(TxnRead::Decided(read_branch(view, request, succeeded, budget)?));
+    }
+    *budget = 0;
+    let outline = |succeeded| match read_branch(view, request, succeeded, &mut 0) {
+        Ok(body) => Ok(Ok(Outline::from(body))),
+        Err(Failure::Rejected(error)) => Ok(Err(error)),
+        Err(fatal) => Err(fatal),
+    };
+    let (comparisons, branches) = (Comparisons::new(view, &request.compare), [outline(false)?, outline(true)?]);
+    Ok(TxnRead::Slow(Box::new(SlowTxn { comparisons, branches, revision: view.revision() })))
+}
+
+fn read_branch(view: &View, request: &TxnRequest, succeeded: bool, budget: &mut u64) -> Result<Body, Failure> {
     let ranges = || {
         txn::branch(request, succeeded).iter().map(|op| match &op.request {
             Some(Request::RequestRange(range)) => range,
@@ -68,17 +95,31 @@ pub fn read_txn(view: &View, request: &TxnRequest) -> Result<(i64, Bytes), ReadE
         })
     };
     for request in ranges() {
-        range::check(view, request).map_err(Failure::from)?;
+        range::check(view, request)?;
     }
-    let mut out = BytesMut::new();
-    wire::bool_field(&mut out, txn::SUCCEEDED, succeeded);
+    let mut out = Builder::new(*budget);
+    wire::bool_field(&mut out.bytes, txn::SUCCEEDED, succeeded);
     for request in ranges() {
-        wire::message_field(&mut out, txn::RESPONSES, |out| {
-            wire::message_field(out, txn::RESPONSE_RANGE, |out| {
-                wire::revision_header(out, view.revision());
+        out.message(txn::RESPONSES, |out| {
+            out.message(txn::RESPONSE_RANGE, |out| {
+                wire::revision_header(&mut out.bytes, view.revision());
                 range::write(view, request, out)
             })
         })?;
     }
-    Ok((view.revision(), out.freeze()))
+    *budget = out.inline_bytes;
+    Ok(out.finish())
+}
+
+impl SlowTxn {
+    /// Returns the oldest revision that the transaction reads at.
+    pub fn revision(&self) -> i64 {
+        self.branches.iter().flatten().map(Outline::revision).fold(self.revision, i64::min)
+    }
+
+    /// Continues the comparisons. Returns the response, or `None` if the fuel ran out first.
+    pub fn step(&mut self, view: &View, allowance: &mut Allowance) -> Result<Option<Outline>, ReadError> {
+        let succeeded = self.comparisons.step(view, allowance).map_err(ReadError::Log)?;
+        succeeded.map(|it| self.branches[usize::from(it)].clone().map_err(ReadError::Rejected)).transpose()
+    }
 }

@@ -5,24 +5,24 @@
 //! 2. [`check`] validates every operation on that path (TX-7).
 //! 3. [`execute`] performs the operations. Nothing can be rejected at this point.
 
-use bytes::BytesMut;
 use cetera_mvcc::EventRec;
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest, request_op::Request};
 
 use super::{OpResult, Source, WriteContext, compare, delete, put, range};
 use crate::error::Failure;
+use crate::response::Builder;
 use crate::wire;
 
 /// `TxnResponse.succeeded`.
 pub(super) const SUCCEEDED: u32 = 2;
 /// `TxnResponse.responses`.
-pub(super) const RESPONSES: u32 = 3;
+pub(super) const RESPONSES: u8 = 3;
 /// `ResponseOp.response_range`.
-pub(super) const RESPONSE_RANGE: u32 = 1;
-const RESPONSE_PUT: u32 = 2;
-const RESPONSE_DELETE_RANGE: u32 = 3;
-const RESPONSE_TXN: u32 = 4;
+pub(super) const RESPONSE_RANGE: u8 = 1;
+const RESPONSE_PUT: u8 = 2;
+const RESPONSE_DELETE_RANGE: u8 = 3;
+const RESPONSE_TXN: u8 = 4;
 
 /// Applies a top-level transaction.
 pub(crate) fn apply(
@@ -33,15 +33,15 @@ pub(crate) fn apply(
     let mut path = Vec::new();
     choose(&w, request, &mut path)?;
     check(&w, request, &mut path.iter().copied())?;
-    let mut body = BytesMut::new();
-    let result = execute(&mut w, request, &mut path.iter().copied(), &mut body);
+    let mut out = Builder::new(w.inline_bytes);
+    let result = execute(&mut w, request, &mut path.iter().copied(), &mut out);
     let (revision, ()) = w.finish(result, events)?;
-    Ok(OpResult::new(revision, body))
+    Ok(OpResult { revision, body: out.finish() })
 }
 
 /// Appends to `path` whether the comparisons hold, first for this transaction and then for those nested in the chosen
 /// branch.
-pub(super) fn choose(source: &impl Source, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Failure> {
+fn choose(source: &impl Source, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Failure> {
     let succeeded = compare::all_hold(source, &request.compare)?;
     path.push(succeeded);
     for op in branch(request, succeeded) {
@@ -57,7 +57,7 @@ pub(super) fn branch(request: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &request.success } else { &request.failure }
 }
 
-pub(super) fn next(path: &mut dyn Iterator<Item = bool>) -> bool {
+fn next(path: &mut dyn Iterator<Item = bool>) -> bool {
     path.next().expect("the path has a decision for each transaction on it")
 }
 
@@ -78,15 +78,15 @@ fn execute(
     w: &mut WriteContext<'_>,
     request: &TxnRequest,
     path: &mut dyn Iterator<Item = bool>,
-    out: &mut BytesMut,
+    out: &mut Builder,
 ) -> Result<(), Failure> {
     let succeeded = match is_planted(Bug::CompareAfterWrite) {
         true => compare::all_hold(w, &request.compare)?,
         false => next(path),
     };
-    wire::bool_field(out, SUCCEEDED, succeeded);
+    wire::bool_field(&mut out.bytes, SUCCEEDED, succeeded);
     for op in branch(request, succeeded) {
-        wire::message_field(out, RESPONSES, |out| execute_op(w, op, path, out))?;
+        out.message(RESPONSES, |out| execute_op(w, op, path, out))?;
     }
     Ok(())
 }
@@ -97,37 +97,33 @@ fn execute_op(
     w: &mut WriteContext<'_>,
     op: &RequestOp,
     path: &mut dyn Iterator<Item = bool>,
-    out: &mut BytesMut,
+    out: &mut Builder,
 ) -> Result<(), Failure> {
     // The revision in the header depends on whether the operation writes: a put does, and a delete does if it finds a
     // key. These operations therefore run before their header is encoded.
     match &op.request {
-        Some(Request::RequestRange(request)) => wire::message_field(out, RESPONSE_RANGE, |out| {
-            wire::revision_header(out, w.revision());
+        Some(Request::RequestRange(request)) => out.message(RESPONSE_RANGE, |out| {
+            wire::revision_header(&mut out.bytes, w.revision());
             if w.needs_response { range::write(w, request, out) } else { Ok(()) }
         }),
         Some(Request::RequestPut(request)) => {
-            let mut fields = BytesMut::new();
-            put::write(w, request, &mut fields)?;
-            respond(out, RESPONSE_PUT, w.revision(), &fields)
+            let previous = put::write(w, request, &mut out.inline_bytes)?;
+            out.message(RESPONSE_PUT, |out| {
+                wire::revision_header(&mut out.bytes, w.revision());
+                previous.write(w, put::PREV_KV, out)
+            })
         }
         Some(Request::RequestDeleteRange(request)) => {
-            let mut fields = BytesMut::new();
-            delete::write(w, request, &mut fields)?;
-            respond(out, RESPONSE_DELETE_RANGE, w.revision(), &fields)
+            let deleted = delete::write(w, request, &mut out.inline_bytes)?;
+            out.message(RESPONSE_DELETE_RANGE, |out| {
+                wire::revision_header(&mut out.bytes, w.revision());
+                deleted.write(w, out)
+            })
         }
-        Some(Request::RequestTxn(request)) => wire::message_field(out, RESPONSE_TXN, |out| {
-            wire::bytes_field(out, wire::HEADER, &[]);
+        Some(Request::RequestTxn(request)) => out.message(RESPONSE_TXN, |out| {
+            wire::bytes_field(&mut out.bytes, wire::HEADER, &[]);
             execute(w, request, path, out)
         }),
         None => Ok(()),
     }
-}
-
-fn respond(out: &mut BytesMut, field: u32, revision: i64, fields: &[u8]) -> Result<(), Failure> {
-    wire::message_field(out, field, |out| {
-        wire::revision_header(out, revision);
-        out.extend_from_slice(fields);
-        Ok(())
-    })
 }

@@ -14,5 +14,6 @@ mod members;
 mod model;
 mod naive;
 mod reads;
+mod streamed;
 mod txns;
 mod weights;

@@ -43,7 +43,7 @@ fn random_delete(r: &mut Random) -> DeleteRangeRequest {
     DeleteRangeRequest { key: key(r), range_end: end(r), prev_kv: r.chance(40) }
 }
 
-fn random_range(r: &mut Random, now: i64) -> RangeRequest {
+pub(crate) fn random_range(r: &mut Random, now: i64) -> RangeRequest {
     let revision = match r.below(10) {
         0..6 => 0,
         6 => -(r.below(3) as i64),
@@ -60,7 +60,7 @@ fn random_range(r: &mut Random, now: i64) -> RangeRequest {
     }
 }
 
-fn random_compare(r: &mut Random, now: i64) -> Compare {
+pub(crate) fn random_compare(r: &mut Random, now: i64) -> Compare {
     let target = match r.below(5) {
         0 => TargetUnion::Version(r.below(4) as i64),
         1 => TargetUnion::CreateRevision(r.below(now as u64 + 1) as i64),
@@ -97,7 +97,7 @@ fn random_txn(r: &mut Random, now: i64, depth: u32) -> TxnRequest {
 }
 
 /// A request that the doors would let through.
-fn random_request(r: &mut Random, now: i64) -> InternalRaftRequest {
+pub(crate) fn random_request(r: &mut Random, now: i64) -> InternalRaftRequest {
     let empty = InternalRaftRequest::default();
     match r.below(100) {
         0..30 => InternalRaftRequest { put: Some(Box::new(random_put(r))), ..empty },

@@ -3,10 +3,11 @@
 use cetera_proto::etcdserverpb::{
     RangeRequest, RequestOp, TxnRequest, TxnResponse, compare::CompareResult, compare::TargetUnion,
 };
-use cetera_state::{ApplyError, ReadError, is_read_only, is_serializable, read_txn};
+use cetera_state::{ApplyError, is_read_only, is_serializable};
 use prost::Message;
 
 use crate::harness::{Machine, bytes, op_delete, op_put, op_range, op_txn, put, range, then};
+use crate::streamed::read;
 use crate::txns::compare;
 
 /// TX-12.
@@ -53,11 +54,11 @@ fn a_view_answers_like_the_log() {
     ];
     let view = m.state.view().unwrap();
     for request in requests {
-        let from_view = read_txn(&view, &request).unwrap();
+        let from_view = read(&view, &request, u64::MAX).unwrap();
         let (revision, response) = m.txn(request.clone()).unwrap();
-        assert_eq!((from_view.0, TxnResponse::decode(from_view.1.clone()).unwrap()), (revision, response));
+        assert_eq!((view.revision(), TxnResponse::decode(from_view.0.clone()).unwrap()), (revision, response));
         m.put("b", "later");
-        assert_eq!(read_txn(&view, &request).unwrap(), from_view);
+        assert_eq!(read(&view, &request, u64::MAX).unwrap(), from_view);
         m.put_leased("b", "3", 5);
         assert_eq!(m.state.revision() % 2, 0);
         // Back to what the view shows, as far as the next request looks: a machine of its own.
@@ -82,10 +83,7 @@ fn refusals() {
     let view = m.state.view().unwrap();
     for (revision, want) in [(4, ApplyError::FutureRevision), (2, ApplyError::Compacted), (-3, ApplyError::Compacted)] {
         let request = then(vec![op_range(RangeRequest { revision, ..range("k") })]);
-        match read_txn(&view, &request) {
-            Err(ReadError::Rejected(error)) => assert_eq!(error, want),
-            other => panic!("{revision}: {other:?}"),
-        }
+        assert_eq!(read(&view, &request, u64::MAX), Err(want), "{revision}");
     }
 }
 
@@ -93,5 +91,5 @@ fn refusals() {
 #[should_panic(expected = "must go through the log")]
 fn a_write_is_not_read() {
     let view = Machine::new().state.view().unwrap();
-    let _ = read_txn(&view, &then(vec![op_put(put("k", "v"))]));
+    let _ = read(&view, &then(vec![op_put(put("k", "v"))]), u64::MAX);
 }

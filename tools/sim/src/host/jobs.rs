@@ -24,6 +24,8 @@ use crate::wire::Line;
 const READ_US: (u64, u64) = (100, 20_000);
 /// The same of hashing a password, or comparing one: only the first login of a user takes long.
 const PASSWORD_US: (u64, u64) = (10, 60_000);
+/// The time to produce one part of a response.
+const PART_US: (u64, u64) = (10, 2_000);
 
 enum ShellJob {
     Node(Job),
@@ -141,7 +143,11 @@ impl Host {
             && let Some((kind, ticket, work)) = life.jobs.work.pop_front()
         {
             life.jobs.working = Some((ticket, work));
-            let (low, high) = if kind == WorkKind::Password { PASSWORD_US } else { core.options.job_us };
+            let (low, high) = match kind {
+                WorkKind::Response => PART_US,
+                WorkKind::Password => PASSWORD_US,
+                WorkKind::Hash => core.options.job_us,
+            };
             let takes_us = core.dice.skewed(low, high);
             self.schedule(takes_us, Thread::Work, core);
         }

@@ -12,7 +12,7 @@ use cetera_node::event::{Event, Ticket};
 use cetera_node::recovery::Opened;
 use cetera_node::shell::Options;
 use cetera_services::status::Error;
-use cetera_services::{LoginOptions, Logins, NodeAccess, RequestIds, Settings, Tokens, Work, WorkKind};
+use cetera_services::{LoginOptions, Logins, NodeAccess, RequestIds, ResponseSizes, Settings, Tokens, Work, WorkKind};
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::Vfs;
 
@@ -46,6 +46,7 @@ struct Shared {
     /// The process's clock when its fronts were last given something to do.
     now_ms: u64,
     logins: Arc<Logins>,
+    response_sizes: ResponseSizes,
 }
 
 impl NodeAccess for Access {
@@ -64,6 +65,10 @@ impl NodeAccess for Access {
 
     fn disk_low(&self) -> bool {
         self.0.borrow().disk_low
+    }
+
+    fn response_sizes(&self) -> ResponseSizes {
+        self.0.borrow().response_sizes
     }
 
     fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work) {
@@ -174,6 +179,7 @@ impl Life {
             work: Vec::new(),
             now_ms: 0,
             logins: Arc::new(logins(index, life, core)),
+            response_sizes: core.options.response_sizes,
         };
         let access = Access(Rc::new(RefCell::new(shared)));
         let wall_ms = WALL_MS + core.now_us / 1_000;

@@ -7,14 +7,10 @@ use crate::caller::Caller;
 
 #[derive(Debug)]
 pub(crate) enum Wait {
-    /// The read confirmation for a Range.
-    Range(Box<PendingRead<RangeRequest>>),
-    /// A turn with enough budget left to serve a Range that is ready.
+    /// The confirmation for a linearizable read.
+    Read(Box<PendingRead>),
+    /// A turn with enough budget left to serve a read that is ready.
     Turn,
-    /// The read confirmation for a RangeStream.
-    RangeStream(Box<PendingRead<RangeRequest>>),
-    /// The read confirmation for a read-only transaction.
-    Txn(Box<PendingRead<TxnRequest>>),
     /// The log entry of a physical compaction, which responds only after space is reclaimed (KV-18).
     Compaction,
     /// The background work of an applied physical compaction. Holds the response.
@@ -22,7 +18,15 @@ pub(crate) enum Wait {
 }
 
 #[derive(Debug)]
-pub(crate) struct PendingRead<R> {
+pub(crate) struct PendingRead {
     pub(crate) caller: Caller,
-    pub(crate) request: R,
+    pub(crate) request: Read,
+}
+
+#[derive(Debug)]
+pub(crate) enum Read {
+    Range(RangeRequest),
+    RangeStream(RangeRequest),
+    /// A read-only transaction.
+    Txn(TxnRequest),
 }
