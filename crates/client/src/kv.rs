@@ -1,12 +1,16 @@
 //! Implements the key-value RPCs.
 
 use crate::{Client, Delete, Error, Get, Put, Txn};
+use cetera_etcd::Code;
 use cetera_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeResponse, PutResponse, RangeRequest, RangeResponse,
     RangeStreamResponse, TxnResponse,
 };
 use cetera_proto::services::MethodId;
 use tokio::time::timeout;
+
+/// How often a streamed read starts over after the server has interrupted it.
+const RESTARTS_MAX: u32 = 3;
 
 impl Client {
     /// Reads a key or a range of keys (`KV/Range`).
@@ -24,6 +28,7 @@ impl Client {
     }
 
     async fn read_chunks(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+        let mut restarts = 0..RESTARTS_MAX;
         loop {
             let mut chunks = self.etcd.stream_raw::<RangeRequest, RangeStreamResponse>(MethodId::RangeStream).await?;
             let read = async {
@@ -43,6 +48,7 @@ impl Client {
             match read.await {
                 Ok(whole) => return Ok(whole),
                 Err(status) if chunks.refresh_token(&status).await? => {}
+                Err(status) if status.code == Code::Unavailable && restarts.next().is_some() => {}
                 Err(status) => return Err(status.into()),
             }
         }

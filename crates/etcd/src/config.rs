@@ -34,6 +34,8 @@ pub(crate) struct Config {
     pub(crate) timeout: Option<Duration>,
     pub(crate) max_send_bytes: usize,
     pub(crate) max_receive_bytes: usize,
+    /// The flow control window per stream, which bounds the memory used by a slow reader.
+    pub(crate) stream_window_bytes: u32,
     pub(crate) user: Option<(String, String)>,
     pub(crate) token: Option<String>,
     pub(crate) tls: Option<Tls>,

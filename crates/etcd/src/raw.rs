@@ -20,6 +20,7 @@ pub use crate::maintenance::destination::Destination;
 pub use crate::namespace::Namespace;
 pub use crate::redact::redact_keys;
 pub use crate::status::Status;
+pub use crate::transport::parts::ResponseParts;
 pub use crate::watch::{Progress, RawWatcher};
 pub use cetera_proto as proto;
 
@@ -53,6 +54,19 @@ impl Client {
         request: &Q,
     ) -> Result<S, Status> {
         self.unary(method, retry, request).await
+    }
+
+    /// Sends the request of a unary or server-streaming RPC, and returns the encoded responses for reading in parts.
+    ///
+    /// Retries and the client's timeout apply until the first response starts to arrive. The server applies the timeout
+    /// to the whole RPC.
+    pub async fn call_in_parts_raw<Q: Message>(
+        &self,
+        method: MethodId,
+        retry: RetryPolicy,
+        request: &Q,
+    ) -> Result<ResponseParts, Status> {
+        self.in_parts(method, retry, request).await
     }
 
     /// Opens a streaming RPC. The client does not retry it; see [`RawStream::refresh_token`].

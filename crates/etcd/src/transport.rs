@@ -5,5 +5,6 @@ pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod endpoint;
 pub(crate) mod message;
-pub(crate) mod preface;
+pub(crate) mod parts;
+mod preface;
 pub(crate) mod stream;

@@ -2,8 +2,10 @@
 
 use crate::mock::{Reply, framed, serve};
 use cetera_etcd::raw::proto::etcdserverpb::{
-    AuthenticateResponse, LeaseGrantResponse, PutResponse, RangeResponse, WatchResponse,
+    AuthenticateResponse, LeaseGrantResponse, PutResponse, RangeRequest, RangeResponse, WatchResponse,
 };
+use cetera_etcd::raw::proto::services::MethodId;
+use cetera_etcd::raw::{RetryPolicy, Status};
 use cetera_etcd::{Client, Code, Endpoints, Error};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,7 +30,9 @@ async fn at_first(first: fn() -> Reply) -> (Client, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn a_read_is_repeated_while_what_went_wrong_may_pass() {
-    let passing: [fn() -> Reply; 5] = [
+    let passing: [fn() -> Reply; 7] = [
+        || Reply::Cut(14, "the reader stalled"),
+        || Reply::Cut(0, ""),
         || Reply::Status(14, "etcdserver: leader changed"),
         || Reply::Status(14, "etcdserver: no leader"),
         || Reply::Web(http::StatusCode::BAD_GATEWAY),
@@ -65,6 +69,23 @@ async fn a_write_is_repeated_only_if_no_server_looked_at_it() {
     let (client, asked) = at_first(|| Reply::Closed).await;
     assert!(matches!(client.put("a", "b").await, Err(Error::Disconnected { .. })));
     assert_eq!(asked.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn a_status_in_mid_message_is_reported() {
+    let corrupt = || Reply::Cut(15, "corrupt record");
+    let (client, asked) = at_first(corrupt).await;
+    let error = client.get("a").await.expect_err("the response is incomplete");
+    assert!(matches!(error, Error::Status { code: Code::DataLoss, .. }), "{error:?}");
+    assert!(error.to_string().contains("corrupt record"), "{error}");
+    assert_eq!(asked.load(Ordering::SeqCst), 1);
+
+    let (client, _) = at_first(corrupt).await;
+    let request = RangeRequest::default();
+    let mut parts = client.call_in_parts_raw(MethodId::Range, RetryPolicy::Yes, &request).await.expect("it starts");
+    assert_eq!(parts.remaining(), Some(256));
+    assert_eq!(parts.part().await, Ok(Some("start".into())));
+    assert_eq!(parts.part().await, Err(Status::new(Code::DataLoss, "corrupt record")));
 }
 
 #[tokio::test]

@@ -5,11 +5,14 @@ use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_FEATURE, Exit};
 use crate::printer::Output;
-use cetera_etcd::Client;
 use cetera_etcd::raw::Status;
+use cetera_etcd::{Client, Code};
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 use cetera_proto::services::MethodId;
+
+/// How often a streamed read starts over after the server has interrupted it.
+const RESTARTS_MAX: u32 = 3;
 
 pub(super) const COMMAND: Command = Command {
     usage: "get [options] <key> [range_end]",
@@ -59,8 +62,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     session.show(&Output::Values(&response))
 }
 
-/// Reads a range with the RangeStream RPC and merges the chunks. Starts over if the auth token had to be renewed.
+/// Reads a range with the RangeStream RPC and merges the chunks. Starts over if the auth token had to be renewed, or
+/// the server is temporarily unavailable.
 async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse, Status> {
+    let mut restarts = 0..RESTARTS_MAX;
     loop {
         let mut chunks = client.stream_raw::<RangeRequest, RangeStreamResponse>(MethodId::RangeStream).await?;
         let read = async {
@@ -79,6 +84,7 @@ async fn stream(client: &Client, request: &RangeRequest) -> Result<RangeResponse
         };
         match read.await {
             Err(status) if chunks.refresh_token(&status).await? => {}
+            Err(status) if status.code == Code::Unavailable && restarts.next().is_some() => {}
             result => return result,
         }
     }

@@ -11,6 +11,8 @@ use std::time::Duration;
 const MAX_SEND_BYTES: usize = 2 << 20;
 /// The default response size limit (clientv3 `defaultClientMaxCallRecvMsgSize`).
 const MAX_RECEIVE_BYTES: usize = i32::MAX as usize;
+/// The default flow control window per stream.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 
 /// A builder for [`Client`], created by [`Client::builder`].
 ///
@@ -42,6 +44,7 @@ impl ClientBuilder {
             timeout: None,
             max_send_bytes: MAX_SEND_BYTES,
             max_receive_bytes: MAX_RECEIVE_BYTES,
+            stream_window_bytes: STREAM_WINDOW_BYTES,
             user: None,
             token: None,
             tls: None,
@@ -112,6 +115,13 @@ impl ClientBuilder {
     /// Sets the maximum response size in bytes. The default is 2 GiB.
     pub fn max_receive_bytes(mut self, bytes: usize) -> ClientBuilder {
         self.config.max_receive_bytes = bytes;
+        self
+    }
+    /// Sets the HTTP/2 flow control window of each RPC, which is how far a server may send ahead of the reader.
+    ///
+    /// The default is 1 MiB. Values are limited to the range from 64 KiB to 1 GiB.
+    pub fn stream_window_raw(mut self, bytes: u32) -> ClientBuilder {
+        self.config.stream_window_bytes = bytes.clamp(64 << 10, 1 << 30);
         self
     }
     /// Calls [`Client::sync`] every `interval`, starting from the first request.

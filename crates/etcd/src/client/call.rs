@@ -8,6 +8,7 @@ use crate::config::FailedAttempt;
 use crate::transport::balancer::Choice;
 use crate::transport::connection::Connection;
 use crate::transport::message::encode;
+use crate::transport::parts::ResponseParts;
 use crate::transport::stream::{Receiver, Sender, stream, unary};
 use crate::{Code, Status};
 use ::bytes::Bytes;
@@ -51,6 +52,34 @@ impl Client {
         retry: RetryPolicy,
         request: &Q,
     ) -> Result<S, Status> {
+        let limit = self.core.config.max_receive_bytes;
+        let exchange = |connection: Arc<Connection>, metadata, request| async move {
+            unary(&connection, method, metadata, request, limit).await
+        };
+        self.call(method, retry, request, exchange).await
+    }
+
+    /// Sends a request, with retries until the first response starts to arrive.
+    pub(crate) async fn in_parts<Q: Message>(
+        &self,
+        method: MethodId,
+        retry: RetryPolicy,
+        request: &Q,
+    ) -> Result<ResponseParts, Status> {
+        let limit = self.core.config.max_receive_bytes;
+        let exchange =
+            |connection, metadata, request| ResponseParts::open(connection, method, metadata, request, limit);
+        self.call(method, retry, request, exchange).await
+    }
+
+    /// Runs `exchange`, which makes one attempt, until it succeeds or may not be retried.
+    async fn call<T, F: Future<Output = Result<T, Status>>>(
+        &self,
+        method: MethodId,
+        retry: RetryPolicy,
+        request: &impl Message,
+        exchange: impl Fn(Arc<Connection>, HeaderMap, Bytes) -> F,
+    ) -> Result<T, Status> {
         let (bytes, limit) = (request.encoded_len(), self.core.config.max_send_bytes);
         if bytes > limit {
             let text = format!("trying to send message larger than max ({bytes} vs. {limit})");
@@ -59,7 +88,7 @@ impl Client {
         let encoded = encode(request);
         let deadline = self.scope.timeout.map(|timeout| Instant::now() + timeout);
         let span = debug_span!("etcd", method = method.method().path);
-        let attempts = self.attempts(method, retry, encoded, deadline).instrument(span);
+        let attempts = self.attempts(method, retry, encoded, deadline, exchange).instrument(span);
         let Some(deadline) = deadline else { return attempts.await };
         match timeout_at(deadline, attempts).await {
             Ok(response) => response,
@@ -75,22 +104,24 @@ impl Client {
         }
     }
 
-    async fn attempts<S: Message + Default>(
+    async fn attempts<T, F: Future<Output = Result<T, Status>>>(
         &self,
         method: MethodId,
         retry: RetryPolicy,
         request: Bytes,
         deadline: Option<Instant>,
-    ) -> Result<S, Status> {
+        exchange: impl Fn(Arc<Connection>, HeaderMap, Bytes) -> F,
+    ) -> Result<T, Status> {
         let mut attempt = 0;
         let mut choice = Choice::Any;
         loop {
             let token = self.token().await?;
             let connection = self.connection(choice, method, attempt).await?;
             let metadata = self.metadata(&token, deadline);
-            let limit = self.core.config.max_receive_bytes;
-            let response = unary(&connection, method, metadata, request.clone(), limit).await;
-            let Err(mut status) = response else { return response };
+            let mut status = match exchange(Arc::clone(&connection), metadata, request.clone()).await {
+                Ok(response) => return Ok(response),
+                Err(status) => status,
+            };
             if status.broken && deadline.is_some_and(|deadline| Instant::now() + TIMER_SLACK >= deadline) {
                 status = Status::deadline();
             }

@@ -16,8 +16,6 @@ use tokio_rustls::rustls;
 
 /// The delay before trying a host's next address in parallel (RFC 8305).
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
-/// The flow control window per stream, which bounds the memory used by a slow reader.
-const STREAM_WINDOW: u32 = 1 << 20;
 /// The flow control window per connection. It is the maximum, so that unread streams cannot block the others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 /// The budget for unread small frames. Watches produce many, but their stream is always read.
@@ -103,11 +101,11 @@ where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     if !endpoint.tls.unwrap_or(config.tls.as_ref().is_some_and(|tls| !tls.https_only)) {
-        return handshake(socket, false).await;
+        return handshake(socket, false, config).await;
     }
     let tls = config.tls.clone().unwrap_or_default();
     match tls.connect(endpoint.host(), socket).await {
-        Ok(secured) => handshake(secured, true).await,
+        Ok(secured) => handshake(secured, true, config).await,
         Err(HandshakeError::Rejected(cause)) => Err(Failure::permanent(cause)),
         Err(HandshakeError::Protocol(error)) => Err(tls_failure(&error)),
     }
@@ -132,7 +130,7 @@ fn is_certificate_rejection(error: &h2::Error) -> bool {
 }
 
 /// Starts HTTP/2 and waits for the server's preface.
-async fn handshake<T>(socket: T, tls: bool) -> Result<Handshake, Failure>
+async fn handshake<T>(socket: T, tls: bool, config: &Config) -> Result<Handshake, Failure>
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
@@ -140,9 +138,11 @@ where
     let mut builder = h2::client::Builder::new();
     builder
         .enable_push(false)
-        .initial_window_size(STREAM_WINDOW)
+        .initial_window_size(config.stream_window_bytes)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAMES_BUDGET)
+        // Data in flight for canceled RPCs counts as errors, which must not close the connection.
+        .max_local_error_reset_streams(None)
         .max_concurrent_reset_streams(1024);
     let (send, mut connection) = builder.handshake(socket).await.map_err(Failure::transient)?;
     let pings = connection.ping_pong();

@@ -6,7 +6,7 @@ use http::HeaderMap;
 use prost::Message;
 
 /// The size of the message prefix: a compression flag and the length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// Encodes a message with its prefix.
 pub(crate) fn encode(message: &impl Message) -> Bytes {
@@ -22,6 +22,19 @@ pub(crate) fn encode_into(bytes: &mut BytesMut, message: &impl Message) {
     bytes.put_u8(0);
     bytes.put_u32(u32::try_from(len).expect("a request is smaller than the limit on its size"));
     message.encode(bytes).expect("capacity was reserved for the message");
+}
+
+/// Checks the prefix of a message and returns the message's length.
+pub(super) fn message_len([is_compressed, len @ ..]: [u8; PREFIX_BYTES], max_bytes: usize) -> Result<usize, Status> {
+    if is_compressed != 0 {
+        return Err(Status::new(Code::DataLoss, "the server sent a compressed response, which is not supported"));
+    }
+    let len = u32::from_be_bytes(len) as usize;
+    if len > max_bytes {
+        let text = format!("grpc: received message larger than max ({len} vs. {max_bytes})");
+        return Err(Status::new(Code::ResourceExhausted, text));
+    }
+    Ok(len)
 }
 
 /// Reassembles messages from HTTP/2 data frames.
@@ -57,15 +70,8 @@ impl Decoder {
     /// Returns the next message, if it is complete.
     pub(crate) fn next<S: Message + Default>(&mut self) -> Result<Option<S>, Status> {
         let available: &[u8] = if self.partial.is_empty() { &self.bytes } else { &self.partial };
-        let Some((head, _)) = available.split_at_checked(PREFIX_BYTES) else { return Ok(None) };
-        if head[0] != 0 {
-            return Err(Status::new(Code::DataLoss, "the server sent a compressed response, which is not supported"));
-        }
-        let len = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-        if len > self.max_bytes {
-            let text = format!("grpc: received message larger than max ({len} vs. {})", self.max_bytes);
-            return Err(Status::new(Code::ResourceExhausted, text));
-        }
+        let Some(prefix) = available.first_chunk() else { return Ok(None) };
+        let len = message_len(*prefix, self.max_bytes)?;
         if available.len() < PREFIX_BYTES + len {
             return Ok(None);
         }

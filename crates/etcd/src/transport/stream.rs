@@ -36,18 +36,28 @@ fn open(
     })
 }
 
+/// Starts an RPC that has a single request.
+pub(super) fn request(
+    connection: &Connection,
+    method: MethodId,
+    metadata: HeaderMap,
+    message: Bytes,
+) -> Result<Incoming, Status> {
+    let (response, mut sending) = open(connection, method, metadata)?;
+    // Buffering without backpressure is fine, because the request size is limited.
+    sending.send_data(message, true).map_err(|e| broken(&e))?;
+    Ok(Incoming::new(response, connection))
+}
+
 /// Sends a unary request and waits for the response.
 pub(crate) async fn unary<S: Message + Default>(
     connection: &Connection,
     method: MethodId,
     metadata: HeaderMap,
-    request: Bytes,
+    message: Bytes,
     max_bytes: usize,
 ) -> Result<S, Status> {
-    let (response, mut sending) = open(connection, method, metadata)?;
-    // Buffering without backpressure is fine, because the request size is limited.
-    sending.send_data(request, true).map_err(|e| broken(&e))?;
-    let mut receiving = Receiving::new(response, max_bytes, connection.mark());
+    let mut receiving = Receiving::new(request(connection, method, metadata, message)?, max_bytes);
     let response = receiving.message().await?;
     let response =
         response.ok_or_else(|| Status::new(Code::DataLoss, "the server ended the RPC without a response"))?;
@@ -67,7 +77,7 @@ pub(crate) fn stream<Q, S>(
 ) -> Result<(Sender<Q>, Receiver<S>), Status> {
     let (response, sending) = open(connection, method, metadata)?;
     let sender = Sender { sending, waiting: BytesMut::new(), kind: PhantomData };
-    let receiving = Receiving::new(response, max_bytes, connection.mark());
+    let receiving = Receiving::new(Incoming::new(response, connection), max_bytes);
     Ok((sender, Receiver { receiving, connection: Arc::clone(connection), kind: PhantomData }))
 }
 
@@ -132,8 +142,32 @@ impl<S: Message + Default> Receiver<S> {
 }
 
 struct Receiving {
-    state: State,
+    incoming: Incoming,
     decoder: Decoder,
+}
+
+impl Receiving {
+    fn new(incoming: Incoming, max_bytes: usize) -> Receiving {
+        Receiving { incoming, decoder: Decoder::new(max_bytes) }
+    }
+
+    async fn message<S: Message + Default>(&mut self) -> Result<Option<S>, Status> {
+        loop {
+            if let Some(message) = self.decoder.next()? {
+                return Ok(Some(message));
+            }
+            match self.incoming.data().await? {
+                Some(data) => self.decoder.push(data),
+                None if self.decoder.is_empty() => return Ok(None),
+                None => return Err(truncated()),
+            }
+        }
+    }
+}
+
+/// The response body of an RPC.
+pub(super) struct Incoming {
+    state: State,
     mark: Mark,
 }
 
@@ -144,20 +178,18 @@ enum State {
     Done,
 }
 
-impl Receiving {
-    fn new(response: ResponseFuture, max_bytes: usize, mark: Mark) -> Receiving {
-        Receiving { state: State::Waiting(response), decoder: Decoder::new(max_bytes), mark }
+impl Incoming {
+    fn new(response: ResponseFuture, connection: &Connection) -> Incoming {
+        Incoming { state: State::Waiting(response), mark: connection.mark() }
     }
 
-    async fn message<S: Message + Default>(&mut self) -> Result<Option<S>, Status> {
+    /// Returns the next data, or `None` if the RPC has ended successfully. This method is cancel safe.
+    pub(super) async fn data(&mut self) -> Result<Option<Bytes>, Status> {
         let broken = |error: &h2::Error| match self.mark.get() {
             Some(cause) if error.is_io() => Status::broken(cause),
             _ => broken(error),
         };
         loop {
-            if let Some(message) = self.decoder.next()? {
-                return Ok(Some(message));
-            }
             match &mut self.state {
                 State::Waiting(response) => {
                     let response = response.await.map_err(|e| broken(&e))?;
@@ -168,7 +200,7 @@ impl Receiving {
                         let data = data.map_err(|e| broken(&e))?;
                         // Release capacity even for a partial message, which may be larger than the window.
                         body.flow_control().release_capacity(data.len()).map_err(|e| broken(&e))?;
-                        self.decoder.push(data);
+                        return Ok(Some(data));
                     }
                     None => {
                         let trailers = body.trailers().await.map_err(|e| broken(&e))?;
@@ -176,8 +208,8 @@ impl Receiving {
                         let status = trailers.as_ref().and_then(status_of);
                         return match status {
                             Some(status) if status.code != Code::Ok => Err(status),
-                            Some(_) if self.decoder.is_empty() => Ok(None),
-                            _ => Err(Status::broken("the response was truncated")),
+                            Some(_) => Ok(None),
+                            None => Err(truncated()),
                         };
                     }
                 },
@@ -185,6 +217,10 @@ impl Receiving {
             }
         }
     }
+}
+
+pub(super) fn truncated() -> Status {
+    Status::broken("the response was truncated")
 }
 
 /// Checks that the response headers are gRPC, and handles a response without a body.

@@ -16,6 +16,8 @@ pub(crate) enum Reply {
     Message(Bytes),
     /// A status, with its number.
     Status(u32, &'static str),
+    /// The start of a message, and then a status.
+    Cut(u32, &'static str),
     /// Messages, and then nothing: the stream stays open.
     Open(Vec<Bytes>),
     /// The stream is reset as one that the server did not look at.
@@ -98,6 +100,14 @@ async fn connection(socket: impl AsyncRead + AsyncWrite + Unpin, answers: Answer
                 body.send_data(message, false).expect("the client reads");
                 let mut trailers = HeaderMap::new();
                 trailers.insert("grpc-status", HeaderValue::from_static("0"));
+                body.send_trailers(trailers).expect("the client reads");
+            }
+            Reply::Cut(number, text) => {
+                let mut body = respond.send_response(head.body(()).expect("a head"), false).expect("the client waits");
+                body.send_data(Bytes::from_static(b"\0\0\0\x01\0start"), false).expect("the client reads");
+                let mut trailers = HeaderMap::new();
+                trailers.insert("grpc-status", number.into());
+                trailers.insert("grpc-message", HeaderValue::from_static(text));
                 body.send_trailers(trailers).expect("the client reads");
             }
             Reply::Open(messages) => {
