@@ -3,6 +3,8 @@
 //! Each client connection is served by one member for as long as that member is healthy. Every RPC carries the caller's
 //! own token. Identical watches are coalesced, and other RPCs are decoded only to apply a namespace.
 
+mod admission;
+mod answers;
 mod call;
 mod caller;
 mod flags;
@@ -11,6 +13,8 @@ mod message;
 mod namespace;
 mod pages;
 mod pool;
+mod relay;
+mod remeasure;
 mod renew;
 mod watch;
 
@@ -31,6 +35,8 @@ use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::sleep;
 
+use admission::Admission;
+pub use admission::Limits;
 use caller::Route;
 pub(crate) use flags::COMMAND;
 use members::Members;
@@ -59,6 +65,7 @@ pub struct Options {
     pub log_calls: bool,
     /// How often to replace the endpoints with the members' client URLs; zero disables syncing.
     pub sync_every: Duration,
+    pub limits: Limits,
 }
 
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -69,6 +76,7 @@ enum Serving {
 
 struct Proxy {
     pool: Arc<Pool>,
+    admission: Admission,
     shares: Shares,
     namespace: Namespace,
     members: Members,
@@ -86,6 +94,7 @@ impl GrpcProxy {
         let pool = Pool::start(client, options.sync_every);
         GrpcProxy(Arc::new(Proxy {
             pool: Arc::clone(&pool),
+            admission: Admission::new(&options.limits),
             shares: Shares::default(),
             namespace: Namespace::new(options.namespace.clone().into()),
             members,
@@ -155,20 +164,26 @@ impl Proxy {
             .http2()
             .timer(TokioTimer::new())
             .max_concurrent_streams(self.options.max_streams)
+            .max_send_buf_size(answers::SEND_BUFFER_BYTES)
             .keep_alive_interval(ping_after)
             .keep_alive_timeout(self.options.ping_timeout);
-        let route = Route::new(&self.pool);
+        let (route, admission) = (Route::new(&self.pool), Arc::new(self.admission.for_connection()));
+        let eviction = Arc::clone(&admission);
         let service = service_fn(move |request| {
-            let (proxy, route) = (Arc::clone(&self), Arc::clone(&route));
-            async move { Ok::<_, Infallible>(proxy.answer(route, request, serving).await) }
+            let (proxy, route, admission) = (Arc::clone(&self), Arc::clone(&route), Arc::clone(&admission));
+            async move { Ok::<_, Infallible>(proxy.answer(route, admission, request, serving).await) }
         });
-        // A client may disconnect at any time.
-        let _ = builder.serve_connection(TokioIo::new(stream), service).await;
+        tokio::select! {
+            // A client may disconnect at any time.
+            _ = builder.serve_connection(TokioIo::new(stream), service) => {}
+            () = eviction.must_close() => say!(Warn, "closed the connection of a client that stopped reading"),
+        }
     }
 
     async fn answer(
         self: Arc<Proxy>,
         route: Arc<Route>,
+        admission: Arc<Admission>,
         request: Request<Incoming>,
         serving: Serving,
     ) -> Response<Body> {
@@ -180,6 +195,6 @@ impl Proxy {
         if self.options.log_calls {
             say!(Info, "gRPC call", "method" = request.uri().path());
         }
-        call::serve(self, route, request).await
+        call::serve(self, route, admission, request).await
     }
 }

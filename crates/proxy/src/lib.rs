@@ -1,6 +1,6 @@
 //! Implements `etcd gateway`, a TCP proxy, and `etcd grpc-proxy`, a gRPC proxy.
 //!
-//! Neither stores client data on disk or delays requests.
+//! Neither stores client data on disk.
 
 #![forbid(unsafe_code)]
 

@@ -2,6 +2,8 @@
 
 #[path = "proxy/failover.rs"]
 mod failover;
+#[path = "proxy/large.rs"]
+mod large;
 #[path = "proxy/streams.rs"]
 mod streams;
 

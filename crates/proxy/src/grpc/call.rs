@@ -1,29 +1,35 @@
 //! Routes an RPC and relays its responses.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use cetera_etcd::raw::proto::services::{Kind, MethodId, method};
-use cetera_etcd::raw::{RawStream, RetryPolicy, Status};
+use cetera_etcd::raw::{RawStream, Status};
 use cetera_etcd::{Client, Code};
 use http::Request;
 use hyper::body::Incoming;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+use super::admission::Admission;
+use super::answers::{self, Answers};
 use super::caller::{Caller, Retry, Route};
-use super::message::{Answers, Body, Payload, Requests, answer, answers, timeout};
-use super::pool::Tolerance;
+use super::message::{Body, Payload, Requests, answer, timeout};
+use super::relay::{Relay, Started};
 use super::{Proxy, namespace, renew, watch};
 
 type Response = http::Response<Body>;
 
-pub(super) async fn serve(proxy: Arc<Proxy>, route: Arc<Route>, request: Request<Incoming>) -> Response {
+pub(super) async fn serve(
+    proxy: Arc<Proxy>,
+    route: Arc<Route>,
+    admission: Arc<Admission>,
+    request: Request<Incoming>,
+) -> Response {
     let Some(method) = method(request.uri().path()) else {
         let text = format!("unknown method {}", request.uri().path());
         return answer::<Payload>(Err(Status::new(Code::Unimplemented, text)));
     };
     let (head, body) = request.into_parts();
-    let (caller, requests) = (Caller::new(route, &head.headers), Requests::new(&head.headers, body));
+    let (caller, mut requests) = (Caller::new(route, &head.headers), Requests::new(&head.headers, body));
     let timeout = match timeout(&head.headers) {
         Ok(timeout) => timeout,
         Err(status) => return answer::<Payload>(Err(status)),
@@ -31,50 +37,36 @@ pub(super) async fn serve(proxy: Arc<Proxy>, route: Arc<Route>, request: Request
     if method.id == MethodId::MemberList && proxy.members.is_advertised() {
         return answer(Ok(proxy.members.list(&caller).await));
     }
-    if method.kind == Kind::Unary {
-        return answer(unary(&proxy, &caller, method.id, timeout, requests).await);
-    }
-    let (sender, response) = answers();
-    tokio::spawn(async move {
-        let serving = async {
-            match method.id {
-                MethodId::Watch => watch::serve(&proxy.shares, &caller, &proxy.namespace, requests, &sender).await,
-                MethodId::LeaseKeepAlive => renew::serve(&caller, requests, &sender).await,
-                _ => server_stream(&proxy, &caller, method.id, requests, &sender).await,
-            }
-        };
-        let end = tokio::select! {
-            end = serving => end,
-            () = sender.gone() => return,
-        };
-        sender.end(end).await;
-    });
-    response
-}
-
-async fn unary(
-    proxy: &Proxy,
-    caller: &Caller,
-    method: MethodId,
-    timeout: Option<Duration>,
-    mut requests: Requests,
-) -> Result<Payload, Status> {
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-    let request = &namespace::enter(&proxy.namespace, method, requests.only().await?)?;
-    let attempt = |client: Client| async move {
-        let client = client.with_timeout(deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())));
-        client.call_raw(method, RetryPolicy::No, request).await
+    let relay = Relay {
+        proxy,
+        caller,
+        admission: Arc::clone(&admission),
+        method: method.id,
+        retry: retry(method.id),
+        deadline,
     };
-    let attempts = caller.call(retry(method), attempt);
-    let late = |_| Status::new(Code::DeadlineExceeded, "context deadline exceeded");
-    let (response, _) = match deadline {
-        Some(deadline) => timeout_at(deadline, attempts).await.map_err(late)??,
-        None => attempts.await?,
-    };
-    namespace::leave(&proxy.namespace, method, response)
+    if method.kind == Kind::Unary {
+        return match async { relay.start(requests.only().await?).await }.await {
+            Ok(Started::Small(response)) => answer(Ok(response)),
+            Ok(Started::Large(large)) => {
+                answers::spawn(admission, |answers| async move { relay.finish(large, &answers).await })
+            }
+            Err(status) => answer::<Payload>(Err(status)),
+        };
+    }
+    answers::spawn(admission, |answers| async move {
+        let Relay { proxy, caller, .. } = &relay;
+        match method.id {
+            MethodId::Watch => watch::serve(&proxy.shares, caller, &proxy.namespace, requests, &answers).await,
+            MethodId::LeaseKeepAlive => renew::serve(caller, requests, &answers).await,
+            MethodId::RangeStream | MethodId::Snapshot => relay.stream(requests.only().await?, &answers).await,
+            _ => server_stream(proxy, caller, method.id, requests, &answers).await,
+        }
+    })
 }
 
-/// Forwards a server-streaming RPC. It is retried only until its first response.
+/// Forwards a stream of small responses, which may be idle for a long time. It is retried until its first response.
 async fn server_stream(
     proxy: &Proxy,
     caller: &Caller,
@@ -90,7 +82,6 @@ async fn server_stream(
         Ok((stream.message().await?, stream))
     };
     let ((mut next, mut stream), member) = caller.call(retry(method), open).await?;
-    let tolerance = if retry(method) == Retry::Read { Tolerance::High } else { retry(method).tolerance() };
     let relay = async {
         while let Some(response) = next.take() {
             answers.send(&namespace::leave(&proxy.namespace, method, response)?).await?;
@@ -98,7 +89,7 @@ async fn server_stream(
         }
         Ok(())
     };
-    member.unless_stalled(tolerance, relay).await
+    member.unless_stalled(retry(method).tolerance_once_started(), relay).await
 }
 
 /// Classifies an RPC. `Lock` and `Campaign` are writes: if one were repeated on another member, the first member could

@@ -93,6 +93,11 @@ impl Retry {
             Retry::Maintenance => Tolerance::Unlimited,
         }
     }
+
+    /// Returns the tolerance of an RPC that has sent part of its response, and so cannot move to another member.
+    pub(super) fn tolerance_once_started(self) -> Tolerance {
+        if self == Retry::Read { Tolerance::High } else { self.tolerance() }
+    }
 }
 
 impl Caller {

@@ -13,7 +13,8 @@ use cetera_net::socket::{Accepting, Listener};
 use cetera_services::Url;
 use cetera_tls::{Generated, Port, Settings, Tls};
 
-use super::{GrpcProxy, Options};
+use super::admission::WINDOW_BYTES;
+use super::{GrpcProxy, Limits, Options};
 use crate::discover::Discovery;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -164,6 +165,7 @@ fn options(flags: &Values) -> Result<Options, String> {
         },
         log_calls: flags.bool("experimental-enable-grpc-logging"),
         sync_every: flags.duration("endpoints-auto-sync-interval"),
+        limits: Limits::default(),
     })
 }
 
@@ -230,6 +232,7 @@ fn client(flags: &Values, endpoints: Vec<String>) -> Result<Client, String> {
     };
     let mut builder = Client::builder(endpoints)
         .dial_timeout(DIAL_TIMEOUT)
+        .stream_window_raw(WINDOW_BYTES)
         .max_send_bytes(bytes("max-send-bytes", 2 << 20))
         .max_receive_bytes(bytes("max-recv-bytes", i32::MAX as usize));
     builder = builder.keep_alive(

@@ -2,27 +2,22 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cetera_etcd::Code;
-use cetera_etcd::raw::Status;
+use cetera_etcd::raw::{ResponseParts, Status};
 use cetera_net::grpc::Assembler;
 use cetera_services::transport::{self, PREFIX_BYTES};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Empty, Full};
-use hyper::body::{Frame, Incoming};
+use hyper::body::Incoming;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, skip_field};
-use tokio::sync::mpsc;
 
 /// The default limit of Go's gRPC servers.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// The number of responses buffered per stream.
-const ANSWERS_MAX: usize = 16;
 
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
@@ -101,7 +96,7 @@ impl Requests {
     }
 }
 
-fn framed(message: &impl Message) -> Bytes {
+pub(super) fn framed(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + len);
     // The length fits the prefix, because members never send an oversized response.
@@ -110,7 +105,7 @@ fn framed(message: &impl Message) -> Bytes {
     bytes.freeze()
 }
 
-fn head(body: Body) -> Response<Body> {
+pub(super) fn head(body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     response.headers_mut().insert("content-type", HeaderValue::from_static("application/grpc"));
     response
@@ -131,7 +126,7 @@ pub(super) fn answer<M: Message>(answer: Result<M, Status>) -> Response<Body> {
     }
 }
 
-fn status(end: &Result<(), Status>) -> HeaderMap {
+pub(super) fn status(end: &Result<(), Status>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     let code = end.as_ref().err().map_or(Code::Ok, |status| status.code);
     headers.insert("grpc-status", HeaderValue::from(code as u16));
@@ -143,36 +138,11 @@ fn status(end: &Result<(), Status>) -> HeaderMap {
     headers
 }
 
-pub(super) struct Answers(mpsc::Sender<Frame<Bytes>>);
-
-pub(super) fn answers() -> (Answers, Response<Body>) {
-    let (sender, receiver) = mpsc::channel(ANSWERS_MAX);
-    (Answers(sender), head(Stream(receiver).boxed_unsync()))
-}
-
-impl Answers {
-    /// Waits for buffer space, which applies backpressure. Fails if the client has disconnected.
-    pub(super) async fn send(&self, message: &impl Message) -> Result<(), Status> {
-        self.0.send(Frame::data(framed(message))).await.map_err(|_| Status::new(Code::Canceled, "context canceled"))
-    }
-
-    pub(super) async fn end(self, end: Result<(), Status>) {
-        // Fails only if the client has disconnected.
-        let _ = self.0.send(Frame::trailers(status(&end))).await;
-    }
-
-    pub(super) async fn gone(&self) {
-        self.0.closed().await;
-    }
-}
-
-struct Stream(mpsc::Receiver<Frame<Bytes>>);
-
-impl hyper::body::Body for Stream {
-    type Data = Bytes;
-    type Error = Infallible;
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.0.poll_recv(cx).map(|frame| frame.map(Ok))
+/// Reads the status that follows the response of a unary RPC.
+pub(super) async fn end_of_unary(parts: &mut ResponseParts) -> Result<(), Status> {
+    match parts.next_message().await? {
+        None => Ok(()),
+        Some(_) => Err(Status::new(Code::DataLoss, "the server sent two responses to a unary request")),
     }
 }
 

@@ -79,8 +79,18 @@ pub(super) fn enter(namespace: &Namespace, method: MethodId, payload: Payload) -
     }
 }
 
+/// Returns whether the responses of `method` contain keys.
+pub(super) fn has_keys(method: MethodId) -> bool {
+    use MethodId::{Campaign, DeleteRange, Leader, LeaseTimeToLive, Lock, Observe, Put, Range, RangeStream, Txn};
+    matches!(
+        method,
+        Range | RangeStream | Put | DeleteRange | Txn | LeaseTimeToLive | Lock | Campaign | Leader | Observe
+    )
+}
+
+/// Removes the prefix from a response's keys.
 pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -> Result<Payload, Status> {
-    if namespace.is_root() {
+    if namespace.is_root() || !has_keys(method) {
         return Ok(payload);
     }
     let short = |key: &mut Bytes| {
@@ -114,7 +124,7 @@ pub(super) fn leave(namespace: &Namespace, method: MethodId, payload: Payload) -
     }
 }
 
-fn of_range(namespace: &Namespace, answer: &mut RangeResponse) {
+pub(super) fn of_range(namespace: &Namespace, answer: &mut RangeResponse) {
     answer.kvs.iter_mut().for_each(|kv| leave_kv(namespace, kv));
 }
 

@@ -15,8 +15,9 @@ use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::{RawStream, Status};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::answers::Answers;
 use super::caller::{Attempts, Caller, Retry};
-use super::message::{Answers, Requests};
+use super::message::Requests;
 use super::pool::Member;
 
 /// The maximum number of renewals in flight per stream. Beyond it, the client gets backpressure.

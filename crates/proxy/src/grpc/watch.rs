@@ -10,6 +10,8 @@
 //! - The cluster may be restored while a watch is interrupted. Such a watch cannot be joined until it has resumed, and
 //!   then offers only what it has received since.
 
+mod delivery;
+mod fragments;
 mod progress;
 mod reader;
 mod share;

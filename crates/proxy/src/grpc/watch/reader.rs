@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use cetera_etcd::raw::Namespace;
 use cetera_etcd::raw::proto::etcdserverpb::WatchResponse;
 use cetera_etcd::raw::proto::mvccpb::Event;
 
-use super::share::{Fragments, Place, Waker, header, last_revision};
+use super::delivery::Delivery;
+use super::fragments::Fragments;
+use super::share::{Place, Waker, header, last_revision};
 use super::{Shares, Spec, upstream};
 use crate::grpc::caller::Caller;
-use crate::grpc::namespace::leave_kv;
 
 pub(super) struct Reader {
     pub(super) id: i64,
@@ -54,24 +54,28 @@ impl Reader {
 
     /// Returns the part of a response that is new to the client and not after the revision `limit`. Holds the response
     /// if it goes beyond `limit`.
-    pub(super) fn read(&mut self, fragments: Fragments, limit: i64, namespace: &Namespace) -> Vec<WatchResponse> {
+    pub(super) fn read(&mut self, fragments: Fragments, limit: i64) -> Vec<Delivery> {
         let (header, last) = (header(&fragments), last_revision(&fragments));
         let reached = last.unwrap_or(header.revision);
-        let wanted = self.next..=limit;
-        let response = |events| WatchResponse { header: Some(header), watch_id: self.id, events, ..Default::default() };
-
-        let is_wanted = |event: &&Event| event.kv.as_ref().is_some_and(|kv| wanted.contains(&kv.mod_revision));
-        let events = |fragment: &WatchResponse| -> Vec<Event> {
-            fragment.events.iter().filter(is_wanted).map(|event| strip(namespace, event)).collect()
+        let response = |events| Delivery {
+            head: WatchResponse { header: Some(header), watch_id: self.id, ..Default::default() },
+            fragments: fragments.clone(),
+            events,
         };
-        let parts = fragments.iter().map(events).filter(|events| !events.is_empty());
-        let mut responses: Vec<WatchResponse> = parts.map(response).collect();
-        responses.iter_mut().rev().skip(1).for_each(|response| response.fragment = true);
-        if let Some(revision) = last_revision(&responses) {
+
+        // Events are in revision order.
+        let wanted = |fragment: &WatchResponse| {
+            let start = fragment.events.partition_point(|event| revision(event) < self.next);
+            start..fragment.events.partition_point(|event| revision(event) <= limit)
+        };
+        let parts = fragments.iter().map(wanted).enumerate().filter(|(_, events)| !events.is_empty());
+        let mut responses: Vec<Delivery> = parts.map(response).collect();
+        responses.iter_mut().rev().skip(1).for_each(|response| response.head.fragment = true);
+        if let Some(revision) = responses.last().and_then(|last| last.events().last()).map(revision) {
             self.reported = revision;
         } else if last.is_none() && (self.reported..=limit).contains(&reached) {
             // A periodic progress notification.
-            responses.push(response(Vec::new()));
+            responses.push(response((0, 0..0)));
             self.reported = reached;
         }
 
@@ -81,8 +85,6 @@ impl Reader {
     }
 }
 
-fn strip(namespace: &Namespace, event: &Event) -> Event {
-    let mut event = event.clone();
-    event.kv.iter_mut().chain(&mut event.prev_kv).for_each(|kv| leave_kv(namespace, kv));
-    event
+fn revision(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }

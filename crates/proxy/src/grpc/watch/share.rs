@@ -10,18 +10,17 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use cetera_etcd::raw::Status;
 use cetera_etcd::raw::proto::etcdserverpb::{ResponseHeader, WatchResponse};
-use prost::Message as _;
 use tokio::sync::{Notify, mpsc};
 
+use super::fragments::{Fragments, is_memory_low};
 use crate::grpc::pages::COUNTS;
 use crate::grpc::pool::lock;
 
 /// Buffer limits, which absorb short bursts.
 const BUFFER_BYTES: usize = 4 << 20;
 const BUFFER_RESPONSES: usize = 1_024;
-
-/// A complete response: its fragments, in order.
-pub(super) type Fragments = Arc<[WatchResponse]>;
+/// Replaces [`BUFFER_BYTES`] for an unshared watch while memory is low.
+const LOW_BUFFER_BYTES: usize = 64 << 10;
 
 /// Tells a client stream that one of its readers has news. Each reader has at most one notification outstanding.
 #[derive(Clone)]
@@ -60,8 +59,10 @@ pub(super) struct State {
     pub(super) next: i64,
     /// A reader is waiting for `next` to pass this revision.
     pub(super) wanted: i64,
-    buffer: VecDeque<(Fragments, usize)>,
+    buffer: VecDeque<Fragments>,
     buffered_bytes: usize,
+    /// Memory was low when the last response arrived.
+    is_memory_low: bool,
     /// The sequence number of the oldest buffered response.
     first: u64,
     /// The sequence number of the first response from the latest upstream stream.
@@ -184,7 +185,8 @@ impl State {
     }
 
     fn is_full(&self) -> bool {
-        (self.buffered_bytes > BUFFER_BYTES && self.buffer.len() > 1) || self.buffer.len() > BUFFER_RESPONSES
+        let limit = if self.is_memory_low && self.cursors.len() == 1 { LOW_BUFFER_BYTES } else { BUFFER_BYTES };
+        (self.buffered_bytes > limit && self.buffer.len() > 1) || self.buffer.len() > BUFFER_RESPONSES
     }
 
     /// Records that the watch was created, and that its first revision is `from`.
@@ -222,9 +224,9 @@ impl State {
         self.is_live |= reached >= current || self.created.is_some_and(|created| reached > created.revision);
         // Responses are kept until the next one arrives, so that a reader that is slightly behind can still join.
         self.evict(false);
-        let bytes = fragments.iter().map(WatchResponse::encoded_len).sum();
-        self.buffered_bytes += bytes;
-        self.buffer.push_back((fragments, bytes));
+        self.buffered_bytes += fragments.bytes();
+        self.buffer.push_back(fragments);
+        self.is_memory_low = is_memory_low();
         self.wake_all();
     }
 
@@ -235,7 +237,7 @@ impl State {
 
     /// Returns whether another response can be buffered. Makes room if a reader is waiting for one.
     pub(super) fn make_room(&mut self) -> bool {
-        if self.is_full() {
+        if self.is_full() || self.is_memory_low {
             let end = self.buffer_end();
             self.evict(self.cursors.values().any(|cursor| cursor.next == end));
         }
@@ -246,9 +248,9 @@ impl State {
     fn evict(&mut self, must_fit: bool) {
         let needed = self.cursors.values().map(|cursor| cursor.next).filter(|next| *next >= self.first).min();
         while (needed.is_none_or(|needed| self.first < needed) || (must_fit && self.is_full()))
-            && let Some((dropped, bytes)) = self.buffer.pop_front()
+            && let Some(dropped) = self.buffer.pop_front()
         {
-            self.buffered_bytes -= bytes;
+            self.buffered_bytes -= dropped.bytes();
             self.first += 1;
             self.from = self.from.max(last_revision(&dropped).map_or(0, |last| last + 1));
         }
@@ -266,19 +268,19 @@ pub(super) fn last_revision(fragments: &[WatchResponse]) -> Option<i64> {
 impl Place {
     pub(super) fn take(&self) -> Found {
         let mut state = self.share.lock();
-        let is_full = state.is_full();
+        let needs_room = state.is_full() || state.is_memory_low;
         let State { first, resumed, buffer, cursors, end, next, is_live, .. } = &mut *state;
         let Some(cursor) = cursors.get_mut(&self.cursor) else { return Found::Evicted };
         if let Some(next) = cursor.rewound.take_if(|_| cursor.next >= *resumed) {
             return Found::Rewound { next };
         }
         let Some(at) = cursor.next.checked_sub(*first) else { return Found::Evicted };
-        if let Some((fragments, _)) = buffer.get(at as usize) {
+        if let Some(fragments) = buffer.get(at as usize) {
             cursor.next += 1;
-            return Found::Response(Arc::clone(fragments));
+            return Found::Response(fragments.clone());
         }
         cursor.is_woken = false;
-        if is_full {
+        if needs_room {
             self.share.changed.notify_one();
         }
         end.clone().map_or(Found::Nothing { next: *next, is_live: *is_live }, Found::End)

@@ -16,8 +16,9 @@ use super::progress::Progress;
 use super::reader::Reader;
 use super::share::{End, Found, Place, Waker, header};
 use super::{NO_ID, Shares, Spec, upstream};
+use crate::grpc::answers::Answers;
 use crate::grpc::caller::{Caller, INVALID_TOKEN, Retry};
-use crate::grpc::message::{Answers, Requests};
+use crate::grpc::message::Requests;
 
 /// The maximum number of requests in flight per stream. Beyond it, the client gets backpressure.
 const QUEUED_MAX: usize = 128;
@@ -236,14 +237,14 @@ impl Stream<'_> {
             match reader.held.take().map_or_else(|| reader.place.take(), Found::Response) {
                 Found::Response(fragments) => {
                     let header = header(&fragments);
-                    let responses = reader.read(fragments, self.progress.limit(), self.namespace);
+                    let responses = reader.read(fragments, self.progress.limit());
                     let is_held = reader.held.is_some();
                     if turn == TURN_RESPONSES && !is_held {
                         reader.waker.wake();
                     }
                     self.observe(header);
                     for response in &responses {
-                        self.answers.send(response).await?;
+                        response.send(self.namespace, self.answers).await?;
                     }
                     if !is_held {
                         continue;

@@ -15,6 +15,7 @@ use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::{RawStream, Status};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::fragments::Fragments;
 use super::share::{End, Place, Share, Waker};
 use super::{NO_ID, Spec};
 use crate::grpc::caller::{Attempts, Caller, INVALID_TOKEN, Retry};
@@ -166,7 +167,7 @@ impl Upstream {
                 let is_complete = !response.fragment;
                 fragments.push(response);
                 if is_complete {
-                    state.push(std::mem::take(&mut fragments).into());
+                    state.push(Fragments::new(std::mem::take(&mut fragments)));
                 }
             }
         }

@@ -1,0 +1,200 @@
+//! Bounds the memory of the large responses that are being relayed.
+//!
+//! A large response needs a [`Ticket`]. While requests wait for one, the proxy ends the RPCs whose clients hold a
+//! ticket but have stopped reading.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use cetera_etcd::Code;
+use cetera_etcd::raw::Status;
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+/// The flow control window of a stream to a member, which is the most that a member sends ahead of a slow client.
+pub(super) const WINDOW_BYTES: u32 = 512 << 10;
+/// How long a request waits for a ticket. It spans several evictions of stalled clients.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Limits on the memory for responses.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// The total for large responses. Each counts with its size, up to one flow control window.
+    pub relayed_bytes: u32,
+    /// The part of `relayed_bytes` that one client connection may use.
+    pub connection_bytes: u32,
+    /// The total for responses to writes that wait for their share of `relayed_bytes`.
+    pub waiting_bytes: u32,
+    /// The total for responses that are buffered to remove the namespace. A larger response is buffered alone.
+    pub buffered_bytes: u32,
+    /// How long a client may read nothing before its RPC is ended, if others need the memory.
+    pub stall_timeout: Duration,
+    /// The number of evicted RPCs whose last data, up to 128 KiB each, may wait for the client. HTTP/2 cannot take that
+    /// data back, so further evictions close the client's connection.
+    pub evicted_rpcs: u32,
+}
+
+impl Default for Limits {
+    /// Allows 256 responses of any size at a time, and 64 per connection.
+    fn default() -> Limits {
+        Limits {
+            relayed_bytes: 256 * WINDOW_BYTES,
+            connection_bytes: 64 * WINDOW_BYTES,
+            waiting_bytes: 128 * WINDOW_BYTES,
+            buffered_bytes: 64 << 20,
+            stall_timeout: Duration::from_secs(5),
+            evicted_rpcs: 256,
+        }
+    }
+}
+
+/// The memory that one client connection draws on.
+pub(super) struct Admission {
+    pub(super) stall_timeout: Duration,
+    connection: Arc<Quota>,
+    /// Held while waiting for `relayed`, so that connections take turns.
+    turn: Mutex<()>,
+    must_close: Notify,
+    evicted: Arc<Quota>,
+    relayed: Arc<Quota>,
+    waiting: Arc<Quota>,
+    buffered: Arc<Quota>,
+}
+
+/// Reserved memory, which is released on drop.
+pub(super) struct Ticket(Vec<Grant>);
+
+impl Admission {
+    pub(super) fn new(limits: &Limits) -> Admission {
+        Admission {
+            stall_timeout: limits.stall_timeout,
+            connection: Quota::new(limits.connection_bytes),
+            turn: Mutex::new(()),
+            must_close: Notify::new(),
+            evicted: Quota::new(limits.evicted_rpcs),
+            relayed: Quota::new(limits.relayed_bytes),
+            waiting: Quota::new(limits.waiting_bytes),
+            buffered: Quota::new(limits.buffered_bytes),
+        }
+    }
+
+    /// Returns the admission for another connection, which shares the totals with this one.
+    pub(super) fn for_connection(&self) -> Admission {
+        Admission {
+            stall_timeout: self.stall_timeout,
+            connection: Quota::new(self.connection.capacity),
+            turn: Mutex::new(()),
+            must_close: Notify::new(),
+            evicted: Arc::clone(&self.evicted),
+            relayed: Arc::clone(&self.relayed),
+            waiting: Arc::clone(&self.waiting),
+            buffered: Arc::clone(&self.buffered),
+        }
+    }
+
+    /// Accounts for an evicted RPC until its stream has `closed`, or closes the connection if there are too many.
+    pub(super) async fn linger(&self, closed: impl Future<Output = ()>) {
+        match self.evicted.try_take(1) {
+            Some(_grant) => closed.await,
+            None => self.must_close.notify_one(),
+        }
+    }
+
+    /// Waits until the connection must be closed to free its memory.
+    pub(super) async fn must_close(&self) {
+        self.must_close.notified().await;
+    }
+
+    /// Admits a response of `len` bytes if there is room now.
+    pub(super) fn try_admit(&self, len: usize) -> Option<Ticket> {
+        Some(Ticket(vec![self.connection.try_take(cost(len))?, self.relayed.try_take(cost(len))?]))
+    }
+
+    /// Waits for room for a response of any size, which has not been requested yet.
+    pub(super) async fn admit(&self) -> Result<Ticket, Status> {
+        self.wait(cost(usize::MAX)).await
+    }
+
+    /// Waits for room for a response of `len` bytes that is already arriving, and so uses memory while it waits.
+    pub(super) async fn admit_arriving(&self, len: usize) -> Result<Ticket, Status> {
+        let _waiting = self.waiting.try_take(cost(len)).ok_or_else(overloaded)?;
+        self.wait(cost(len)).await
+    }
+
+    /// Waits for room to buffer `len` bytes.
+    pub(super) async fn admit_buffer(&self, len: usize) -> Result<Ticket, Status> {
+        Ok(Ticket(vec![self.buffered.take(len).await?]))
+    }
+
+    async fn wait(&self, bytes: usize) -> Result<Ticket, Status> {
+        let both = async {
+            let own = self.connection.take(bytes).await?;
+            let _turn = self.turn.lock().await;
+            Ok(Ticket(vec![own, self.relayed.take(bytes).await?]))
+        };
+        timeout(WAIT_MAX, both).await.map_err(|_| overloaded())?
+    }
+}
+
+impl Ticket {
+    /// Returns whether another request is waiting for this memory.
+    pub(super) fn is_wanted(&self) -> bool {
+        self.0.iter().any(|grant| grant.quota.waiters.load(Ordering::Relaxed) > 0)
+    }
+}
+
+fn cost(len: usize) -> usize {
+    len.min(WINDOW_BYTES as usize)
+}
+
+fn overloaded() -> Status {
+    Status::new(Code::Unavailable, "grpc-proxy: too many large responses in flight; retry later")
+}
+
+/// An amount, usually of bytes, that is handed out in request order.
+struct Quota {
+    capacity: u32,
+    free: Arc<Semaphore>,
+    waiters: AtomicUsize,
+}
+
+struct Grant {
+    quota: Arc<Quota>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Quota {
+    fn new(capacity: u32) -> Arc<Quota> {
+        Arc::new(Quota { capacity, free: Arc::new(Semaphore::new(capacity as usize)), waiters: AtomicUsize::new(0) })
+    }
+
+    fn permits(&self, bytes: usize) -> u32 {
+        u32::try_from(bytes).unwrap_or(u32::MAX).min(self.capacity)
+    }
+
+    fn try_take(self: &Arc<Quota>, bytes: usize) -> Option<Grant> {
+        let permit = Arc::clone(&self.free).try_acquire_many_owned(self.permits(bytes)).ok()?;
+        Some(Grant { quota: Arc::clone(self), _permit: permit })
+    }
+
+    async fn take(self: &Arc<Quota>, bytes: usize) -> Result<Grant, Status> {
+        if let Some(grant) = self.try_take(bytes) {
+            return Ok(grant);
+        }
+        self.waiters.fetch_add(1, Ordering::Relaxed);
+        let _waiter = Waiter(self);
+        match timeout(WAIT_MAX, Arc::clone(&self.free).acquire_many_owned(self.permits(bytes))).await {
+            Ok(Ok(permit)) => Ok(Grant { quota: Arc::clone(self), _permit: permit }),
+            _ => Err(overloaded()),
+        }
+    }
+}
+
+struct Waiter<'a>(&'a Quota);
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiters.fetch_sub(1, Ordering::Relaxed);
+    }
+}

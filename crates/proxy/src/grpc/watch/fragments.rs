@@ -1,0 +1,52 @@
+//! Holds the responses of upstream watches, and accounts for their memory.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use cetera_etcd::raw::proto::etcdserverpb::WatchResponse;
+use prost::Message as _;
+
+/// The size of all responses above which unshared watches stop reading ahead, and stalled clients are evicted.
+const TOTAL_BYTES: usize = 64 << 20;
+
+/// The encoded size of all responses in the process.
+static HELD_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+pub(super) fn is_memory_low() -> bool {
+    HELD_BYTES.load(Ordering::Relaxed) > TOTAL_BYTES
+}
+
+/// A complete response: its fragments, in order.
+#[derive(Clone)]
+pub(super) struct Fragments(Arc<Held>);
+
+struct Held {
+    fragments: Vec<WatchResponse>,
+    bytes: usize,
+}
+
+impl Fragments {
+    pub(super) fn new(fragments: Vec<WatchResponse>) -> Fragments {
+        let bytes = fragments.iter().map(WatchResponse::encoded_len).sum();
+        HELD_BYTES.fetch_add(bytes, Ordering::Relaxed);
+        Fragments(Arc::new(Held { fragments, bytes }))
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.0.bytes
+    }
+}
+
+impl Deref for Fragments {
+    type Target = [WatchResponse];
+    fn deref(&self) -> &[WatchResponse] {
+        &self.0.fragments
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        HELD_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
