@@ -28,8 +28,8 @@ impl Kubernetes {
         [
             option::<usize>("keys", "Keys in the store, a multiple of 20,000").default_value("1000000"),
             option::<u64>("seconds", "Measured time per server and cluster size").default_value("120"),
-            option::<f64>("updates", "Updates per second").default_value("1000"),
-            option::<f64>("gets", "Gets per second").default_value("500"),
+            option::<f64>("updates", "Updates per second").default_value("500"),
+            option::<f64>("gets", "Gets per second").default_value("250"),
             option::<f64>("lists", "Paged lists per second").default_value("2"),
         ]
     }

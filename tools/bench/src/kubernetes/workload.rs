@@ -30,7 +30,7 @@ const LISTERS: u64 = 3;
 /// The time allowed for loading a million keys.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(420);
 /// The time allowed for members to catch up after loading, and for watches to be created.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for the last responses and events.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -8,7 +8,7 @@ use crate::side_by_side::page::grouped;
 
 const WIDTH: f64 = 720.0;
 /// The left and right edges of a plot.
-const LEFT: f64 = 52.0;
+const LEFT: f64 = 60.0;
 const RIGHT: f64 = 700.0;
 const LEGEND_HEIGHT: f64 = 24.0;
 const TITLE_HEIGHT: f64 = 26.0;
