@@ -23,6 +23,9 @@ pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 /// Number of copy-on-write shards.
 const SHARDS: usize = 256;
 
+/// A lookup in the reverse index costs about as much as walking past this many keys.
+const WALK_SHARE: usize = 8;
+
 type Key = Arc<[u8]>;
 type Shard = BTreeMap<i64, Lease>;
 
@@ -125,8 +128,15 @@ impl LeaseTable {
         let lease = self.shard_mut(id).remove(&id)?;
         self.len -= 1;
         self.sum = self.sum.wrapping_sub(lease_fingerprint(id, &lease));
+        // A walk costs less per key than a lookup, so it wins if the lease has a large share of all keys.
+        let walks = lease.key_count() * WALK_SHARE > self.attached.len();
+        if walks {
+            self.attached.retain(|_, other| *other != id);
+        }
         for key in lease.keys.iter() {
-            self.attached.remove(key);
+            if !walks {
+                self.attached.remove(key);
+            }
             self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
         }
         Some(lease)
@@ -168,6 +178,26 @@ impl LeaseTable {
         let lease = self.shard_mut(id).get_mut(&id).expect("an attached key's lease exists");
         Arc::make_mut(&mut lease.keys).remove(key);
         self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
+    }
+
+    /// Detaches the keys from `key` to `end`, using etcd's range convention. Keys without a lease cost nothing.
+    pub(crate) fn detach_range(&mut self, key: &[u8], end: &[u8]) {
+        let end = match end {
+            [] => return self.detach(key),
+            [0] => None,
+            _ if end <= key => return,
+            _ => Some(end),
+        };
+        let bounds = (Bound::Included(Key::from(key)), end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.into())));
+        let mut last = NO_LEASE;
+        for (detached, id) in self.attached.extract_if(bounds, |_, _| true) {
+            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, &detached));
+            if std::mem::replace(&mut last, id) != id {
+                let shard = Arc::make_mut(&mut self.shards[shard_of(id)]);
+                let lease = shard.get_mut(&id).expect("an attached key's lease exists");
+                Arc::make_mut(&mut lease.keys).remove_range(key, end);
+            }
+        }
     }
 
     pub(crate) fn insert(&mut self, id: i64, ttl: i64, remaining_ttl: i64) {
@@ -282,6 +312,30 @@ mod tests {
         table.assign(b"a", 99, true);
         assert_eq!(table.lease_of(b"a"), NO_LEASE, "a lease that does not exist holds nothing");
         table.check_invariants();
+    }
+
+    #[test]
+    fn detaching_a_range_equals_detaching_its_keys() {
+        let key = |number: i64| format!("{number:04}").into_bytes();
+        let mut table = LeaseTable::default();
+        (1..=3).for_each(|id| table.grant(id, 10).unwrap());
+        for number in 0..2_000 {
+            table.assign(&key(number), if number % 10 == 0 { 2 + number % 20 / 10 } else { 1 }, false);
+        }
+        for (from, to, end) in
+            [(5, 6, vec![]), (7, 7, key(3)), (20, 30, key(30)), (90, 1_500, key(1_500)), (600, 2_000, vec![0])]
+        {
+            let (mut ranged, mut single) = (table.clone(), table.clone());
+            ranged.detach_range(&key(from), &end);
+            (from..to).for_each(|number| single.detach(&key(number)));
+            ranged.check_invariants();
+            assert!(ranged.iter().eq(single.iter()), "from {from} to {to}");
+            assert_eq!(ranged.get(1).unwrap().key_count(), single.get(1).unwrap().key_count());
+        }
+        for id in [2, 1] {
+            table.remove(id).unwrap();
+            table.check_invariants();
+        }
     }
 
     #[test]

@@ -43,8 +43,8 @@ pub(super) fn write(
     let query = RangeQuery { key: &request.key, end: &request.range_end, ..Default::default() };
     let is_large = reports && !txn.reserve(&query, inline_bytes);
     let mut previous = if is_large { Previous::Deferred(txn.select(&query)?) } else { Previous::NONE };
-    let count = txn.delete_range(&request.key, &request.range_end, &mut |key, location| {
-        leases.detach(key);
+    leases.detach_range(&request.key, &request.range_end);
+    let count = txn.delete_range(&request.key, &request.range_end, &mut |_, location| {
         if let (true, Previous::Inline(locations)) = (reports, &mut previous) {
             locations.push(location);
         }

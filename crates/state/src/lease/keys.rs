@@ -70,6 +70,23 @@ impl Keys {
         }
     }
 
+    /// Removes the keys from `start` up to but excluding `end`, or all from `start` if there is no end.
+    pub(super) fn remove_range(&mut self, start: &[u8], end: Option<&[u8]>) {
+        let is_before_end = |key: &Key| end.is_none_or(|end| **key < *end);
+        let Some(first) = self.piece_of(start) else { return };
+        let last = self.pieces.partition_point(|piece| is_before_end(&piece[0])).max(first);
+        let emptied = self.pieces.extract_if(first..last, |piece| {
+            let inside = piece.partition_point(|key| **key < *start)..piece.partition_point(is_before_end);
+            self.len -= inside.len();
+            let is_whole = inside.len() == piece.len();
+            if !is_whole && !inside.is_empty() {
+                Arc::make_mut(piece).drain(inside);
+            }
+            is_whole
+        });
+        emptied.for_each(drop);
+    }
+
     /// Returns the piece that contains or would contain `key`, or `None` if there are no pieces.
     fn piece_of(&self, key: &[u8]) -> Option<usize> {
         let behind = self.pieces.partition_point(|piece| *piece[0] <= *key);
