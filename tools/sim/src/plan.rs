@@ -249,7 +249,7 @@ impl Options {
             log_segment_bytes: dice.pick(&[8 << 10, 32 << 10, 128 << 10]),
             checkpoint_log_bytes: dice.pick(&[8 << 10, 16 << 10, 32 << 10, 128 << 10]),
             fronts: dice.pick(&[1, 1, 2, 3]),
-            hub: HubOptions {
+            hub: with_parts(HubOptions {
                 ring_bytes: dice.pick(&[1 << 10, 16 << 10, 1 << 20]),
                 ring_batches: dice.pick(&[2, 16, 1_000]),
                 slice_bytes: dice.pick(&[256, 4 << 10, 64 << 10]),
@@ -259,7 +259,7 @@ impl Options {
                 notify_ms: dice.pick(&[500, 2_000, 10_000]),
                 seed: dice.bits(),
                 ..HubOptions::default()
-            },
+            }),
             stream_budget_bytes: dice.pick(&[512, 4 << 10, 1 << 20]),
             response_sizes: match plan.seed % 3 {
                 0 => ResponseSizes { inline_bytes: 64, part_bytes: 2 << 10 },
@@ -275,6 +275,11 @@ impl Options {
             token_ttl_ms: plan.users.then(|| dice.pick(&[300, 1_000, 5_000, 300_000])),
         }
     }
+}
+
+/// Makes ordinary revisions count as large in most runs, so that watchers receive them in parts.
+fn with_parts(hub: HubOptions) -> HubOptions {
+    HubOptions { part_bytes: [32, 256, hub.part_bytes][(hub.seed % 3) as usize], ..hub }
 }
 
 /// What a run was.

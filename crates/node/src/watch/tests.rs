@@ -80,7 +80,7 @@ impl World {
     fn new(options: HubOptions) -> World {
         let vfs = MemoryVfs::new();
         let disk: Arc<dyn Vfs> = Arc::new(vfs.clone());
-        let log = RevLog::create(disk, Path::new("log"), RevLogOptions { segment_bytes: 16 << 10 });
+        let log = RevLog::create(disk, Path::new("log"), RevLogOptions { segment_bytes: 2 << 10 });
         let mut store = Store::create(log.expect("an empty disk"));
         let hub = Hub::new(options, store.view().expect("a good disk"), ORIGIN);
         World { vfs, store, hub, received: Received::default(), waiting: Vec::new(), applied_index: 0 }

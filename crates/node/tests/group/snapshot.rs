@@ -6,7 +6,6 @@ use cetera_node::watch::{Create, Failure, Hub, HubOptions, Origin, Part, Sink, S
 use cetera_proto::ceterapb::SnapshotPosition;
 use cetera_proto::etcdserverpb::{self as pb, WatchResponse};
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeRemoveNode};
-use cetera_storage::revlog::LogError;
 use cetera_storage::vfs::Vfs as _;
 
 use crate::harness::{Cluster, TICK_MS};

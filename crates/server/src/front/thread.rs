@@ -3,6 +3,8 @@
 //! The first thread accepts all connections and distributes them round-robin. Other threads reach a frontend thread
 //! only through its [`Inbox`].
 
+mod mail;
+
 use std::future::Future;
 use std::io;
 use std::rc::Rc;
@@ -18,6 +20,7 @@ use tokio::runtime::Runtime;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Interval, MissedTickBehavior};
 
+use self::mail::MailQueue;
 use super::abort::reset;
 use super::http1::{ClientInfo, HEADER_READ_TIMEOUT, HttpService, Serving};
 use super::http2::Http2Options;
@@ -50,7 +53,7 @@ pub struct Inbox {
 
 #[derive(Default)]
 struct Waiting {
-    mail: Vec<Mail>,
+    mail: MailQueue,
     connections: Vec<NewConnection>,
     listeners: Vec<Bound>,
     stop: Option<Stop>,
@@ -66,13 +69,8 @@ enum Stop {
 
 impl MailBox for Inbox {
     fn post(&self, mail: &mut Vec<Mail>) {
-        self.put(|waiting| {
-            if waiting.mail.is_empty() {
-                std::mem::swap(&mut waiting.mail, mail);
-            } else {
-                waiting.mail.append(mail);
-            }
-        });
+        let event_bytes = MailQueue::event_bytes(mail);
+        self.put(|waiting| waiting.mail.append(mail, event_bytes));
     }
 
     fn subscribe_changes(&self, wanted: bool) {
@@ -346,7 +344,7 @@ impl Pump {
     fn take_inbox(&mut self) {
         let (connections, listeners, stop) = {
             let mut waiting = self.inbox.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::swap(&mut waiting.mail, &mut self.mail);
+            waiting.mail.take(&mut self.mail);
             (std::mem::take(&mut waiting.connections), std::mem::take(&mut waiting.listeners), waiting.stop)
         };
         for bound in listeners {

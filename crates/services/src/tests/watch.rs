@@ -3,6 +3,7 @@
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 
 use super::*;
+use crate::budget::Category;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
@@ -219,4 +220,55 @@ impl Message for Unfinished {
     }
 
     fn clear(&mut self) {}
+}
+
+#[test]
+fn a_bulk_delete_reaches_a_watcher_in_parts() {
+    let mut harness = Harness::new();
+    for key in 0..200 {
+        harness.ok::<PutResponse>(
+            PUT,
+            &PutRequest { key: format!("k{key}").into(), value: vec![7; 3_000].into(), ..Default::default() },
+        );
+    }
+    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    harness.ok::<DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", &all);
+    let watch = WatchCreateRequest {
+        key: all.key,
+        range_end: all.range_end,
+        start_revision: 202,
+        prev_kv: true,
+        ..Default::default()
+    };
+    let call = harness.call(WATCH, &request(RequestUnion::CreateRequest(watch)));
+    harness.frontend.settle();
+    assert_eq!(harness.received(call), [(0, 202, vec![])]);
+    assert!((200_000..300_000).contains(&harness.frontend.response(call).partial.len()));
+    harness.frontend.send(call, &create("a"));
+    harness.turn();
+    assert_eq!(harness.received(call), []);
+    for _ in 0..2 {
+        harness.frontend.drained(call);
+        harness.turn();
+        harness.frontend.settle();
+    }
+    assert_eq!(harness.received(call), [(0, 202, vec![202; 200]), (1, 202, vec![])]);
+}
+
+#[test]
+fn watchers_are_charged_and_rejected_when_memory_runs_out() {
+    let mut harness = Harness::new();
+    let memory = harness.node.memory();
+    let first = harness.watch("a");
+    assert!(memory.used(Category::Watchers) > 0);
+    memory.set_limit(Some(10 << 20));
+    let others = memory.charge(Category::Watchers, 10 << 20);
+    let second = harness.watch("a");
+    assert_eq!(harness.frontend.response(second).status, Some(memory.exhausted()));
+    harness.put("a", "1");
+    assert_eq!(harness.received(first), [(0, 1, vec![]), (0, 2, vec![2])]);
+    drop(others);
+    harness.frontend.cancel(first);
+    harness.turn();
+    assert_eq!(memory.used(Category::Watchers), 0);
 }
