@@ -237,11 +237,23 @@ pub struct WalWrite {
     pub must_sync: bool,
 }
 
+/// Messages that tell other members that this one is alive during a long apply.
+#[derive(Debug)]
+pub struct Keepalive {
+    pub messages: Vec<PeerMessage>,
+    /// The interval before each repetition.
+    pub every_ms: u64,
+    /// The time after which the repetition stops even if the apply has not ended.
+    pub for_ms: u64,
+}
+
 /// The work that the shell must perform after a step.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The second half of the step will be slow, so a thread with other duties should leave it to the node thread.
     pub is_slow: bool,
+    /// Messages to repeat until the second half of the step and its effects are complete.
+    pub keepalive: Option<Keepalive>,
     /// Log writes to append in order. Several may share one fsync. The step never waits for them.
     pub wal: Vec<WalWrite>,
     /// Messages that may be sent immediately. The node holds back any that must wait for an fsync.

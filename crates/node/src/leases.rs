@@ -12,6 +12,7 @@
 //! - No lease expires before its deadline, and no renewal succeeds once its revocation is proposed.
 //! - No renewal is acknowledged while the log records less than the full TTL.
 //! - After a process pause, nothing expires until the renewals that waited during the pause have been processed.
+//! - Leases do not age while a long apply keeps any member from processing renewals.
 
 mod due;
 mod forward;
@@ -122,6 +123,11 @@ impl Leases {
     /// Suspends expiry until `until_ms`.
     pub(crate) fn hold(&mut self, until_ms: u64) {
         self.lessor.hold(until_ms);
+    }
+
+    /// Stops the lease clock from `from_ms` to `to_ms`, a past interval in which renewals could not be processed.
+    pub(crate) fn exclude(&mut self, from_ms: u64, to_ms: u64) {
+        self.lessor.exclude(from_ms, to_ms);
     }
 
     /// Processes the lease effect of an applied entry.

@@ -118,6 +118,10 @@ pub const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
 pub const HELD_FORWARDED_BYTES_MAX: usize = 16 << 20;
 /// Deleted keys at which a step counts as slow. Deleting this many takes about a millisecond.
 pub const LONG_DELETIONS: u64 = 1_000;
+/// Changes per millisecond that even an overloaded member applies. A slower member counts as hung.
+pub const STALL_CHANGES_PER_MS: u64 = 10;
+/// The longest apply for which a member keeps its role and leases stop aging.
+pub const STALL_MS_MAX: u64 = 60_000;
 /// How long a new commit index waits for an append to carry it to the followers. This bounds the extra latency for
 /// watchers on followers.
 pub const COMMIT_PIGGYBACK_MS: u64 = 2;

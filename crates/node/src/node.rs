@@ -31,6 +31,7 @@ mod nospace;
 mod propose;
 mod publish;
 mod reads;
+mod stall;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -79,6 +80,8 @@ pub struct Node {
     now_ms: u64,
     ticked_ms: Option<u64>,
     applied_at_tick: u64,
+    /// The longest time that the applies since the last tick event can reasonably have taken.
+    stall_ms_max: u64,
 
     /// The last observed leadership, used to detect changes, and the time at which the leader last changed.
     leadership: Leadership,
@@ -176,6 +179,7 @@ impl Node {
             now_ms,
             ticked_ms: None,
             applied_at_tick: 0,
+            stall_ms_max: 0,
             leadership: Leadership::of(&group),
             leader_since_ms: now_ms,
             leadership_unconfirmed: false,
@@ -358,6 +362,7 @@ impl Node {
         }
         self.background(effects)?;
         effects.tally.renewed = self.leases.take_renewed();
+        self.note_applied_changes(u64::from(effects.tally.revoked));
         // Last, make a new history ID durable before any message carries it, and publish everything applied above.
         self.settle_history()?;
         self.publish(effects)

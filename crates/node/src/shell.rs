@@ -47,7 +47,7 @@ pub use self::inbox::{Inbox, Next};
 pub use self::log::{Appended, DISK_FULL_RETRY, DiskSteps, LogWriter, Written, put_back};
 pub use self::log_space::{LogSpace, write_bytes};
 pub use self::stepper::{Options, Stepper};
-use crate::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
+use crate::event::{Effects, Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use crate::job::Job;
 use crate::node::Node;
 use crate::published::Published;
@@ -98,6 +98,9 @@ pub trait Environment {
 
     /// Sends messages and snapshots to other members. `published` is the state about to be published, if any.
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>);
+
+    /// Starts repeating messages from another thread, or stops doing so. Needed only where an apply takes time.
+    fn keep_alive(&mut self, _keepalive: Option<Keepalive>) {}
 
     /// Queues writes for the log thread.
     fn log(&mut self, writes: Vec<WalWrite>);

@@ -7,6 +7,7 @@
 //! - `cetera-log` appends all queued writes with one fsync, so batches grow with load.
 //! - `cetera-jobs` runs checkpoints, rewrites and segment preallocation, and `cetera-reads` reads log entries for
 //!   lagging members.
+//! - `cetera-beats` exists only during a long apply, and repeats the node's heartbeats.
 //!
 //! In a single-member cluster with nothing else queued, the node thread syncs the log itself, which saves two wake-ups.
 //!
@@ -18,6 +19,7 @@
 
 mod awake;
 mod handle;
+mod keepalive;
 mod log;
 mod notices;
 mod process;
@@ -127,6 +129,7 @@ pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeT
         vfs: shell.vfs,
         checkpoints: shell.checkpoints,
         mailboxes: Vec::new(),
+        repeater: None,
     };
     let options = Options {
         tick: Duration::from_millis(shell.tick_ms),

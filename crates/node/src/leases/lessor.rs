@@ -31,7 +31,7 @@ const SLOTS: u64 = 1024;
 struct Timing {
     /// Granted TTL in seconds.
     ttl: i64,
-    /// Milliseconds on the node's clock.
+    /// Milliseconds on the lease clock.
     deadline_ms: u64,
     /// Sequence number of the grant or renewal that set the deadline. Breaks ties within a millisecond.
     set_by: u64,
@@ -101,6 +101,10 @@ pub(super) struct Lessor {
     extend_ms: u64,
     /// Nothing expires before this time. Set after a pause, so that delayed renewals are processed first.
     hold_until_ms: u64,
+    /// How far the lease clock is behind the node's. Callers pass the node's time, and all fields hold lease time.
+    excluded_ms: u64,
+    /// The end of the last excluded interval, on the node's clock.
+    excluded_until_ms: u64,
 }
 
 impl Lessor {
@@ -116,6 +120,7 @@ impl Lessor {
         extend_ms: u64,
     ) {
         self.demote();
+        let now_ms = self.clock(now_ms);
         (self.primary_in, self.extend_ms) = (Some(term), extend_ms);
         for (lease, ttl, recorded) in leases {
             self.reset_deadline(lease, ttl, recorded, now_ms, extend_ms);
@@ -149,6 +154,7 @@ impl Lessor {
     }
 
     pub(super) fn granted(&mut self, lease: i64, ttl: i64, now_ms: u64) {
+        let now_ms = self.clock(now_ms);
         if self.takes_grants() {
             self.insert(lease, (ttl, 0, None), now_ms, now_ms + ttl_ms(ttl));
         }
@@ -164,6 +170,7 @@ impl Lessor {
 
     /// Moves the deadline of a lease to a full TTL from now.
     pub(super) fn renew(&mut self, lease: i64, now_ms: u64) -> Renewed {
+        let now_ms = self.clock(now_ms);
         match self.leases.get_mut(&lease) {
             None => Renewed::Unknown,
             Some(timing) if timing.is_expiring(now_ms, self.hold_until_ms) => Renewed::Expiring,
@@ -179,6 +186,7 @@ impl Lessor {
 
     /// Returns the remaining whole seconds and the granted TTL (L-9).
     pub(super) fn time_left(&self, lease: i64, now_ms: u64) -> Option<(i64, i64)> {
+        let now_ms = self.clock(now_ms);
         let timing = self.leases.get(&lease)?;
         // Part of the current millisecond has passed, so a lease just granted for 100 s has 99 whole seconds left.
         let left_ms = timing.deadline_ms.saturating_sub(now_ms + 1);
@@ -195,7 +203,17 @@ impl Lessor {
 
     /// Suspends expiry until `until_ms`, after a stall of the process or its disk.
     pub(super) fn hold(&mut self, until_ms: u64) {
-        self.hold_until_ms = self.hold_until_ms.max(until_ms);
+        self.hold_until_ms = self.hold_until_ms.max(self.clock(until_ms));
+    }
+
+    /// Sets the lease clock back by the part of an interval that is not excluded yet. This only delays deadlines.
+    pub(super) fn exclude(&mut self, from_ms: u64, to_ms: u64) {
+        self.excluded_ms += to_ms.saturating_sub(from_ms.max(self.excluded_until_ms));
+        self.excluded_until_ms = self.excluded_until_ms.max(to_ms);
+    }
+
+    fn clock(&self, node_ms: u64) -> u64 {
+        node_ms.saturating_sub(self.excluded_ms)
     }
 
     /// Takes expired leases until their total weight reaches `limit`, marks them as being revoked, and returns them in
@@ -207,6 +225,7 @@ impl Lessor {
         limit: usize,
         weigh: impl Fn(i64) -> usize,
     ) -> Vec<i64> {
+        let now_ms = self.clock(now_ms);
         let (mut due, mut weight): (Vec<(u64, i64)>, _) = (Vec::new(), 0);
         if !self.is_primary() || now_ms < self.hold_until_ms {
             return Vec::new();
@@ -244,6 +263,7 @@ impl Lessor {
 
     /// Makes a lease eligible for expiry again, because its revocation did not enter the log.
     pub(super) fn revocation_dropped(&mut self, lease: i64, now_ms: u64) {
+        let now_ms = self.clock(now_ms);
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.revoking_since_ms = None;
             self.schedule_expiry(lease, now_ms, now_ms);
@@ -253,6 +273,7 @@ impl Lessor {
     /// Takes up to `limit` idle leases whose remaining TTL is due to be recorded, and returns them with that TTL in
     /// seconds. They count as recorded from now on.
     pub(super) fn unrecorded(&mut self, now_ms: u64, limit: usize) -> Vec<(i64, i64)> {
+        let now_ms = self.clock(now_ms);
         let mut due = Vec::new();
         while let Some(slot) = self.record_wheel.first_entry() {
             if *slot.key() * RECORD_SLOT_MS > now_ms || due.len() >= limit {
@@ -287,6 +308,7 @@ impl Lessor {
 
     /// Records that the log no longer holds a remaining TTL for the lease.
     pub(super) fn record_cleared(&mut self, lease: i64, now_ms: u64) {
+        let now_ms = self.clock(now_ms);
         if let Some(timing) = self.leases.get_mut(&lease) {
             timing.recorded = 0;
             self.schedule_record(lease, now_ms);

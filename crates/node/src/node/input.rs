@@ -145,6 +145,7 @@ impl Node {
             }
             Some(Body::Raft(message)) => {
                 self.yield_to(&message);
+                self.note_busy_member(&message);
                 self.group.step(message);
             }
             Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),
@@ -182,6 +183,7 @@ impl Node {
     /// member would depose a healthy leader as soon as it resumed from a pause.
     fn tick(&mut self, now_ms: u64, effects: &mut Effects) {
         let now_ms = now_ms.max(self.now_ms);
+        self.end_stall(now_ms);
         self.now_ms = now_ms;
         let last = *self.ticked_ms.get_or_insert(now_ms);
         if now_ms - last >= self.config.election_ms {

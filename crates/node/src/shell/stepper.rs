@@ -124,6 +124,21 @@ impl Stepper {
         by: SteppedBy,
         env: &mut impl Environment,
     ) -> Result<(), Fatal> {
+        let Some(keepalive) = effects.keepalive.take() else { return self.apply(effects, slice, by, env) };
+        // This also covers the effects, because freeing the previous state can take as long as the apply.
+        env.keep_alive(Some(keepalive));
+        let result = self.apply(effects, slice, by, env);
+        env.keep_alive(None);
+        result
+    }
+
+    fn apply(
+        &mut self,
+        mut effects: Effects,
+        slice: bool,
+        by: SteppedBy,
+        env: &mut impl Environment,
+    ) -> Result<(), Fatal> {
         let began = env.now();
         self.node.advance(&mut effects)?;
         let applied = if effects.tally.applied.is_empty() { began } else { env.now() };

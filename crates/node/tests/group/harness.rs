@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cetera_node::event::{Change, Effects, Event, EventBatch, Proposal, Renewal, Reply, Ticket};
+use cetera_node::event::{Change, Effects, Event, EventBatch, Keepalive, Proposal, Renewal, Reply, Ticket};
 use cetera_node::job::Job;
 use cetera_node::limits;
 use cetera_node::recovery::{self, Opened, Report, Start, StartError};
@@ -58,6 +58,8 @@ pub(crate) struct Host {
     pub(crate) wake_ms: Option<u64>,
     pub(crate) replies: Vec<(u64, Reply)>,
     pub(crate) batches: Vec<Arc<EventBatch>>,
+    /// The messages that it last asked to have repeated.
+    pub(crate) keepalive: Option<Keepalive>,
     pub(crate) report: Report,
 }
 
@@ -123,6 +125,7 @@ fn host() -> Host {
         wake_ms: None,
         replies: Vec::new(),
         batches: Vec::new(),
+        keepalive: None,
         report: Report::default(),
     }
 }
@@ -316,7 +319,8 @@ impl Cluster {
         loop {
             let host = &mut self.hosts[at];
             let Some(life) = &mut host.life else { return Ok(()) };
-            let effects = life.node.step(&mut events).map_err(|error| error.to_string())?;
+            let mut effects = life.node.step(&mut events).map_err(|error| error.to_string())?;
+            host.keepalive = effects.keepalive.take().or(host.keepalive.take());
             let Effects { wal, messages, snapshots, events: batch, replies, jobs, release_wal, wake_ms, .. } = effects;
             host.wake_ms = wake_ms;
             if let Some(through) = release_wal {

@@ -17,4 +17,5 @@ mod report;
 mod room;
 mod snapshot;
 mod space;
+mod stall;
 mod transfer;

@@ -8,7 +8,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cetera_node::Published;
-use cetera_node::event::{Event, EventBatch, Reply, Ticket, WalWrite};
+use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, Lane};
 use cetera_node::shell::{DiskSpace, Environment};
 use cetera_node::snapshot::SnapshotSend;
@@ -18,6 +18,7 @@ use cetera_state::auth::TokenEffect;
 use cetera_storage::vfs::Vfs;
 
 use super::handle::{MailBox, NodeHandle};
+use super::keepalive::Repeater;
 use super::log::Log;
 use super::{ShellJob, notices};
 use crate::clock;
@@ -36,6 +37,7 @@ pub(super) struct Process {
     pub(super) vfs: Arc<dyn Vfs>,
     pub(super) checkpoints: PathBuf,
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
+    pub(super) repeater: Option<Repeater>,
 }
 
 impl Environment for Process {
@@ -95,6 +97,12 @@ impl Environment for Process {
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>) {
         let roster = published.filter(|new| self.handle.is_new_roster(new));
         self.peers.post(messages, snapshots, roster);
+    }
+
+    fn keep_alive(&mut self, keepalive: Option<Keepalive>) {
+        let peers = self.peers.clone();
+        let send = move |mut messages| peers.post(&mut messages, Vec::new(), None);
+        self.repeater = keepalive.map(|keepalive| Repeater::start(keepalive, send));
     }
 
     fn log(&mut self, writes: Vec<WalWrite>) {

@@ -1,0 +1,70 @@
+//! Keeps a long apply, such as a bulk delete, from costing an election or a lease.
+//!
+//! The node processes nothing while it applies an entry, and members take different times for the same entry. Before a
+//! long apply, the node therefore hands the shell messages to repeat meanwhile: heartbeats from a leader, and heartbeat
+//! responses from a follower. They carry no read context and no commit index, so they confirm nothing, and only reset
+//! the receiver's timers. Renewals wait during such an apply, so the leader stops the lease clock for as long as it or
+//! any other member is in one.
+//!
+//! Invariant: both measures last at most as long as the apply can reasonably take, so a member that hangs is replaced.
+
+use bytes::Bytes;
+use cetera_proto::ceterapb::peer_message::Body;
+use cetera_proto::raftpb::{self, MessageType};
+
+use super::{Mode, Node};
+use crate::event::{Effects, Keepalive};
+use crate::limits;
+
+/// Marks a repeated heartbeat response. It matches no read context, so older releases treat it as a plain response.
+const BUSY: &[u8] = b"busy";
+
+/// Returns the longest time that applying this many changes can reasonably take, in milliseconds.
+fn stall_ms_max(changes: u64) -> u64 {
+    (changes / limits::STALL_CHANGES_PER_MS).min(limits::STALL_MS_MAX)
+}
+
+impl Node {
+    /// Prepares the messages to repeat while up to `changes` changes are applied, if that can take longer than a tick.
+    pub(super) fn announce_stall(&self, changes: u64, effects: &mut Effects) {
+        let (for_ms, from, leader) = (stall_ms_max(changes), self.config.member_id, self.group.leader());
+        if for_ms <= self.config.tick_ms || leader == 0 || self.mode != Mode::Running {
+            return;
+        }
+        let (kind, context) = match self.leads() {
+            true => (MessageType::MsgHeartbeat, Bytes::new()),
+            false => (MessageType::MsgHeartbeatResp, Bytes::from_static(BUSY)),
+        };
+        let base =
+            raftpb::Message { r#type: kind as i32, from, term: self.group.term(), context, ..Default::default() };
+        let mut repeated = Effects::default();
+        let members = self.state.members();
+        for to in members.iter().map(|member| member.id).filter(|id| *id != from && (self.leads() || *id == leader)) {
+            self.send(to, Body::Raft(raftpb::Message { to, ..base.clone() }), &mut repeated);
+        }
+        effects.keepalive = Some(Keepalive { messages: repeated.messages, every_ms: self.config.tick_ms, for_ms });
+    }
+
+    /// Stops the lease clock for the last two ticks if `message` says that its sender is in a long apply. Such messages
+    /// come once per tick.
+    pub(super) fn note_busy_member(&mut self, message: &raftpb::Message) {
+        if message.r#type() == MessageType::MsgHeartbeatResp && message.context == BUSY {
+            self.leases.exclude(self.now_ms.saturating_sub(2 * self.config.tick_ms), self.now_ms);
+        }
+    }
+
+    /// Records how long this step may have taken, judging by its changes and its `revoked` leases.
+    pub(super) fn note_applied_changes(&mut self, revoked: u64) {
+        let summaries = self.events.iter().filter_map(|event| event.large.as_ref()).map(|large| large.summary());
+        let changes = self.events.len() as u64 + summaries.map(|all| all.puts + all.deletes).sum::<u64>();
+        self.stall_ms_max = self.stall_ms_max.max(stall_ms_max(changes + revoked));
+    }
+
+    /// Stops the lease clock for the duration of the previous step, if that was a long apply.
+    pub(super) fn end_stall(&mut self, now_ms: u64) {
+        let stall_ms = std::mem::take(&mut self.stall_ms_max).min(now_ms - self.now_ms);
+        if stall_ms > self.config.tick_ms {
+            self.leases.exclude(now_ms - stall_ms, now_ms);
+        }
+    }
+}
