@@ -6,8 +6,6 @@ use cetera_proto::wire::{bytes_key, int_field_len, int_key, put_int_field};
 
 /// Maximum size of the header field: a tag, a length, and four fields of a tag and a varint each.
 pub(crate) const HEADER_BYTES_MAX: usize = 2 + 4 * 11;
-/// Size of the buffers that shared headers are split from. Every write has its own revision and so its own header.
-const ARENA_BYTES: usize = 2 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Headers {
@@ -16,7 +14,6 @@ pub(crate) struct Headers {
     term: u64,
     /// The last header built, with its revision and term.
     last: (i64, u64, Bytes),
-    arena: BytesMut,
 }
 
 impl Headers {
@@ -24,7 +21,7 @@ impl Headers {
         let mut ids = Vec::with_capacity(22);
         put_int_field(&mut ids, int_key(1), cluster_id);
         put_int_field(&mut ids, int_key(2), member_id);
-        Headers { ids, term: 0, last: (-1, 0, Bytes::new()), arena: BytesMut::with_capacity(ARENA_BYTES) }
+        Headers { ids, term: 0, last: (-1, 0, Bytes::new()) }
     }
 
     pub(crate) fn set_term(&mut self, term: u64) {
@@ -46,10 +43,9 @@ impl Headers {
     /// Returns the header field for this revision. Consecutive responses share one buffer.
     pub(crate) fn shared(&mut self, revision: i64) -> Bytes {
         if self.last.0 != revision || self.last.1 != self.term {
-            let mut out = std::mem::take(&mut self.arena);
+            let mut out = BytesMut::with_capacity(HEADER_BYTES_MAX);
             self.put(revision, &mut out);
-            self.last = (revision, self.term, out.split().freeze());
-            self.arena = out;
+            self.last = (revision, self.term, out.freeze());
         }
         self.last.2.clone()
     }
