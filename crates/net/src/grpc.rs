@@ -39,6 +39,11 @@ impl Assembler {
         self.partial.is_empty()
     }
 
+    /// Returns the memory that the incomplete message needs, which is its announced size once that is known.
+    pub fn partial_bytes(&self) -> usize {
+        self.message_len(&self.partial).ok().flatten().map_or(self.partial.len(), |len| PREFIX_BYTES + len)
+    }
+
     /// Consumes the next chunk and passes each complete message to `message`.
     ///
     /// # Errors

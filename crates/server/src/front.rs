@@ -13,6 +13,7 @@
 //! - A client that does not read one call's responses delays no other call on its connection.
 //! - Large responses do not block small ones. A call hands its connection at most 256 KiB at a time ([`call`]), a
 //!   connection sends about 1 MiB per turn ([`buffered`]), and the kernel holds at most 256 KiB unsent ([`listen`]).
+//! - A connection that holds too much memory is throttled, rejected or closed before any other is ([`ledger`]).
 //! - The services know nothing about HTTP, HTTP/2 streams or the runtime.
 
 pub(crate) mod abort;
@@ -21,6 +22,7 @@ mod buffered;
 pub(crate) mod call;
 pub mod http1;
 mod http2;
+pub(crate) mod ledger;
 mod listen;
 pub(crate) mod local;
 mod pings;
@@ -43,6 +45,7 @@ pub(crate) use cetera_net::grpc as message;
 pub use cetera_services::memory;
 
 use self::call::{Call, Calls, Sent};
+use self::ledger::{Account, Hold, Ledger};
 use self::message::{PREFIX_BYTES, code, prefix};
 use crate::metrics::FrontendCounters;
 use crate::requests::RequestObserver;
@@ -58,10 +61,7 @@ const SWEEP_MS: u64 = 1_000;
 pub(crate) struct Frontend {
     inner: RefCell<Inner>,
     pub(crate) max_message_bytes: usize,
-    /// Queued response bytes of streaming calls.
-    pub(crate) queued: Rc<Cell<usize>>,
-    /// Queued response bytes of unary calls. Unbounded, because they are already in memory and end their calls.
-    pub(crate) unary_queued: Rc<Cell<usize>>,
+    pub(crate) ledger: Rc<Ledger>,
     /// Request bytes left unread until their clients read pending responses.
     pub(crate) unread: Cell<usize>,
     spare: buffered::Spare,
@@ -72,6 +72,8 @@ pub(crate) struct Frontend {
 
 struct Inner {
     queue: Vec<Inbound>,
+    /// The memory of large stream messages in `queue`.
+    queue_holds: Vec<Hold>,
     calls: Calls,
     /// Set while the pump is waiting.
     pump: Option<Waker>,
@@ -107,6 +109,7 @@ impl Frontend {
     ) -> Rc<Frontend> {
         let inner = Inner {
             queue: Vec::new(),
+            queue_holds: Vec::new(),
             calls: Calls::default(),
             pump: None,
             earliest_deadline_ms: u64::MAX,
@@ -121,8 +124,7 @@ impl Frontend {
         Rc::new(Frontend {
             inner: RefCell::new(inner),
             max_message_bytes,
-            queued: Rc::default(),
-            unary_queued: Rc::default(),
+            ledger: Ledger::new(Arc::clone(&memory)),
             unread: Cell::default(),
             spare: buffered::Spare::default(),
             counters,
@@ -142,6 +144,9 @@ impl Frontend {
         if let (Some(record), Some(body)) = (&mut call.record, &message) {
             self.observer.request(method, record, body);
         }
+        if let Some(body) = &message {
+            call.received(body.len());
+        }
         inner.earliest_deadline_ms = inner.earliest_deadline_ms.min(call.deadline_ms);
         let call = inner.calls.insert(call);
         inner.push(Inbound::Open { call, method, metadata });
@@ -158,6 +163,7 @@ impl Frontend {
         if let Some(open) = inner.calls.get(call) {
             body = hide_mistyped_fields(open.method, body);
             self.counters.received(open.method, body.len());
+            inner.queue_holds.extend(open.received(body.len()));
             if let Some(record) = &mut open.record {
                 self.observer.request(open.method, record, &body);
             }
@@ -234,6 +240,7 @@ impl Frontend {
 
     /// Ends calls that are past their deadline and, periodically, unary calls whose client has disconnected.
     pub(crate) fn expire(&self, now_ms: u64) {
+        self.ledger.tick(now_ms);
         let inner = &mut *self.inner.borrow_mut();
         let sweep = now_ms >= inner.next_sweep_ms;
         if now_ms < inner.earliest_deadline_ms && !sweep {
@@ -297,6 +304,7 @@ impl Frontend {
             return false;
         }
         std::mem::swap(&mut inner.queue, batch);
+        inner.queue_holds.clear();
         inner.now = None;
         inner.batches += 1;
         true
@@ -364,9 +372,10 @@ impl Frontend {
         for call in backlog.over {
             services.full(call);
         }
-        for call in backlog.need_companion {
-            http2::spawn_companion(self, call);
+        for (call, account) in backlog.need_companion {
+            http2::spawn_companion(self, call, &account);
         }
+        self.ledger.end_batch();
     }
 }
 
@@ -383,7 +392,7 @@ struct Gathered {
 struct Backlog {
     /// Calls for which the services must pause.
     over: Vec<CallId>,
-    need_companion: Vec<CallId>,
+    need_companion: Vec<(CallId, Rc<Account>)>,
 }
 
 impl Inner {
@@ -420,6 +429,15 @@ impl Inner {
             gathered.pieces.clear();
             return;
         };
+        if !open.admits_response(bytes) {
+            gathered.pieces.clear();
+            let status = frontend.memory.exhausted();
+            frontend.handled(open, &status, Instant::now());
+            open.abort(status);
+            // The services have already ended the call.
+            self.calls.remove(call);
+            return;
+        }
         frontend.counters.sent(open.method, messages, bytes);
         let sent = open.send(gathered.pieces.drain(..));
         self.after_send(frontend, call, sent, backlog);
@@ -444,7 +462,7 @@ impl Inner {
         let Some(open) = self.calls.get(call) else { return };
         if open.wants_companion() {
             open.has_companion = true;
-            backlog.need_companion.push(call);
+            backlog.need_companion.push((call, Rc::clone(open.account())));
         }
         match sent {
             Sent::Open => {}

@@ -41,6 +41,7 @@ struct Inner<T> {
     spare: Spare,
     fixer: AuthorityFixer,
     has_read: bool,
+    is_paused: bool,
     received: Scanner,
     sent_frames: Scanner,
 }
@@ -54,6 +55,7 @@ pub(crate) fn buffered<T>(io: T, spare: Spare) -> (Gathered<T>, Buffered<T>) {
         spare,
         fixer: AuthorityFixer::new(),
         has_read: false,
+        is_paused: false,
         received: Scanner::for_client(),
         sent_frames: Scanner::for_server(),
     }));
@@ -72,6 +74,16 @@ impl<T: AsyncWrite + Unpin> Gathered<T> {
 
     pub(crate) fn push(&self, bytes: &[u8]) {
         self.0.borrow_mut().out.extend_from_slice(bytes);
+    }
+
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        let inner = self.0.borrow();
+        inner.out.len() - inner.sent
+    }
+
+    /// Stops or resumes reading. Returns whether reading has resumed, in which case the caller must poll again.
+    pub(crate) fn set_paused(&self, is_paused: bool) -> bool {
+        std::mem::replace(&mut self.0.borrow_mut().is_paused, is_paused) && !is_paused
     }
 
     pub(crate) fn take_pings(&self) -> u32 {
@@ -139,6 +151,9 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
 impl<T: AsyncRead + Unpin> AsyncRead for Buffered<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let inner = &mut *self.0.borrow_mut();
+        if inner.is_paused {
+            return Poll::Pending;
+        }
         let before = buf.filled().len();
         let read = inner.fixer.poll_read(&mut inner.io, cx, buf);
         inner.has_read |= buf.filled().len() > before;

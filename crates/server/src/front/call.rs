@@ -1,34 +1,33 @@
 //! Tracks a frontend thread's open calls and sends their output with backpressure.
 
-use std::cell::Cell;
-use std::collections::VecDeque;
+mod queue;
+
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cetera_proto::services::{Kind, Method};
+use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
 
+use self::queue::Queue;
+pub(crate) use self::queue::compact;
+use super::ledger::{Account, CALL_BYTES, Hold, Payload, Purpose};
 use super::local::LocalSink;
 use super::message::percent_encode;
 use super::pings::Load;
 use crate::requests::RequestRecord;
-use crate::transport::{CallId, STREAM_BUDGET_BYTES, Status};
+use crate::transport::{CallId, Status};
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
-/// Soft limit on a thread's unsent stream output. Each call's budget shrinks as the total approaches it.
-const THREAD_QUEUED_BYTES: usize = 64 << 20;
-/// A call may use the thread's remaining budget divided by this.
-const CALL_SHARE: usize = 8;
 /// Bytes that a call may hand to its connection at once. This bounds how long it delays other calls' responses.
 pub(crate) const CONNECTION_SHARE_BYTES: usize = 256 << 10;
-/// Shorter pieces are copied when queued, so that they do not keep a larger buffer alive.
-const COPY_BYTES_MAX: usize = 4 << 10;
+/// A smaller response is always sent, because rejecting it would save little.
+const REJECTED_BYTES_MIN: usize = 4 << 10;
 const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 
 pub(crate) struct Call {
@@ -41,6 +40,8 @@ pub(crate) struct Call {
     pub(crate) companion: Option<Waker>,
     /// Set even if the companion has not been polled yet.
     pub(crate) has_companion: bool,
+    /// The memory of the call itself and of its request.
+    hold: Hold,
     sink: Sink,
     queue: Queue,
     pub(crate) over_budget: bool,
@@ -54,68 +55,8 @@ pub(crate) struct Call {
 }
 
 enum Sink {
-    Http2 { respond: SendResponse<Bytes>, stream: Option<SendStream<Bytes>>, load: LoadGuard },
+    Http2 { respond: SendResponse<Payload>, stream: Option<SendStream<Payload>>, load: LoadGuard },
     Local(LocalSink),
-}
-
-struct Queue {
-    pieces: VecDeque<Bytes>,
-    bytes: usize,
-    /// The total of this thread's queues of the same kind, unary or streaming.
-    thread_total: Rc<Cell<usize>>,
-}
-
-impl Queue {
-    fn new(thread_total: Rc<Cell<usize>>) -> Self {
-        Queue { pieces: VecDeque::new(), bytes: 0, thread_total }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.pieces.is_empty()
-    }
-
-    fn push(&mut self, piece: Bytes) {
-        self.bytes += piece.len();
-        self.thread_total.set(self.thread_total.get() + piece.len());
-        self.pieces.push_back(compact(piece));
-    }
-
-    /// Takes up to `max` bytes from the first piece.
-    fn take(&mut self, max: usize) -> Bytes {
-        let first = self.pieces.front_mut().expect("the queue is not empty");
-        let taken = first.split_to(max.min(first.len()));
-        if first.is_empty() {
-            self.pieces.pop_front();
-        }
-        self.release(taken.len());
-        taken
-    }
-
-    fn release(&mut self, bytes: usize) {
-        self.bytes -= bytes;
-        self.thread_total.set(self.thread_total.get() - bytes);
-    }
-
-    fn clear(&mut self) {
-        self.pieces.clear();
-        self.release(self.bytes);
-    }
-
-    /// Returns how many bytes may be queued before the services must pause.
-    fn budget(&self) -> usize {
-        STREAM_BUDGET_BYTES.min(THREAD_QUEUED_BYTES.saturating_sub(self.thread_total.get()) / CALL_SHARE)
-    }
-}
-
-impl Drop for Queue {
-    fn drop(&mut self) {
-        self.clear();
-    }
-}
-
-/// Detaches a short piece from the buffer that it was sliced from.
-pub(crate) fn compact(piece: Bytes) -> Bytes {
-    if piece.len() < COPY_BYTES_MAX { Bytes::copy_from_slice(&piece) } else { piece }
 }
 
 struct LoadGuard(Rc<Load>);
@@ -139,25 +80,26 @@ pub(crate) enum Sent {
 impl Call {
     pub(crate) fn http2(
         method: &'static Method,
-        respond: SendResponse<Bytes>,
+        respond: SendResponse<Payload>,
         deadline_ms: u64,
         load: &Rc<Load>,
-        queued: &Rc<Cell<usize>>,
+        account: &Rc<Account>,
     ) -> Self {
         load.calls.set(load.calls.get() + 1);
         let load = LoadGuard(Rc::clone(load));
-        Call::new(method, deadline_ms, Sink::Http2 { respond, stream: None, load }, Rc::clone(queued))
+        Call::new(method, deadline_ms, Sink::Http2 { respond, stream: None, load }, account)
     }
 
-    pub(crate) fn local(method: &'static Method, sink: LocalSink, deadline_ms: u64) -> Self {
-        Call::new(method, deadline_ms, Sink::Local(sink), Rc::default())
+    pub(crate) fn local(method: &'static Method, sink: LocalSink, deadline_ms: u64, account: &Rc<Account>) -> Self {
+        Call::new(method, deadline_ms, Sink::Local(sink), account)
     }
 
     pub(crate) fn elapsed(&self, now: Instant) -> Duration {
         self.started_at.map_or(Duration::ZERO, |started_at| now.saturating_duration_since(started_at))
     }
 
-    fn new(method: &'static Method, deadline_ms: u64, sink: Sink, queued: Rc<Cell<usize>>) -> Self {
+    fn new(method: &'static Method, deadline_ms: u64, sink: Sink, account: &Rc<Account>) -> Self {
+        let purpose = if method.kind == Kind::Bidi { Purpose::of_call(method) } else { Purpose::Receiving };
         Call {
             method,
             deadline_ms,
@@ -165,8 +107,9 @@ impl Call {
             record: None,
             companion: None,
             has_companion: false,
+            hold: account.hold(purpose, CALL_BYTES),
             sink,
-            queue: Queue::new(queued),
+            queue: Queue::new(account, Purpose::of_output(method, false)),
             over_budget: false,
             is_mid_message: false,
             owes_drained: false,
@@ -175,8 +118,48 @@ impl Call {
         }
     }
 
-    /// Sends framed messages directly if they are small and nothing is queued, and queues them otherwise.
+    pub(crate) fn account(&self) -> &Rc<Account> {
+        self.hold.account()
+    }
+
+    /// Adds memory that lives as long as the call.
+    pub(crate) fn keep(&mut self, bytes: usize) {
+        self.hold.resize(self.hold.bytes() + bytes);
+    }
+
+    /// Accounts for a request message. The call keeps its only request; for a large message of a stream, this returns a
+    /// hold to keep until the services have taken the message.
+    pub(crate) fn received(&mut self, len: usize) -> Option<Hold> {
+        if self.hold.purpose() != Purpose::Receiving {
+            return (len > CALL_BYTES).then(|| self.account().hold(Purpose::Serving, len));
+        }
+        self.hold.set_purpose(Purpose::of_call(self.method));
+        self.keep(request_bytes(len));
+        None
+    }
+
+    /// Returns whether the connection has room for a whole response. Only a read can be rejected at this point, so a
+    /// connection that accumulates other responses is eventually evicted.
+    pub(crate) fn admits_response(&self, len: usize) -> bool {
+        if len < REJECTED_BYTES_MIN || self.method.kind != Kind::Unary || matches!(self.sink, Sink::Local(_)) {
+            return true;
+        }
+        let is_read = self.method.service_id == ServiceId::Browse
+            || matches!(self.method.id, MethodId::Range | MethodId::LeaseLeases | MethodId::LeaseTimeToLive);
+        if !is_read {
+            self.account().evict_if_overdrawn(Purpose::Responses);
+        }
+        !is_read || self.account().admits(Purpose::Responses, len)
+    }
+
+    /// Sends or queues whole messages.
     pub(crate) fn send(&mut self, data: impl Iterator<Item = Bytes>) -> Sent {
+        self.queue.set_purpose(Purpose::of_output(self.method, false));
+        self.send_pieces(data)
+    }
+
+    /// Sends output directly if it is small and nothing is queued, and queues it otherwise.
+    fn send_pieces(&mut self, data: impl Iterator<Item = Bytes>) -> Sent {
         let stream = match &mut self.sink {
             Sink::Local(sink) => {
                 let is_over = sink.push(data);
@@ -199,7 +182,7 @@ impl Call {
             batch_bytes += piece.len();
             let is_direct = self.queue.is_empty() && batch_bytes <= CONNECTION_SHARE_BYTES;
             if is_direct && (may_wait || has_capacity(stream, piece.len())) {
-                if stream.send_data(piece, false).is_err() {
+                if stream.send_data(self.queue.payload(piece), false).is_err() {
                     return Sent::Gone;
                 }
             } else {
@@ -212,7 +195,7 @@ impl Call {
             companion.wake();
         }
         // A unary call has no further output to pause, and the parts of a message are requested one by one.
-        self.update_backpressure(!is_unary && !self.is_mid_message && self.queue.bytes > self.queue.budget())
+        self.update_backpressure(!is_unary && !self.is_mid_message && self.queue.bytes() > self.queue.budget())
     }
 
     /// Sends or queues a piece of a large message.
@@ -222,7 +205,8 @@ impl Call {
             return self.update_backpressure(is_over);
         }
         self.owes_drained = !is_last;
-        self.send(std::iter::once(data))
+        self.queue.set_purpose(Purpose::of_output(self.method, true));
+        self.send_pieces(std::iter::once(data))
     }
 
     /// Returns [`Sent::OverBudget`] only on the transition, so that the services are told once.
@@ -266,7 +250,7 @@ impl Call {
     /// Sends queued output as flow control allows. Returns `Ready` once the queue is empty.
     pub(crate) fn poll_queue(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Sink::Http2 { stream: Some(stream), .. } = &mut self.sink else { return Poll::Ready(Sent::Open) };
-        while let Some(piece) = self.queue.pieces.front() {
+        while let Some(piece) = self.queue.front() {
             if !has_capacity(stream, 1) {
                 match stream.poll_capacity(cx) {
                     Poll::Pending => return Poll::Pending,
@@ -276,7 +260,7 @@ impl Call {
             }
             stream.reserve_capacity(piece.len().min(CONNECTION_SHARE_BYTES));
             let data = self.queue.take(stream.capacity());
-            if stream.send_data(data, false).is_err() {
+            if stream.send_data(self.queue.payload(data), false).is_err() {
                 return Poll::Ready(Sent::Gone);
             }
         }
@@ -297,7 +281,7 @@ impl Call {
             self.over_budget &= self.owes_drained;
             return !self.owes_drained;
         }
-        let drained = self.over_budget && self.queue.bytes <= self.queue.budget() / 2;
+        let drained = self.over_budget && self.queue.bytes() <= self.queue.budget() / 2;
         self.over_budget &= !drained;
         drained
     }
@@ -312,8 +296,13 @@ impl Call {
     }
 }
 
+/// Estimates the memory for a request of `len` bytes, which is copied into a proposal and then into the log's buffer.
+pub(crate) fn request_bytes(len: usize) -> usize {
+    2 * len
+}
+
 /// Reserves `len` bytes of the send window and returns whether they are available now.
-fn has_capacity(stream: &mut SendStream<Bytes>, len: usize) -> bool {
+fn has_capacity(stream: &mut SendStream<Payload>, len: usize) -> bool {
     stream.reserve_capacity(len);
     stream.capacity() >= len
 }
@@ -351,7 +340,7 @@ fn trailers_only(status: &Status, http: StatusCode) -> Response<()> {
     response
 }
 
-pub(crate) fn reject(mut respond: SendResponse<Bytes>, http: StatusCode, status: &Status) {
+pub(crate) fn reject(mut respond: SendResponse<Payload>, http: StatusCode, status: &Status) {
     if respond.send_response(trailers_only(status, http), true).is_err() {
         respond.send_reset(Reason::CANCEL);
     }
@@ -426,47 +415,13 @@ impl Calls {
 mod tests {
     use super::*;
 
-    #[test]
-    fn clients_that_read_nothing_share_a_bound() {
-        let thread_total = Rc::<Cell<usize>>::default();
-        let piece = Bytes::from(vec![7; COPY_BYTES_MAX]);
-        let mut queues: Vec<Queue> = (0..2_000).map(|_| Queue::new(Rc::clone(&thread_total))).collect();
-        for queue in &mut queues {
-            while queue.bytes <= queue.budget() {
-                queue.push(piece.clone());
-            }
-        }
-        assert!(queues[0].bytes > STREAM_BUDGET_BYTES, "the first may have all that one may");
-        assert!(
-            thread_total.get() <= THREAD_QUEUED_BYTES + queues.len() * piece.len(),
-            "{} bytes wait",
-            thread_total.get()
-        );
-        // A client that reads is still served, because its queue keeps draining.
-        let live = &mut queues[1_999];
-        live.take(1_000);
-        live.clear();
-        assert!(live.bytes <= live.budget() / 2);
-        drop(queues);
-        assert_eq!(thread_total.get(), 0);
-    }
-
-    #[test]
-    fn what_waits_keeps_no_more_than_itself() {
-        let arena = Bytes::from(vec![7; 64 << 10]);
-        let mut queue = Queue::new(Rc::default());
-        queue.push(arena.slice(100..150));
-        drop(arena);
-        let queued = queue.take(usize::MAX).try_into_mut().expect("nobody else has it");
-        assert!(queued.capacity() < 1 << 10);
-    }
-
     /// The services use IDs from 2^63 for internal calls.
     #[test]
     fn ids_never_reach_the_numbers_of_services() {
         let method = cetera_proto::services::method("/etcdserverpb.KV/Put").expect("there is one");
         let sink = || LocalSink::new(&Default::default(), method);
-        let open = |calls: &mut Calls| calls.insert(Call::local(method, sink(), u64::MAX));
+        let account = crate::front::ledger::Ledger::new(std::sync::Arc::default()).open();
+        let open = |calls: &mut Calls| calls.insert(Call::local(method, sink(), u64::MAX, &account));
         let mut calls = Calls::default();
         let first = open(&mut calls);
         calls.remove(first).expect("it was open");

@@ -2,11 +2,12 @@
 //!
 //! Other requests on the same connection go to [`pages`].
 
+mod companion;
+mod intake;
 mod pages;
 
 use std::cell::Cell;
 use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -20,20 +21,24 @@ use http::header::CONTENT_TYPE;
 use http::{Method as Verb, Request, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use self::intake::Intake;
 use self::pages::Pages;
 use super::buffered::{Gathered, buffered};
-use super::call::{CONNECTION_SHARE_BYTES, Call, Sent, reject};
+use super::call::{CONNECTION_SHARE_BYTES, Call, reject, request_bytes};
 use super::http1::{ClientInfo, HttpService, Serving};
+use super::ledger::{Account, CALL_BYTES, Payload, Purpose};
 use super::message::{Assembler, code, is_grpc, timeout_ms};
 use super::pings::{GOAWAY, Guard, Load};
 use super::{Frontend, deadline_passed};
 use crate::clock;
+use crate::log;
+use crate::metrics::process::MEMORY;
 use crate::timeout::within;
 use crate::transport::{CallId, CallMetadata, PeerIdentity, Status};
 
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// Large enough that a stream with unread requests never blocks the others. The stream windows and [`UNREAD_BYTES_MAX`]
-/// bound memory instead.
+/// Large enough that a stream with unread requests never blocks the others. The stream windows, [`UNREAD_BYTES_MAX`]
+/// and the connection's [`Account`] bound memory instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// Per-thread limit on requests left unread because their clients are not reading responses.
 const UNREAD_BYTES_MAX: usize = 64 << 20;
@@ -47,8 +52,6 @@ const LOCAL_RESETS_MAX: usize = 1_024;
 const SMALL_FRAMES_BUDGET: usize = 256 << 16;
 /// How long to wait for the end of a request after its response was sent.
 const LATE_END_TIMEOUT: Duration = Duration::from_secs(5);
-/// Request chunks read before yielding to other tasks.
-const READS_PER_TURN: usize = 64;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Http2Options {
@@ -72,7 +75,15 @@ pub(crate) async fn serve(
     let serves_grpc = matches!(serving, Serving::All | Serving::Grpc);
     // etcd limits pings only where grpc-go owns the connection (G-5). Browsers and load balancers ping while idle.
     let limits_pings = Cell::new(serving == Serving::Grpc || serving == Serving::All && !client_info.is_secure);
-    let pages = Rc::new(Pages { frontend: Rc::clone(&frontend), http, serving, client_info, unsent: Cell::new(0) });
+    let account = frontend.ledger.open();
+    let pages = Rc::new(Pages {
+        frontend: Rc::clone(&frontend),
+        account: Rc::clone(&account),
+        http,
+        serving,
+        client_info,
+        unsent: Cell::new(0),
+    });
     let mut builder = h2::server::Builder::new();
     builder
         .initial_window_size(STREAM_WINDOW_BYTES)
@@ -86,7 +97,7 @@ pub(crate) async fn serve(
         builder.max_concurrent_streams(options.max_concurrent_streams);
     }
     let (gathered, io) = buffered(io, Rc::clone(&frontend.spare));
-    let mut handshake = std::pin::pin!(builder.handshake::<_, Bytes>(io));
+    let mut handshake = std::pin::pin!(builder.handshake::<_, Payload>(io));
     let connected = std::future::poll_fn(|cx| {
         let connected = handshake.as_mut().poll(cx).map(Result::ok);
         if flush(&gathered, cx).is_err() { Poll::Ready(None) } else { connected }
@@ -98,8 +109,17 @@ pub(crate) async fn serve(
     let mut keepalive = std::pin::pin!(keepalive(ping_pong, options, &gathered));
     let mut guard = None;
     let mut stopping = false;
-    let mut turn = |cx: &mut Context<'_>| {
-        guard.get_or_insert_with(|| frontend.register_connection(cx.waker()));
+    let mut intake = Intake::new(&account);
+    let mut turn = |cx: &mut Context<'_>, streams: &mut usize| {
+        guard.get_or_insert_with(|| {
+            account.wake_on_eviction(cx.waker());
+            frontend.register_connection(cx.waker())
+        });
+        if account.is_evicted() {
+            MEMORY.evicted();
+            log::warning!("closed a stalled client connection to free memory", "remote-addr" = peer.address);
+            return Poll::Ready(());
+        }
         if !stopping && frontend.is_stopping() {
             stopping = true;
             connection.graceful_shutdown();
@@ -109,8 +129,9 @@ pub(crate) async fn serve(
         }
         while let Some(accepted) = ready!(connection.poll_accept(cx)) {
             let Ok((request, respond)) = accepted else { return Poll::Ready(()) };
+            *streams += 1;
             match serves_grpc.then(|| read_head(&request)) {
-                Some(Ok(head)) => accept(&frontend, &load, &peer, head, request.into_body(), respond, cx),
+                Some(Ok(head)) => accept(&frontend, (&load, &account), &peer, head, request.into_body(), respond, cx),
                 Some(Err((http, status))) if serving == Serving::Grpc || is_meant_as_grpc(&request) => {
                     reject(respond, http, &status);
                 }
@@ -124,14 +145,22 @@ pub(crate) async fn serve(
     };
     std::future::poll_fn(|cx| {
         gathered.begin_turn();
-        let mut ended = turn(cx);
+        let mut streams = 0;
+        let mut ended = turn(cx, &mut streams);
         let pinged = gathered.take_pings();
-        pings.sent(gathered.take_sent_frames());
+        let sent_frames = gathered.take_sent_frames();
+        pings.sent(sent_frames);
         if pinged > 0 && limits_pings.get() && !pings.allows(pinged, &load, clock::now_ms()) {
             gathered.push(GOAWAY);
             ended = Poll::Ready(());
         }
-        if flush(&gathered, cx).is_err() { Poll::Ready(()) } else { ended }
+        if flush(&gathered, cx).is_err() {
+            return Poll::Ready(());
+        }
+        if gathered.set_paused(intake.end_turn(streams, sent_frames as usize, gathered.unsent_bytes(), cx.waker())) {
+            cx.waker().wake_by_ref();
+        }
+        ended
     })
     .await;
 }
@@ -177,11 +206,11 @@ struct Head {
 
 fn accept(
     frontend: &Rc<Frontend>,
-    load: &Rc<Load>,
+    (load, account): (&Rc<Load>, &Rc<Account>),
     peer: &Arc<PeerIdentity>,
     mut head: Head,
     mut body: RecvStream,
-    respond: SendResponse<Bytes>,
+    respond: SendResponse<Payload>,
     cx: &mut Context<'_>,
 ) {
     head.metadata.peer = Some(Arc::clone(peer));
@@ -189,12 +218,8 @@ fn accept(
     let mut assembler = Assembler::new(frontend.max_message_bytes, head.encoding);
     if head.deadline_ms == 0 {
         // The deadline has already passed, so do not start the call (G-11).
-        frontend.counters.started(method);
-        frontend.counters.handled(method, code::DEADLINE_EXCEEDED, Duration::ZERO);
-        return reject(respond, StatusCode::OK, &deadline_passed());
+        return refuse(frontend, method, respond, &deadline_passed());
     }
-    let queued = if method.kind == Kind::Unary { &frontend.unary_queued } else { &frontend.queued };
-    let mut call = Call::http2(method, respond, head.deadline_ms, load, queued);
     // Fast path: a unary request usually arrives together with its headers.
     let mut first = None;
     let mut early = Vec::new();
@@ -212,12 +237,21 @@ fn accept(
         failed = pushed.err();
         end = body.is_end_stream();
     }
+    let metadata_bytes = metadata_bytes(&head.metadata);
+    let message_bytes = first.iter().chain(&early).map(Bytes::len).sum();
+    let bytes = CALL_BYTES + metadata_bytes + request_bytes(message_bytes) + assembler.partial_bytes();
+    if failed.is_none() && !admits(account, method, bytes) {
+        companion::drain_request(account, body);
+        return refuse(frontend, method, respond, &frontend.memory.exhausted());
+    }
+    let mut call = Call::http2(method, respond, head.deadline_ms, load, account);
+    call.keep(metadata_bytes);
     let is_whole = end && failed.is_none() && early.is_empty() && first.is_some() && assembler.is_between_messages();
     call.has_companion = !is_whole || method.is_open_ended();
     if is_whole {
         let call = frontend.open(call, head.metadata, first);
         if method.is_open_ended() {
-            spawn(frontend, call, None, assembler);
+            companion::spawn(frontend, account, call, None, assembler);
         }
         return;
     }
@@ -228,15 +262,35 @@ fn accept(
     for message in first.into_iter().chain(early) {
         frontend.message(call, message);
     }
-    spawn(frontend, call, Some(body), assembler);
+    companion::spawn(frontend, account, call, Some(body), assembler);
 }
 
-fn spawn(frontend: &Rc<Frontend>, call: CallId, body: Option<RecvStream>, assembler: Assembler) {
-    tokio::task::spawn_local(Companion { frontend: Rc::clone(frontend), call, body, assembler, unread: 0 });
+/// Returns whether a connection may start a call that needs `bytes`.
+fn admits(account: &Account, method: &Method, bytes: usize) -> bool {
+    match Purpose::of_call(method) {
+        // A response to a unary call waits in `h2` for as long as its client does not read.
+        Purpose::Serving => account.admits(Purpose::Serving, bytes) && account.admits(Purpose::Responses, 0),
+        // The call waits for its request first.
+        purpose if method.kind != Kind::Bidi => {
+            account.admits(purpose, bytes) && account.admits(Purpose::Receiving, bytes)
+        }
+        purpose => account.admits(purpose, bytes),
+    }
 }
 
-pub(super) fn spawn_companion(frontend: &Rc<Frontend>, call: CallId) {
-    spawn(frontend, call, None, Assembler::new(0, None));
+fn metadata_bytes(metadata: &CallMetadata) -> usize {
+    [&metadata.has_leader, &metadata.client_api_version, &metadata.token].into_iter().flatten().map(Bytes::len).sum()
+}
+
+/// Ends a call without starting it.
+fn refuse(frontend: &Frontend, method: &'static Method, respond: SendResponse<Payload>, status: &Status) {
+    frontend.counters.started(method);
+    frontend.counters.handled(method, status.code, Duration::ZERO);
+    reject(respond, StatusCode::OK, status);
+}
+
+pub(super) fn spawn_companion(frontend: &Rc<Frontend>, call: CallId, account: &Rc<Account>) {
+    companion::spawn(frontend, account, call, None, Assembler::new(0, None));
 }
 
 fn read_head(request: &Request<RecvStream>) -> Result<Head, (StatusCode, Status)> {
@@ -294,136 +348,5 @@ fn unknown_method_message(path: &str) -> String {
     match services::METHODS.iter().any(|known| known.service == service) {
         true => format!("unknown method {method} for service {service}"),
         false => format!("unknown service {service}"),
-    }
-}
-
-/// The task that drives a call with streaming, fragmented or large messages.
-struct Companion {
-    frontend: Rc<Frontend>,
-    call: CallId,
-    /// `None` once the request has ended.
-    body: Option<RecvStream>,
-    assembler: Assembler,
-    /// This call's share of [`Frontend::unread`].
-    unread: usize,
-}
-
-impl Drop for Companion {
-    fn drop(&mut self) {
-        self.count_unread(false);
-    }
-}
-
-impl Future for Companion {
-    type Output = ();
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let is_running = self.step(cx).is_pending() && {
-            let waker = cx.waker();
-            // The call may have ended during this step.
-            self.frontend.with(self.call, |call| call.companion = Some(waker.clone())).is_some()
-        };
-        if is_running {
-            return Poll::Pending;
-        }
-        // Do not delay a shutdown.
-        if !self.frontend.is_stopping()
-            && let Some(body) = self.body.take().filter(|body| !body.is_end_stream())
-        {
-            tokio::task::spawn_local(tokio::time::timeout(LATE_END_TIMEOUT, drain_request(body)));
-        }
-        Poll::Ready(())
-    }
-}
-
-/// Discards the rest of a request. Dropping it instead would reset the stream, and a client that half-closes late would
-/// lose its connection after too many resets.
-async fn drain_request(mut body: RecvStream) {
-    while let Some(Ok(chunk)) = body.data().await {
-        let _ = body.flow_control().release_capacity(chunk.len());
-    }
-}
-
-impl Companion {
-    fn step(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(mut over_budget) = self.frontend.with(self.call, |call| call.over_budget) else {
-            return Poll::Ready(());
-        };
-        let sent = self.frontend.with(self.call, |call| {
-            let sent = call.poll_queue(cx);
-            (sent, call.take_drained())
-        });
-        match sent {
-            None => return Poll::Ready(()),
-            Some((Poll::Ready(Sent::Gone), _)) => {
-                // Either the status was sent, or the client left and the services must be told.
-                self.frontend.cancel(self.call);
-                return Poll::Ready(());
-            }
-            Some((_, drained)) => {
-                if drained {
-                    over_budget = false;
-                    self.frontend.drained(self.call);
-                }
-            }
-        }
-        // Backpressure: stop reading requests while the client is not reading responses.
-        if !over_budget {
-            self.read(cx);
-        }
-        if !self.count_unread(over_budget) {
-            let message = "too many requests are waiting for clients to read earlier responses".to_string();
-            self.frontend.reject(self.call, Status { code: code::RESOURCE_EXHAUSTED, message });
-            return Poll::Ready(());
-        }
-        if self.frontend.with(self.call, |call| call.poll_reset(cx).is_ready()) == Some(true) {
-            self.frontend.cancel(self.call);
-            return Poll::Ready(());
-        }
-        Poll::Pending
-    }
-
-    /// Updates the count of unread request bytes. Returns false if the thread's limit is exceeded.
-    fn count_unread(&mut self, is_blocked: bool) -> bool {
-        let unread = match &mut self.body {
-            Some(body) if is_blocked => body.flow_control().used_capacity(),
-            _ => 0,
-        };
-        let thread_total = self.frontend.unread.get() - self.unread + unread;
-        self.frontend.unread.set(thread_total);
-        self.unread = unread;
-        unread == 0 || thread_total <= UNREAD_BYTES_MAX
-    }
-
-    fn read(&mut self, cx: &mut Context<'_>) {
-        for _ in 0..READS_PER_TURN {
-            let Some(body) = &mut self.body else { return };
-            match body.poll_data(cx) {
-                Poll::Pending => return,
-                Poll::Ready(Some(Ok(chunk))) => {
-                    let _ = body.flow_control().release_capacity(chunk.len());
-                    let (frontend, call) = (&self.frontend, self.call);
-                    if let Err(status) = self.assembler.push(chunk, |message| frontend.message(call, message)) {
-                        self.frontend.reject(self.call, status);
-                        return;
-                    }
-                }
-                Poll::Ready(Some(Err(_))) => {
-                    self.frontend.cancel(self.call);
-                    return;
-                }
-                Poll::Ready(None) => {
-                    self.body = None;
-                    if self.assembler.is_between_messages() {
-                        self.frontend.half_close(self.call);
-                    } else {
-                        let message = "unexpected EOF".to_string();
-                        self.frontend.reject(self.call, Status { code: code::INTERNAL, message });
-                    }
-                    return;
-                }
-            }
-        }
-        cx.waker().wake_by_ref();
     }
 }

@@ -20,6 +20,7 @@ pub(crate) use self::sink::{Account, LocalSink, Piece};
 use super::Frontend;
 use super::abort::Abort;
 use super::call::Call;
+use super::ledger;
 use super::message::{PREFIX_BYTES, too_large};
 use crate::clock;
 use crate::transport::{CallId, CallMetadata, Status};
@@ -46,7 +47,7 @@ impl Frontend {
         let sink = LocalSink::new(&self.memory, method);
         let responses = Rc::clone(&sink.0);
         let deadline_ms = timeout_ms.map_or(u64::MAX, |ms| clock::now_ms().saturating_add(ms));
-        let call = Call::local(method, sink, deadline_ms);
+        let call = Call::local(method, sink, deadline_ms, &ledger::Account::new(&self.ledger));
         let call = self.open(call, metadata, None);
         LocalCall { frontend: Rc::clone(self), call, responses, batch: Cell::default() }
     }

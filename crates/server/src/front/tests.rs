@@ -1,6 +1,7 @@
 //! Tests the frontend over real sockets with stub services.
 
 mod hostile;
+mod memory;
 mod pages;
 
 use std::collections::HashMap;
@@ -25,7 +26,7 @@ const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// Put and Watch echo. RangeStream sends the number of chunks in its request byte, within its budget. Status never
-/// responds. Compact returns the number of canceled calls once there is one.
+/// responds. Compact returns the number of canceled calls once there is one. LeaseLeases returns 100 KiB.
 #[derive(Default)]
 struct Playback {
     methods: HashMap<CallId, MethodId>,
@@ -82,6 +83,10 @@ impl Services for Playback {
                     MethodId::RangeStream => {
                         self.chunks.insert(call, body[0]);
                         self.chunks(call, out);
+                    }
+                    MethodId::LeaseLeases => {
+                        out.push(Outbound::Message { call, slices: vec![vec![0; 100 << 10].into()] });
+                        out.push(ok(call));
                     }
                     MethodId::Compact => self.compacts.push(call),
                     MethodId::Range => {
@@ -149,6 +154,7 @@ impl HttpService for Pages {
 struct Server {
     frontends: Frontends,
     address: SocketAddr,
+    budget: Arc<Budget>,
 }
 
 fn start(threads: usize) -> Server {
@@ -168,15 +174,17 @@ fn start_with(threads: usize, max_concurrent_streams: u32) -> Server {
         progress_notify_interval: Duration::ZERO,
         keepalive_timeout: Duration::from_secs(20),
     };
-    let handlers = |_| Handlers {
+    let budget = Arc::<Budget>::default();
+    let memory = Arc::clone(&budget);
+    let handlers = move |_| Handlers {
         services: Box::new(Playback::default()),
         http: Rc::new(Pages),
         observer: RequestObserver::default(),
-        memory: Arc::default(),
+        memory: Arc::clone(&memory),
     };
     let frontends =
         Frontends::start(Frontends::inboxes(threads), &options, vec![bound], handlers).expect("threads start");
-    Server { frontends, address }
+    Server { frontends, address, budget }
 }
 
 fn client(test: impl Future<Output = ()>) {
@@ -516,7 +524,7 @@ fn http1_lives_on_the_same_port() {
 
 #[test]
 fn stopping_ends_streams_and_waits_for_calls() {
-    let Server { frontends, address } = start(2);
+    let Server { frontends, address, .. } = start(2);
     client(async {
         let mut sender = connect(address).await;
         let (watching, mut stream) = call(&mut sender, WATCH, &[]);

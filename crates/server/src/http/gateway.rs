@@ -60,7 +60,7 @@ async fn call_service(
     let headers = request.headers().iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
     let metadata = Metadata::of(headers)?;
     let client_info = request.extensions().get::<ClientInfo>().cloned();
-    let mut requests = Requests::new(call, request.into_body(), value_max(&frontend));
+    let mut requests = Requests::new(&frontend, call, request.into_body());
     let first = requests.next().await;
     let is_streaming = call.method().kind == Kind::Bidi && first.is_ok();
     if !is_streaming {

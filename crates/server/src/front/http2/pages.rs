@@ -20,6 +20,7 @@ use crate::front::Frontend;
 use crate::front::abort::Abort;
 use crate::front::call::CONNECTION_SHARE_BYTES;
 use crate::front::http1::{Body, ClientInfo, HttpService, RequestBody, Serving};
+use crate::front::ledger::{Account, Payload, Purpose};
 
 /// A connection gets no new responses while this much waits for its client to read. HTTP/1.1 needs no such limit,
 /// because it has one response in flight. A burst of requests passes this check before any has a response, so the
@@ -27,12 +28,15 @@ use crate::front::http1::{Body, ClientInfo, HttpService, RequestBody, Serving};
 const UNSENT_BYTES_MAX: usize = 64 << 20;
 /// The most that one response counts toward that limit, so that a few large ones do not block other requests.
 const UNSENT_SHARE_BYTES: usize = 1 << 20;
+/// The approximate memory of a request with a small response.
+const REQUEST_BYTES: usize = 32 << 10;
 /// Interval between counts of a request's unread bytes.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The HTTP endpoints of one connection.
 pub(super) struct Pages {
     pub(super) frontend: Rc<Frontend>,
+    pub(super) account: Rc<Account>,
     pub(super) http: Rc<dyn HttpService>,
     pub(super) serving: Serving,
     pub(super) client_info: ClientInfo,
@@ -41,8 +45,9 @@ pub(super) struct Pages {
 
 impl Pages {
     /// Serves one request until its response is sent or its client resets the stream.
-    pub(super) async fn serve(self: Rc<Self>, request: Request<RecvStream>, mut respond: SendResponse<Bytes>) {
-        if self.unsent.get() >= UNSENT_BYTES_MAX {
+    pub(super) async fn serve(self: Rc<Self>, request: Request<RecvStream>, mut respond: SendResponse<Payload>) {
+        let mut hold = self.account.hold(Purpose::Subscribed, 0);
+        if self.unsent.get() >= UNSENT_BYTES_MAX || !hold.try_resize(REQUEST_BYTES) {
             return respond.send_reset(Reason::REFUSED_STREAM);
         }
         let (mut head, body) = request.into_parts();
@@ -65,7 +70,7 @@ impl Pages {
     }
 
     /// Returns `None` if the client has reset the stream or disconnected, or if the response was aborted.
-    async fn exchange(&self, request: Request<RequestBody>, respond: &mut SendResponse<Bytes>) -> Option<()> {
+    async fn exchange(&self, request: Request<RequestBody>, respond: &mut SendResponse<Payload>) -> Option<()> {
         if request.headers().get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
             let mut interim = Response::new(());
             *interim.status_mut() = StatusCode::CONTINUE;
@@ -101,7 +106,7 @@ impl Pages {
         }
     }
 
-    async fn send_body(&self, mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> {
+    async fn send_body(&self, mut stream: SendStream<Payload>, mut body: Body) -> Option<()> {
         let mut is_last = false;
         while !is_last {
             let frame = poll_fn(|cx| match stream.poll_reset(cx) {
@@ -117,8 +122,10 @@ impl Pages {
     }
 
     /// Sends `data` as flow control allows.
-    async fn send(&self, stream: &mut SendStream<Bytes>, mut data: Bytes, is_last: bool) -> Option<()> {
+    async fn send(&self, stream: &mut SendStream<Payload>, mut data: Bytes, is_last: bool) -> Option<()> {
         let _unsent = Counted::new(&self.unsent, data.len().min(UNSENT_SHARE_BYTES));
+        // The gateway has charged its output. The holds let the ledger find a stalled client.
+        let mut waiting = self.account.hold(Purpose::Parts, data.len());
         loop {
             stream.reserve_capacity(data.len().min(CONNECTION_SHARE_BYTES));
             let capacity = poll_fn(|cx| {
@@ -128,7 +135,8 @@ impl Pages {
                 Poll::Ready(Some(stream.capacity()))
             });
             let len = capacity.await?.min(data.len());
-            let piece = data.split_to(len);
+            let piece = self.account.hold(Purpose::Parts, len).attach(data.split_to(len));
+            waiting.resize(data.len());
             stream.send_data(piece, is_last && data.is_empty()).ok()?;
             if data.is_empty() {
                 return Some(());

@@ -1,25 +1,37 @@
 //! Parses the messages in a gateway request body as they arrive.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+
 use bytes::Bytes;
 use cetera_gateway::{Call, Status, Values};
 
+use super::value_max;
+use crate::front::Frontend;
+use crate::front::call::request_bytes;
 use crate::front::http1::RequestBody;
+use crate::front::ledger::{Hold, Purpose};
 use crate::front::message::code;
 
 /// Limit on discarded body bytes. A longer body closes the connection.
 const DRAINED_BYTES_MAX: usize = 16 << 20;
 
 pub(super) struct Requests {
+    frontend: Rc<Frontend>,
     call: Call,
     body: RequestBody,
     values: Values,
+    /// The memory for the incomplete value.
+    partial: Hold,
     ended: bool,
 }
 
 impl Requests {
-    /// `value_max` limits the size of each JSON value.
-    pub(super) fn new(call: Call, body: RequestBody, value_max: usize) -> Requests {
-        Requests { call, body, values: Values::new(value_max), ended: false }
+    pub(super) fn new(frontend: &Rc<Frontend>, call: Call, body: RequestBody) -> Requests {
+        let (values, partial) = (Values::new(value_max(frontend)), frontend.ledger.open().hold(Purpose::Receiving, 0));
+        Requests { frontend: Rc::clone(frontend), call, body, values, partial, ended: false }
     }
 
     /// Returns the next message, or `None` after the last.
@@ -31,20 +43,54 @@ impl Requests {
             if self.ended {
                 break None;
             }
-            match self.body.next().await {
-                Some(Ok(chunk)) => self.values.push(chunk),
-                // The client has disconnected.
-                Some(Err(error)) => return Err(Status::new(code::CANCELED, error)),
+            match self.next_chunk().await? {
+                Some(chunk) => self.values.push(chunk),
                 None => {
                     self.ended = true;
                     break self.values.end()?;
                 }
             }
         };
+        self.partial.resize(0);
         value.map(|value| self.call.request(&value).map(Bytes::from)).transpose()
     }
 
+    /// Fails if the client has disconnected, if there is no room for the chunk, or if the client stalls while memory is
+    /// short.
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, Status> {
+        let account = self.partial.account();
+        let next = {
+            let mut next = pin!(self.body.next());
+            poll_fn(|cx| {
+                account.wake_on_eviction(cx.waker());
+                if account.is_evicted() { Poll::Ready(None) } else { next.as_mut().poll(cx).map(Some) }
+            })
+            .await
+        };
+        match next {
+            Some(None) => return Ok(None),
+            Some(Some(Err(error))) => return Err(Status::new(code::CANCELED, error)),
+            Some(Some(Ok(chunk))) if self.partial.try_resize(self.partial.bytes() + request_bytes(chunk.len())) => {
+                self.partial.advance(chunk.len());
+                return Ok(Some(chunk));
+            }
+            Some(Some(Ok(_))) => {}
+            // Do not wait for the rest of a stalled body.
+            None => self.ended = true,
+        }
+        self.discard();
+        let status = self.frontend.memory.exhausted();
+        Err(Status::new(status.code, status.message))
+    }
+
+    /// Frees the buffered input.
+    fn discard(&mut self) {
+        self.values = Values::new(0);
+        self.partial.resize(0);
+    }
+
     pub(super) async fn drain(&mut self) {
+        self.discard();
         let mut bytes = 0;
         while !self.ended && bytes < DRAINED_BYTES_MAX {
             match self.body.next().await {

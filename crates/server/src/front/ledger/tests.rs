@@ -1,0 +1,79 @@
+//! Tests how connections share memory, on a simulated clock.
+
+use super::*;
+
+const MIB: usize = 1 << 20;
+
+/// Returns a ledger whose process already exceeds its limit.
+fn full() -> Rc<Ledger> {
+    let budget = Arc::<Budget>::default();
+    budget.set_limit(Some(64 * MIB));
+    budget.measured(100 * MIB);
+    Ledger::new(budget)
+}
+
+/// Takes `bytes` at a time until the account is refused.
+fn hoard(account: &Rc<Account>, purpose: Purpose, bytes: usize) -> Hold {
+    let mut hold = account.hold(purpose, 0);
+    while hold.try_resize(hold.bytes() + bytes) {}
+    hold
+}
+
+#[test]
+fn hoarders_leave_room_for_others_even_without_a_limit() {
+    let ledger = Ledger::new(Arc::default());
+    let holds: Vec<Hold> = (0..4).map(|_| hoard(&ledger.open(), Purpose::Responses, MIB)).collect();
+    assert_eq!(holds.iter().map(|hold| hold.bytes() / MIB).collect::<Vec<_>>(), [68, 34, 17, 9]);
+    assert!(ledger.open().admits(Purpose::Responses, 2 * MIB));
+    assert_eq!(ledger.budget.used(Category::Responses), 128 * MIB);
+    drop(holds);
+    ledger.tick(0);
+    assert_eq!(ledger.budget.used(Category::Responses), 0);
+}
+
+#[test]
+fn small_requests_and_renewals_survive_any_shortage() {
+    let ledger = full();
+    assert!(ledger.open().admits(Purpose::Serving, 100 * MIB), "one large request at a time");
+    let holds: Vec<Hold> = (0..100).map(|_| hoard(&ledger.open(), Purpose::Receiving, CALL_BYTES)).collect();
+    let other = ledger.open();
+    assert!(other.admits(Purpose::Serving, 10_000) && !other.admits(Purpose::Serving, MIB));
+    let hoarder = holds[0].account();
+    assert!(hoarder.admits(Purpose::Renewing, CALL_BYTES) && !hoarder.admits(Purpose::Serving, CALL_BYTES));
+}
+
+#[test]
+fn throttling_precedes_rejection_and_ends() {
+    let ledger = full();
+    let account = ledger.open();
+    let mut hold = account.hold(Purpose::Serving, 4 * MIB);
+    assert!(account.is_throttled(Waker::noop()) && account.admits(Purpose::Serving, MIB));
+    ledger.tick(1_000);
+    assert!(!account.is_throttled(Waker::noop()), "the wait is bounded");
+    hold.resize(MIB);
+    assert!(!account.is_throttled(Waker::noop()));
+    hold.resize(4 * MIB);
+    assert!(account.is_throttled(Waker::noop()));
+}
+
+#[test]
+fn only_the_largest_stalled_connections_are_evicted_and_only_in_a_shortage() {
+    let ledger = full();
+    let hold = |purpose, bytes| ledger.open().hold(purpose, bytes);
+    let holds = [
+        hold(Purpose::Responses, 5 * MIB),
+        hold(Purpose::Responses, MIB / 2),
+        hold(Purpose::Responses, MIB),
+        hold(Purpose::Receiving, MIB),
+        hold(Purpose::Subscribed, 9 * MIB),
+        hold(Purpose::Messages, 9 * MIB),
+    ];
+    let evicted = || holds.each_ref().map(|hold| hold.account().is_evicted());
+    for now_ms in (0..STALL_MS_MAX).step_by(1_000) {
+        ledger.tick(now_ms);
+        holds[5].advance(50_000);
+    }
+    assert_eq!(evicted(), [false; 6]);
+    ledger.tick(STALL_MS_MAX);
+    assert_eq!(evicted(), [true, false, false, false, false, false]);
+}
