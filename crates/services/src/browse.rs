@@ -26,6 +26,8 @@ use crate::status::{Code, Error, other, unimplemented};
 use crate::transport::{CallId, JobOutput, Status};
 
 const RESPONSE_ITEMS_MAX: usize = 1_000;
+/// A page of children ends early once its names take this much, because a single key can be very long.
+const NAMES_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of folders in one response, and of keys scanned for it (about 100 ms of work).
 const FOLDERS_MAX: (usize, usize) = (10_000, 1_000_000);
 /// Maximum length of a delimiter, which is normally a single character.
@@ -114,8 +116,11 @@ fn limit(requested: i64, max: usize) -> usize {
 fn children(view: &View, request: &ChildrenRequest) -> ChildrenResponse {
     let ChildrenRequest { prefix, delimiter, after, .. } = request;
     let limit = limit(request.limit, RESPONSE_ITEMS_MAX);
-    let mut found = view.children(prefix, delimiter, after);
-    let children = found.by_ref().take(limit).map(|child| Child {
+    let mut found = view.children(prefix, delimiter, after).peekable();
+    let mut bytes = 0;
+    let page =
+        std::iter::from_fn(|| found.next_if(|_| bytes < NAMES_BYTES_MAX).inspect(|child| bytes += child.name.len()));
+    let children = page.take(limit).map(|child| Child {
         name: child.name.into(),
         is_prefix: child.key.is_none(),
         keys: child.totals.keys as i64,
@@ -123,7 +128,7 @@ fn children(view: &View, request: &ChildrenRequest) -> ChildrenResponse {
         mod_revision: child.key.map_or(0, |key| key.modified.main),
     });
     let children: Vec<_> = children.collect();
-    let more = children.len() == limit && found.next().is_some();
+    let more = found.next().is_some();
     let all = view.totals_of_prefix(prefix);
     ChildrenResponse { header: None, children, more, keys: all.keys as i64, bytes: all.bytes as i64 }
 }

@@ -392,6 +392,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         }
         self.kv.tick(&mut self.cx);
         self.cluster.tick(&mut self.cx);
+        self.maintenance.tick(&mut self.cx);
         self.lock.tick(&mut self.cx);
         self.election.tick(&mut self.cx);
         self.watch.tick(&mut self.cx, now_ms);

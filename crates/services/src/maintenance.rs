@@ -76,9 +76,9 @@ impl<N: NodeAccess> Service<N> for Maintenance {
         self.snapshots.remove(&call);
     }
 
-    fn full(&mut self, _: &mut Context<N>, call: CallId) {
+    fn full(&mut self, cx: &mut Context<N>, call: CallId) {
         if let Some(stream) = self.snapshots.get_mut(&call) {
-            stream.paused = true;
+            stream.paused_since_ms = Some(cx.node.now_ms());
         }
     }
 
@@ -110,10 +110,7 @@ impl Maintenance {
                 cx.respond(call, Vec::new());
                 Ok(())
             }
-            (Wait::Snapshot, Reply::Exported(state)) => {
-                self.serve_snapshot(cx, call, *state);
-                Ok(())
-            }
+            (Wait::Snapshot, Reply::Exported(state)) => self.serve_snapshot(cx, call, *state),
             (Wait::Transfer, Reply::Rejected(Rejection::Timeout)) => Err(Error::TimeoutLeaderTransfer.into()),
             (_, reply) => Err(cx.reply_to_status(reply)),
         }

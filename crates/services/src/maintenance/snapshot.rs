@@ -3,7 +3,9 @@
 //! Background threads generate the file one piece at a time and pause under backpressure, so no thread waits for the
 //! client. If the client disconnects, the remaining work is dropped.
 //!
-//! Invariant: a snapshot is exactly one published state, and at most one or two pieces of the file are in memory.
+//! Invariants:
+//! - A snapshot is exactly one published state, and at most one or two pieces of the file are in memory.
+//! - A client that stops reading loses its snapshot, so that it cannot pin that state's memory and disk space.
 
 mod file;
 
@@ -19,11 +21,19 @@ use self::file::SnapshotFile;
 pub use self::file::snapshot_tables;
 use super::Maintenance;
 use crate::access::{NodeAccess, WorkKind};
+use crate::budget::{Category, Charge};
 use crate::calls::wait::maintenance::Wait;
 use crate::context::{Context, decode_of_stream};
 use crate::service::Progress;
-use crate::status::{Error, ok};
+use crate::status::{Code, Error, ok, other};
 use crate::transport::{CallId, Outbound, Status};
+
+/// The approximate memory of a snapshot's buffers, and of the index nodes that its state keeps alive.
+const SNAPSHOT_BYTES: usize = 4 << 20;
+/// Maximum number of snapshots per frontend thread. Each pins a different state.
+const SNAPSHOTS_MAX: usize = 32;
+/// How long a client may leave its snapshot unread: normally, and while memory is short.
+const STALL_MS_MAX: (u64, u64) = (300_000, 30_000);
 
 pub(super) struct SnapshotStream {
     /// The file generator. It is locked while a piece is generated, and nothing else accesses it during that time.
@@ -31,7 +41,8 @@ pub(super) struct SnapshotStream {
     /// Whether a piece is being generated.
     job_running: bool,
     /// Set while the stream is over its output budget.
-    pub(super) paused: bool,
+    pub(super) paused_since_ms: Option<u64>,
+    _charge: Charge,
 }
 
 impl Maintenance {
@@ -43,18 +54,48 @@ impl Maintenance {
         Ok(())
     }
 
-    /// Starts to stream the exported state.
-    pub(super) fn serve_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, state: StateExport) {
+    /// Starts to stream the exported state, if there is memory for it. The first snapshot always starts, because a
+    /// member that is out of memory may need a backup most.
+    pub(super) fn serve_snapshot<N: NodeAccess>(
+        &mut self,
+        cx: &mut Context<N>,
+        call: CallId,
+        state: StateExport,
+    ) -> Progress {
+        let charge = match self.snapshots.len() {
+            0 => Some(cx.memory.charge(Category::Views, SNAPSHOT_BYTES)),
+            1..SNAPSHOTS_MAX => cx.memory.try_charge(Category::Views, SNAPSHOT_BYTES),
+            _ => None,
+        };
+        let charge = charge.ok_or_else(|| cx.memory.exhausted())?;
         let file = Arc::new(Mutex::new(SnapshotFile::new(state)));
         cx.stream(call, ServiceId::Maintenance);
-        self.snapshots.insert(call, SnapshotStream { file, job_running: false, paused: false });
+        self.snapshots
+            .insert(call, SnapshotStream { file, job_running: false, paused_since_ms: None, _charge: charge });
         self.resume_snapshot(cx, call);
+        Ok(())
+    }
+
+    /// Ends the snapshots whose clients have stopped reading.
+    pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        let is_short = self.snapshots.len() >= SNAPSHOTS_MAX || cx.memory.is_short_of(Category::Views);
+        let stall_ms = if is_short { STALL_MS_MAX.1 } else { STALL_MS_MAX.0 };
+        let now_ms = cx.node.now_ms();
+        let is_stalled =
+            |stream: &SnapshotStream| stream.paused_since_ms.is_some_and(|since| now_ms >= since + stall_ms);
+        let mut stalled: Vec<CallId> =
+            self.snapshots.extract_if(|_, stream| is_stalled(stream)).map(|(call, _)| call).collect();
+        stalled.sort_unstable();
+        for call in stalled {
+            let message = format!("etcdserver: the client did not read the snapshot for {} seconds", stall_ms / 1_000);
+            cx.end(call, other(Code::Unavailable, message));
+        }
     }
 
     /// Schedules the next piece, unless one is already being generated.
     pub(super) fn resume_snapshot<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId) {
         let Some(stream) = self.snapshots.get_mut(&call) else { return };
-        stream.paused = false;
+        stream.paused_since_ms = None;
         if std::mem::replace(&mut stream.job_running, true) {
             return;
         }
@@ -82,7 +123,7 @@ impl Maintenance {
                 cx.out.extend(messages.into_iter().map(|message| Outbound::Message { call, slices: vec![message] }));
                 let is_finished = stream.file.lock().unwrap_or_else(PoisonError::into_inner).is_finished();
                 if !is_finished {
-                    if !stream.paused {
+                    if stream.paused_since_ms.is_none() {
                         self.resume_snapshot(cx, call);
                     }
                     return;

@@ -97,3 +97,21 @@ fn a_client_that_leaves_ends_its_snapshot() {
     let mail = harness.node.settle();
     assert!(matches!(&mail[..], [Mail::Work(_, Err(status))] if *status == Error::Canceled.into()), "{mail:?}");
 }
+
+#[test]
+fn stalled_snapshots_are_limited_in_number_and_in_time() {
+    let mut harness = filled();
+    let stalled = harness.frontend.call(SNAPSHOT, &SnapshotRequest {});
+    harness.respond_until_full(stalled);
+    for (elapsed_ms, code) in [(299_000, None), (1_000, Some(14))] {
+        harness.node.0.borrow_mut().now_ms += elapsed_ms;
+        harness.frontend.tick(harness.node.now_ms());
+        assert_eq!(harness.frontend.response(stalled).status.as_ref().map(|status| status.code), code);
+    }
+
+    let mut harness = Harness::new();
+    let calls: Vec<CallId> = (0..40).map(|_| harness.frontend.call(SNAPSHOT, &SnapshotRequest {})).collect();
+    harness.turn();
+    let codes = calls.iter().map(|call| harness.frontend.response(*call).status.as_ref().expect("ended").code);
+    assert_eq!(codes.collect::<Vec<_>>(), [&[0; 32][..], &[14; 8]].concat());
+}
