@@ -1,7 +1,7 @@
 //! Speed and memory of the key index: `cargo run --release -p cetera-mvcc --example index_bench [keys]`.
 //!
 //! Times are means over all operations of one kind, on one thread. Memory is what the allocator hands out, rounded as
-//! a common malloc rounds, less the bytes of the keys themselves.
+//! a common malloc rounds.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::collections::BTreeMap;
@@ -9,7 +9,8 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
-use cetera_mvcc::tree::{KeyEnd, KeyEntry, Tree};
+use cetera_mvcc::KeyRevision;
+use cetera_mvcc::tree::{Builder, KeyEnd, KeyEntry, Tree};
 use cetera_rng::Rng;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
@@ -58,13 +59,22 @@ fn timed<T>(what: &str, items: &[T], mut run: impl FnMut(&[T])) {
     println!("  {what:<58} {:>9.1} {:>9.1} ns", means[means.len() / 2], means[means.len() / 10]);
 }
 
+fn first_put(main: i64) -> KeyRevision {
+    let location = Location { segment: (main >> 18) as u32, offset: (main as u32 % (1 << 18)) * 320, len: 300 };
+    KeyRevision { modified: Revision::new(main, 0), created: main, version: 1, location }
+}
+
 fn put(tree: &mut Tree, key: &[u8], main: i64) {
-    let revision = Revision::new(main, 0);
-    let location = Location { segment: 0, offset: main as u32, len: 300 };
-    tree.upsert(key, |present| match present {
-        Some(entry) => entry.put(revision, location),
-        None => KeyEntry::first_put(revision, location),
+    tree.push(key, |entry| match entry.map(KeyEntry::newest) {
+        Some(old) => KeyRevision { created: old.created, version: old.version + 1, ..first_put(main) },
+        None => first_put(main),
     });
+}
+
+fn load(sorted: &[Vec<u8>]) -> Tree {
+    let mut builder = Builder::new();
+    sorted.iter().zip(2..).for_each(|(key, main)| builder.push(key, &[first_put(main)]));
+    builder.finish()
 }
 
 struct Writer {
@@ -90,8 +100,8 @@ impl Writer {
     }
 }
 
-fn row((key, entry): (&[u8], &KeyEntry)) -> usize {
-    key.len() + entry.version() as usize
+fn row(entry: KeyEntry<'_>) -> usize {
+    entry.at(i64::MAX).map_or(0, |live| black_box(live.location).len as usize)
 }
 
 fn run(name: &str, mut keys: Vec<Vec<u8>>) {
@@ -104,7 +114,7 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
         key_bytes as f64 / count as f64
     );
     let memory = |what: &str, before: usize| {
-        let held = HELD.load(Relaxed) - before - key_bytes;
+        let held = HELD.load(Relaxed) - before;
         println!("  {what:<58} {:>9.1} bytes/key", held as f64 / count as f64);
     };
 
@@ -126,7 +136,7 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
     let mut writer = Writer::new();
     random.shuffle(&mut keys);
     timed("insert, no snapshot", &keys, |part| writer.put_all(part, usize::MAX));
-    memory("memory beyond the keys, random inserts", before);
+    memory("memory, random inserts", before);
     random.shuffle(&mut keys);
     read_all(&writer.tree, &keys);
     for every in [usize::MAX, 1_000, 100, 10, 1] {
@@ -139,8 +149,9 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
     writer.published = Tree::new();
     timed("trim", &keys, |part| {
         for key in part {
-            if writer.tree.get(key).is_some_and(|entry| entry.needs_trim(writer.main)) {
-                writer.tree.update(key, |entry| entry.trim(writer.main, &mut |_| {}));
+            if let Some(entry) = writer.tree.get(key).filter(|entry| entry.kept(writer.main) < entry.revisions().len())
+            {
+                writer.tree.replace(key, &[entry.newest()]);
             }
         }
     });
@@ -153,7 +164,7 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
         writer.put_all(first, usize::MAX);
         timed(&format!("insert of a new key, snapshot per {every}"), second, |part| writer.put_all(part, every));
         if every == 100 {
-            memory("memory beyond the keys, inserts with snapshots", before);
+            memory("memory, inserts with snapshots", before);
         }
     }
 
@@ -162,14 +173,13 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
     let before = HELD.load(Relaxed);
     let mut writer = Writer::new();
     timed("insert in order", &sorted, |part| writer.put_all(part, usize::MAX));
-    memory("memory beyond the keys, in order", before);
+    memory("memory, in order", before);
     drop(writer);
-    let entry = KeyEntry::first_put(Revision::new(2, 0), Location::default());
     let mut trees = Vec::new();
-    timed("bulk load", &sorted, |part| trees.push(Tree::from_sorted(part.iter().map(|key| (key, entry.clone())))));
+    timed("bulk load", &sorted, |part| trees.push(load(part)));
     drop(trees);
-    let mut tree = Tree::from_sorted(sorted.iter().map(|key| (key, entry.clone())));
-    memory("memory beyond the keys, bulk load", before);
+    let mut tree = load(&sorted);
+    memory("memory, bulk load", before);
     let mut rows = tree.iter();
     timed("scan after bulk load, per row", &keys, |part| {
         black_box(rows.by_ref().take(part.len()).map(row).sum::<usize>());
@@ -177,18 +187,17 @@ fn run(name: &str, mut keys: Vec<Vec<u8>>) {
     let keep = count / 100;
     timed("remove", &keys[keep..], |part| {
         for key in part {
-            black_box(tree.remove(key));
+            tree.replace(key, &[]);
         }
     });
-    let left: usize = keys[..keep].iter().map(Vec::len).sum();
-    let held = (HELD.load(Relaxed) - before - left) as f64 / keep as f64;
-    println!("  {:<58} {held:>9.1} bytes/key", "memory beyond the keys, 1 % left");
+    let held = (HELD.load(Relaxed) - before) as f64 / keep as f64;
+    println!("  {:<58} {held:>9.1} bytes/key", "memory, 1 % left");
 }
 
 fn read_all(tree: &Tree, keys: &[Vec<u8>]) {
     timed("get", keys, |part| {
         for key in part {
-            black_box(tree.get(key));
+            black_box(tree.get(key).map(KeyEntry::newest));
         }
     });
     let mut rows = tree.iter();

@@ -1,5 +1,5 @@
-//! What the store costs on this machine, in CPU time: puts, 1,000-key ranges after every key was overwritten in random order,
-//! checkpoint and restore, compaction passes.
+//! What the store costs on this machine, in CPU time: puts, 1,000-key ranges after every key was overwritten in random
+//! order, checkpoint and restore, compaction passes, and a delete of all keys.
 //!
 //! ```text
 //! cargo run --release -p cetera-mvcc --example store_bench [keys, default 1000000]
@@ -88,6 +88,7 @@ fn main() {
     let mut store = Store::create(create(&path));
     let value = vec![b'v'; VALUE_BYTES];
     println!("put, new keys in order       {:8.3} us", put_all(&mut store, 0..keys, &value));
+    gets(&mut store, keys);
     println!("put, all keys scattered      {:8.3} us", put_all(&mut store, scattered(keys), &value));
     ranges(&mut store, keys);
 
@@ -143,14 +144,29 @@ fn main() {
         restore.chunk(kind, data).expect("a chunk just written");
     }
     let open = |manifest: &_| RevLog::open(Arc::new(RealVfs), &path, RevLogOptions::default(), manifest);
-    let store = restore.finish(open).expect("a checkpoint just written");
+    let mut store = restore.finish(open).expect("a checkpoint just written");
     println!("restore                      {:8.1} ms", start.seconds() * 1e3);
     assert_eq!(store.hash_sum(), sum);
+
+    let published = store.view().expect("the log is flushed");
+    let start = Cpu::now();
+    let mut txn = store.begin();
+    assert_eq!(txn.delete_range(b"\0", b"\0", &mut |_, _| {}), keys);
+    txn.commit(&mut Vec::new());
+    drop(published);
+    println!("delete of all keys, per key  {:8.3} us", start.seconds() * 1e6 / keys as f64);
+    compact(&mut store, keys);
 
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut store = Store::create(create(dir.path()));
     println!("put, one key all the time    {:8.3} us", put_all(&mut store, (0..keys).map(|_| 0), &value));
     compact(&mut store, keys);
+
+    let hot = scattered(keys).map(|number| number % 10_000);
+    println!("put, 10,000 keys             {:8.3} us", put_all(&mut store, hot, &value));
+    let start = Cpu::now();
+    store.checkpoint().expect("flushed").write(&mut Chunks::default()).expect("synced");
+    println!("checkpoint of their history  {:8.1} ms", start.seconds() * 1e3);
 }
 
 fn compact(store: &mut Store, records: u64) {
@@ -169,6 +185,19 @@ fn compact(store: &mut Store, records: u64) {
     }
     let each = start.seconds() * 1e6 / records as f64;
     println!("compaction, per record       {each:8.3} us  longest of {slices} slices {longest:.0} us");
+}
+
+/// Reads different keys in each pass. The first pass also maps the log's pages.
+fn gets(store: &mut Store, keys: u64) {
+    let view = store.view().expect("the log is flushed");
+    let mut order = scattered(keys).map(|number| number * 48_271 % keys).map(key);
+    for pass in ["first", "second"] {
+        let (start, count) = (Cpu::now(), keys.min(600_000) / 2);
+        for key in order.by_ref().take(count as usize) {
+            view.kv(key.as_bytes(), 0).expect("the log is readable").expect("the key exists");
+        }
+        println!("{:28} {:8.3} us", format!("get, {pass} pass"), start.seconds() * 1e6 / count as f64);
+    }
 }
 
 fn ranges(store: &mut Store, keys: u64) {

@@ -121,7 +121,8 @@ impl View {
             Cursor::End => None,
         };
         std::iter::from_fn(move || {
-            let (key, entry) = self.index.next_live(start.as_ref()?, key_end(end.as_ref()))?;
+            let entry = self.index.next_live(start.as_ref()?, key_end(end.as_ref()))?;
+            let key = &entry.key().to_vec()[..];
             start = behind(prefix, delimiter, key);
             let Some(folder) = folder(prefix.len(), delimiter, key) else {
                 let name = key.to_vec();
@@ -145,10 +146,11 @@ impl View {
     pub fn find(&self, prefix: &[u8], start: &[u8], needle: &Needle, keys_max: usize, found_max: usize) -> Found {
         let end = prefix_end(prefix);
         let mut found = Found::default();
-        let mut lower = Vec::new();
+        let (mut key, mut lower) = (Vec::new(), Vec::new());
         let mut examined = 0;
         let all = &mut self.index.range(start.max(prefix), key_end(end.as_ref()));
-        let stopped = all.try_for_each(|(key, entry)| {
+        let stopped = all.try_for_each(|entry| {
+            let key = entry.key().assemble(&mut key);
             if examined == keys_max || found.keys.len() == found_max {
                 return ControlFlow::Break(key.to_vec());
             }

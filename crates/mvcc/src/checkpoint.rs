@@ -32,9 +32,9 @@ use cetera_storage::{
 
 use crate::{
     garbage::Garbage,
-    past::{KeyRevision, Past},
+    past::KeyRevision,
     store::{Compaction, Pass, Store},
-    tree::{KeyEntry, Tree},
+    tree::{Builder, KeyEntry, Tree, common},
 };
 
 /// The store's chunk kinds. Other kinds in the same checkpoint belong to other components.
@@ -172,10 +172,11 @@ impl StoreCheckpoint {
         if !out.is_empty() {
             put(GARBAGE, &mut out)?;
         }
-        let mut last = Vec::new();
+        let (mut last, mut key) = (Vec::new(), Vec::new());
         for leaf in index.into_leaves() {
-            for (key, entry) in leaf.iter() {
-                put_entry(&mut out, &mut last, key, entry, &place, &mut |out| put(INDEX, out))?;
+            for entry in leaf.iter() {
+                put_entry(&mut out, &last, entry.key().assemble(&mut key), entry, &place, &mut |out| put(INDEX, out))?;
+                std::mem::swap(&mut last, &mut key);
             }
         }
         if out.is_empty() { Ok(()) } else { put(INDEX, &mut out) }
@@ -203,25 +204,33 @@ impl StoreCheckpoint {
 /// Encodes the parts of one key, passing full chunks to `put`. `last` is the previous key.
 fn put_entry(
     out: &mut Vec<u8>,
-    last: &mut Vec<u8>,
+    last: &[u8],
     key: &[u8],
-    entry: &KeyEntry,
-    place: &dyn Fn(Location) -> Location,
-    put: &mut dyn FnMut(&mut Vec<u8>) -> Result<(), WriteError>,
+    entry: KeyEntry<'_>,
+    place: &impl Fn(Location) -> Location,
+    put: &mut impl FnMut(&mut Vec<u8>) -> Result<(), WriteError>,
 ) -> Result<(), WriteError> {
     let mut revisions = entry.revisions();
-    let mut left = 1 + entry.past().map_or(0, |past| past.count());
+    let mut left = revisions.len();
+    let mut shared = common(last, key);
     while left > 0 {
-        let shared = if out.is_empty() { 0 } else { shared_prefix(last, key) };
-        put_varint(out, shared as u64);
-        put_varint(out, (key.len() - shared) as u64);
+        shared = if out.is_empty() { 0 } else { shared };
+        put_varints(out, [shared as u64, (key.len() - shared) as u64]);
         out.extend_from_slice(&key[shared..]);
-        last.truncate(shared);
-        last.extend_from_slice(&key[shared..]);
+        shared = key.len();
         let part = left.min(PART_REVISIONS);
         left -= part;
-        put_varint(out, (part as u64) << 1 | u64::from(left > 0));
-        put_revisions(out, revisions.by_ref().take(part), place);
+        put_varints(out, [(part as u64) << 1 | u64::from(left > 0)]);
+        let mut newer = None;
+        for KeyRevision { modified, created, version, location } in revisions.by_ref().take(part) {
+            let main = newer.map_or(modified.main, |newer: i64| newer - modified.main);
+            newer = Some(modified.main);
+            put_varints(out, [main as u64, modified.sub as u64, version as u64]);
+            if version != 0 {
+                put_varints(out, [(modified.main - created) as u64]);
+            }
+            put_location(out, place(location));
+        }
         if out.len() >= CHUNK_BYTES {
             put(out)?;
         }
@@ -229,31 +238,20 @@ fn put_entry(
     Ok(())
 }
 
-fn shared_prefix(a: &[u8], b: &[u8]) -> usize {
-    a.iter().zip(b).take_while(|(a, b)| a == b).count()
-}
-
+#[inline(always)]
 fn put_location(out: &mut Vec<u8>, location: Location) {
-    put_varint(out, u64::from(location.segment));
-    put_varint(out, u64::from(location.offset));
-    put_varint(out, u64::from(location.len));
+    put_varints(out, [location.segment, location.offset, location.len].map(u64::from));
 }
 
-fn put_revisions(
-    out: &mut Vec<u8>,
-    revisions: impl Iterator<Item = KeyRevision>,
-    place: &dyn Fn(Location) -> Location,
-) {
-    let mut newer = None;
-    for KeyRevision { modified, created, version, location } in revisions {
-        put_varint(out, newer.map_or(modified.main, |newer: i64| newer - modified.main) as u64);
-        newer = Some(modified.main);
-        put_varint(out, modified.sub as u64);
-        put_varint(out, version as u64);
-        if version != 0 {
-            put_varint(out, (modified.main - created) as u64);
+/// Appends varints. Most of a checkpoint consists of small ones, for which this is faster than [`put_varint`].
+#[inline(always)]
+fn put_varints<const N: usize>(out: &mut Vec<u8>, values: [u64; N]) {
+    for mut value in values {
+        while value >= 0x80 {
+            out.push(value as u8 | 0x80);
+            value >>= 7;
         }
-        put_location(out, place(location));
+        out.push(value as u8);
     }
 }
 
@@ -262,7 +260,7 @@ pub struct StoreRestore {
     scalars: Option<Scalars>,
     manifest: Option<LogManifest>,
     garbage: Vec<Location>,
-    index: Vec<Vec<u8>>,
+    index: IndexRestore,
 }
 
 struct Scalars {
@@ -289,7 +287,7 @@ impl StoreRestore {
                         .push(take_location(&mut input).ok_or(RestoreError::Malformed("malformed garbage queue"))?);
                 }
             }
-            INDEX => self.index.push(data),
+            INDEX => self.index.chunk(&data),
             _ => return Ok(false),
         }
         Ok(true)
@@ -302,11 +300,7 @@ impl StoreRestore {
         if manifest.last().is_some_and(|last| last.main > scalars.current) {
             return Err(RestoreError::Malformed("the revision log is ahead of the store"));
         }
-        let mut entries = Entries::new(&self.index, scalars.current);
-        let index = Tree::from_sorted(&mut entries);
-        if entries.malformed {
-            return Err(RestoreError::Malformed("malformed index"));
-        }
+        let index = self.index.finish(scalars.current).ok_or(RestoreError::Malformed("malformed index"))?;
         let log = open(&manifest).map_err(RestoreError::Log)?;
         let mut store = Store::assemble(log, index, scalars.current);
         store.compaction = scalars.compaction;
@@ -316,7 +310,7 @@ impl StoreRestore {
             return Err(RestoreError::Malformed("garbage is queued but no compaction is in progress"));
         }
         if scalars.recount {
-            let living = store.index.iter().flat_map(|(_, entry)| entry.revisions()).map(|found| found.location);
+            let living = store.index.iter().flat_map(KeyEntry::revisions).map(|found| found.location);
             store.log.recount_live(living.chain(store.garbage.iter()));
         }
         store.check_invariants();
@@ -356,52 +350,55 @@ fn take_u32(input: &mut &[u8]) -> Option<u32> {
     u32::try_from(take_varint(input)?).ok()
 }
 
-/// Decodes the entries of the index chunks in key order. On malformed input, it sets `malformed` and ends early.
-struct Entries<'a> {
-    chunks: std::slice::Iter<'a, Vec<u8>>,
-    chunk: &'a [u8],
+/// Builds the index as its chunks arrive, so that they are never all in memory.
+#[derive(Default)]
+struct IndexRestore {
+    builder: Builder,
     key: Vec<u8>,
-    /// The revisions of the current key, newest first.
+    /// The revisions of the current key, newest first. Empty unless another part of the key follows.
     revisions: Vec<KeyRevision>,
-    /// The store's revision, which no key may exceed.
-    current: i64,
-    any: bool,
+    /// The newest main revision of any key, or `None` before the first key is complete.
+    newest: Option<i64>,
     malformed: bool,
 }
 
-impl<'a> Entries<'a> {
-    fn new(chunks: &'a [Vec<u8>], current: i64) -> Self {
-        let (key, revisions) = (Vec::new(), Vec::new());
-        Self { chunks: chunks.iter(), chunk: &[], key, revisions, current, any: false, malformed: false }
+impl IndexRestore {
+    fn chunk(&mut self, mut input: &[u8]) {
+        while !input.is_empty() && !self.malformed {
+            match self.part(&mut input) {
+                Some(true) => {}
+                Some(false) => self.finish_key(),
+                None => self.malformed = true,
+            }
+        }
     }
 
-    fn entry(&mut self) -> Option<(Vec<u8>, KeyEntry)> {
-        self.revisions.clear();
-        while self.part()? {
-            self.chunk = if self.chunk.is_empty() { self.chunks.next()? } else { self.chunk };
-        }
+    /// Returns the index, or `None` if it is malformed or has a revision after `current`.
+    fn finish(self, current: i64) -> Option<Tree> {
+        let is_valid = !self.malformed && self.revisions.is_empty() && self.newest <= Some(current);
+        is_valid.then(|| self.builder.finish())
+    }
+
+    fn finish_key(&mut self) {
         if is_planted(Bug::TombstoneLost) && self.revisions.len() > 1 && self.revisions[0].is_tombstone() {
             self.revisions.remove(0);
         }
-        let (newest, older) =
-            self.revisions.split_first().filter(|(newest, _)| newest.modified.main <= self.current)?;
-        let past = older.iter().rev().fold(None, |past, revision| Some(Past::push(past, *revision)));
-        Some((self.key.clone(), KeyEntry::new(*newest, past)))
+        self.newest = self.newest.max(Some(self.revisions[0].modified.main));
+        self.builder.push(&self.key, &self.revisions);
+        self.revisions.clear();
     }
 
     /// Reads a key and some of its revisions. Returns whether another part of the key follows.
-    fn part(&mut self) -> Option<bool> {
-        let input = &mut self.chunk;
+    fn part(&mut self, input: &mut &[u8]) -> Option<bool> {
         let shared = usize::try_from(take_varint(input)?).ok()?;
         let rest = usize::try_from(take_varint(input)?).ok()?;
         let (rest, behind) = input.split_at_checked(rest)?;
         *input = behind;
         let last = self.key.get(shared..)?;
         // A key's first part must have a greater key than the previous part, and its other parts must repeat it.
-        let in_order = if self.revisions.is_empty() { !self.any || rest > last } else { rest == last };
+        let in_order = if self.revisions.is_empty() { self.newest.is_none() || rest > last } else { rest == last };
         self.key.truncate(shared);
         self.key.extend_from_slice(rest);
-        self.any = true;
         let head = take_varint(input)?;
         for at in 0..head >> 1 {
             let newer = self.revisions.last().map(|newer| newer.modified);
@@ -423,17 +420,4 @@ fn take_revision(input: &mut &[u8], newer: Option<Revision>, first: bool) -> Opt
     let version = i64::try_from(take_varint(input)?).ok()?;
     let created = if version == 0 { 0 } else { main.checked_sub(i64::try_from(take_varint(input)?).ok()?)? };
     Some(KeyRevision { modified, created, version, location: take_location(input)? })
-}
-
-impl Iterator for Entries<'_> {
-    type Item = (Vec<u8>, KeyEntry);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        while self.chunk.is_empty() {
-            self.chunk = self.chunks.next()?;
-        }
-        let entry = if self.malformed { None } else { self.entry() };
-        self.malformed = entry.is_none();
-        entry
-    }
 }

@@ -18,7 +18,7 @@ const VERSION: u8 = int_key(4);
 const VALUE: u8 = bytes_key(5);
 const LEASE: u8 = int_key(6);
 
-const fn bytes_field_len(len: usize) -> usize {
+pub(crate) const fn bytes_field_len(len: usize) -> usize {
     if len == 0 { 0 } else { 1 + varint_len(len as u64) + len }
 }
 

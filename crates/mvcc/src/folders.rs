@@ -57,10 +57,11 @@ impl View {
         let (live, all) = (self.totals_of_prefix(prefix), self.records_of_prefix(prefix));
         let total = Folder { name: prefix.to_vec(), depth: 0, live, all };
         let mut found = Folders { total, ..Folders::default() };
-        let Some((first, _)) = self.index.range(prefix, key_end(end.as_ref())).next() else { return found };
+        let Some(first) = self.index.range(prefix, key_end(end.as_ref())).next() else { return found };
         if delimiter.is_empty() {
             return found;
         }
+        let first = &first.key().to_vec();
         let mut path =
             Path { view: self, delimiter: Finder::new(delimiter), name: Vec::new(), lens: vec![prefix.len()] };
         path.lens[0] = path.innermost(first, prefix.len(), all);
@@ -73,9 +74,10 @@ impl View {
             }
             Cursor::End => None,
         };
-        let mut examined = 0;
+        let (mut examined, mut key) = (0, Vec::new());
         while let Some(from) = start.take() {
-            for (key, _) in self.index.range(&from, key_end(end.as_ref())) {
+            for entry in self.index.range(&from, key_end(end.as_ref())) {
+                let key = entry.key().assemble(&mut key);
                 path.leave(key);
                 while path.lens.len() <= depth_max
                     && let Some(folder) = path.enter(key)

@@ -16,6 +16,8 @@ pub(crate) struct Garbage {
     named: Arc<[Location]>,
     gone: usize,
     histories: VecDeque<Arc<Past>>,
+    /// Number of revisions already popped from the first chunk of the first list.
+    popped: usize,
 }
 
 impl Garbage {
@@ -40,8 +42,15 @@ impl Garbage {
     pub(crate) fn pop(&mut self) {
         if self.gone < self.named.len() {
             self.gone += 1;
-        } else if let Some(older) = self.histories.pop_front().and_then(Past::into_older) {
-            self.histories.push_front(older);
+        } else if let Some(first) = self.histories.front_mut() {
+            self.popped += 1;
+            if self.popped == first.chunk_len() {
+                self.popped = 0;
+                match first.older().cloned() {
+                    Some(older) => *first = older,
+                    None => _ = self.histories.pop_front(),
+                }
+            }
         }
     }
 
@@ -56,7 +65,8 @@ impl Garbage {
 
     /// Returns each location with the main revision that wrote it, or 0 if that is unknown.
     fn entries(&self) -> impl Iterator<Item = (i64, Location)> + '_ {
-        let revisions = self.histories.iter().flat_map(|history| history.iter());
+        let revisions = self.histories.iter().enumerate();
+        let revisions = revisions.flat_map(|(at, history)| history.iter(if at == 0 { self.popped } else { 0 }));
         let named = self.named[self.gone..].iter().map(|&location| (0, location));
         named.chain(revisions.map(|revision| (revision.modified.main, revision.location)))
     }

@@ -57,7 +57,7 @@ impl View {
             return Err(MvccError::FutureRevision);
         }
         let revision = if revision == 0 { self.current } else { revision };
-        let any_alive = self.index.range(&[], KeyEnd::Open).any(|(_, entry)| entry.hashed_below(revision).is_some());
+        let any_alive = self.index.range(&[], KeyEnd::Open).any(|entry| entry.hashed_below(revision).is_some());
         self.compute_hash(revision, if any_alive { revision } else { self.compacted })
     }
 

@@ -13,7 +13,6 @@ use crate::encode::KeyValueRef;
 use crate::hash::record_hash;
 use crate::past::KeyRevision;
 use crate::store::{Compaction, Store};
-use crate::tree::KeyEntry;
 
 /// Maximum length of a record's payload, in bytes.
 const PAYLOAD_BYTES_MAX: usize = 1 << 30;
@@ -66,10 +65,7 @@ impl StoreImport {
         let location = self.store.log.append(revision, tombstone, &[payload]);
         self.store.sum = self.store.sum.wrapping_add(record_hash(revision, tombstone, payload));
         let newest = KeyRevision { modified: revision, created, version, location };
-        self.store.index.upsert(pair.key, |old| match old {
-            Some(old) => old.followed_by(newest),
-            None => KeyEntry::new(newest, None),
-        });
+        self.store.index.push(pair.key, |_| newest);
         self.last = revision;
         Ok(pair)
     }

@@ -55,7 +55,7 @@ pub use self::{
     range::{KVS_TAG, RESPONSE_BYTES_MAX, RangeTotals},
     scan::{Allowance, Measure, Measured, Scan, Selection, Walk},
     store::{Store, StoreRewrite},
-    tree::{KeyEnd, Records, Totals},
+    tree::{Key, KeyEnd, Records, Totals},
     txn::WriteTxn,
     view::{HashKv, View},
 };

@@ -1,16 +1,24 @@
-//! Stores a key's older revisions as a persistent linked list, newest first. A push shares the entire tail, so index
-//! snapshots copy nothing here and the writer never waits for readers.
+//! Stores a key's older revisions as a persistent linked list of packed chunks, newest first. Extending a list copies
+//! at most its first chunk and shares the rest, so the writer never waits for readers.
 //!
-//! Each node also has a skew-binary jump pointer to an older node. A push takes constant time, and finding the newest
-//! revision at or before a given main revision takes O(log n).
+//! Each chunk also has a skew-binary jump pointer to an older chunk, so finding the newest revision at or before a
+//! given main revision takes O(log n).
 //!
-//! Invariants: revisions strictly decrease from a node to its `prev`, and a node's jump target is on its own `prev`
-//! chain.
+//! Invariants: revisions strictly decrease along the list, no chunk is empty, and a chunk's jump target is on its own
+//! `prev` chain.
 
+mod rows;
+
+use std::ops::Range;
 use std::sync::Arc;
 
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
+
+pub(crate) use self::rows::Rows;
+
+/// Maximum number of revisions in a chunk. Larger chunks save memory, but take longer to copy and to search.
+const CHUNK_MAX: usize = 32;
 
 /// The state of a key at one revision.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -24,165 +32,112 @@ pub struct KeyRevision {
 }
 
 impl KeyRevision {
+    pub fn tombstone(modified: Revision, location: Location) -> Self {
+        KeyRevision { modified, created: 0, version: 0, location }
+    }
+
+    #[inline]
     pub fn is_tombstone(&self) -> bool {
         self.version == 0
     }
 }
 
-/// A list node: one older revision of a key, linked to all revisions before it.
+/// A chunk of a key's revisions, linked to all revisions before it.
 #[derive(Debug)]
-pub struct Past {
+pub(crate) struct Past {
+    rows: Rows,
+    /// The newest main revision in `rows`.
     main: i64,
-    created: i64,
-    version: i64,
-    sub: u32,
-    location: Location,
-    depth: u32,
-    /// Total payload size of the list. Saturates at 4 GiB, because only 32 bits fit without enlarging the node.
-    bytes: u32,
+    /// Number of older chunks.
+    depth: usize,
+    /// Number of revisions in the entire list.
+    count: usize,
+    /// Total payload size of the entire list.
+    bytes: u64,
     prev: Option<Arc<Past>>,
-    /// `None` means `prev`. Half of the nodes jump no further, and this saves them a reference count.
+    /// `None` means `prev`. Half of the chunks jump no further, and this saves them a reference count.
     jump: Option<Arc<Past>>,
 }
 
 impl Past {
-    /// Prepends `newest` to `older`.
+    /// Prepends `newer`, which is newest first, to `list`.
     ///
     /// # Panics
-    /// If `newest` is not newer than all of `older`, or its sub revision does not fit in a `u32`.
-    pub fn push(older: Option<Arc<Past>>, newest: KeyRevision) -> Arc<Past> {
-        let mut depth = 0;
-        let mut jump = None;
-        if let Some(prev) = &older {
-            let revision = prev.revision();
-            assert!(newest.modified > revision, "{:?} pushed onto {revision:?}", newest.modified);
-            depth = prev.depth.checked_add(1).expect("a key has fewer than 2^32 revisions");
-            let near = prev.jump_target();
-            let far = near.jump_target();
-            if prev.depth - near.depth == near.depth - far.depth {
-                jump = Some(Arc::clone(far)).filter(|far| !Arc::ptr_eq(far, prev));
-            }
+    /// If the resulting revisions do not strictly decrease.
+    pub(crate) fn extend(mut list: Option<Arc<Past>>, mut newer: &[KeyRevision]) -> Option<Arc<Past>> {
+        let older = list.as_ref().map(|list| list.rows.get(0).modified);
+        let modified = || newer.iter().map(|revision| revision.modified).chain(older);
+        assert!(modified().is_sorted_by(|a, b| a > b), "{:?} pushed onto {older:?}", newer.last());
+        while !newer.is_empty() {
+            let head = list.as_ref().filter(|head| head.rows.len() < CHUNK_MAX);
+            let room = CHUNK_MAX - head.map_or(0, |head| head.rows.len());
+            let added;
+            (newer, added) = newer.split_at(newer.len().saturating_sub(room));
+            let main = added[0].modified.main;
+            let count = list.as_ref().map_or(0, |list| list.count) + added.len();
+            let bytes = list.as_ref().map_or(0, |list| list.bytes) + payload_bytes(added.iter().copied());
+            let (rows, depth, jump, prev) = match (head, &list) {
+                (Some(head), _) => {
+                    let mut rows = head.rows.clone();
+                    rows.splice(0..0, added, 0);
+                    (rows, head.depth, head.jump.clone(), head.prev.clone())
+                }
+                (None, Some(prev)) => (Rows::new(added), prev.depth + 1, prev.next_jump(), list),
+                (None, None) => (Rows::new(added), 0, None, None),
+            };
+            list = Some(Arc::new(Past { rows, main, depth, count, bytes, prev, jump }));
         }
-        Arc::new(Past {
-            main: newest.modified.main,
-            created: newest.created,
-            version: newest.version,
-            sub: narrow_sub(newest.modified.sub),
-            location: newest.location,
-            depth,
-            bytes: older.as_ref().map_or(0, |older| older.bytes).saturating_add(newest.location.len),
-            prev: older,
-            jump,
-        })
+        list
     }
 
-    pub fn newest(&self) -> KeyRevision {
-        KeyRevision { modified: self.revision(), created: self.created, version: self.version, location: self.location }
+    /// Iterates over the revisions, newest first, except for the first `skip` of the first chunk.
+    #[inline]
+    pub(crate) fn iter(&self, skip: usize) -> Revisions<'_> {
+        Revisions::new(None, &self.rows, skip..self.rows.len(), self.prev.as_ref())
     }
 
-    /// Returns the list without its newest revision.
-    pub fn older(&self) -> Option<&Arc<Past>> {
+    /// Returns the number of revisions in the first chunk.
+    pub(crate) fn chunk_len(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Returns the list without its first chunk.
+    pub(crate) fn older(&self) -> Option<&Arc<Past>> {
         self.prev.as_ref()
     }
 
-    pub fn count(&self) -> usize {
-        self.depth as usize + 1
-    }
-
-    /// Returns the total payload size of the records in the list, saturating at 4 GiB.
-    pub fn bytes(&self) -> u64 {
-        u64::from(self.bytes)
-    }
-
-    /// Iterates over all revisions, newest first.
-    pub fn iter(&self) -> impl Iterator<Item = KeyRevision> + '_ {
-        std::iter::successors(Some(self), |node| node.prev.as_deref()).map(Past::newest)
-    }
-
-    /// Returns the newest node whose main revision is at most `main`. O(log n).
-    pub fn at_or_before(&self, main: i64) -> Option<&Past> {
-        let mut node = self;
-        while node.main > main {
-            node = match &node.jump {
-                Some(jump) if jump.main > main => jump,
-                _ => node.prev.as_deref()?,
-            };
-        }
-        Some(node)
-    }
-
-    /// Calls `change` for each revision, newest first, and stores any new location that it returns. Returns the number
-    /// of changes. Nodes older than the oldest changed one stay shared with earlier copies of the list. O(n).
-    pub fn relocate(self: &mut Arc<Self>, change: &mut dyn FnMut(Revision, Location) -> Option<Location>) -> usize {
-        let mut newer = Vec::new();
-        let mut changed = 0;
-        let mut rebuild = 0; // the number of revisions in `newer` to push again
-        let mut tail = None;
-        let mut next = Some(&*self);
-        while let Some(node) = next {
-            let mut revision = node.newest();
-            if let Some(to) = change(revision.modified, revision.location) {
-                revision.location = to;
-                changed += 1;
-                rebuild = newer.len() + 1;
-                tail = node.prev.clone();
-            }
-            newer.push(revision);
-            next = node.prev.as_ref();
-        }
-        newer.truncate(rebuild);
-        if let Some(list) = rebuilt(tail, &newer) {
-            *self = list;
-        }
-        changed
-    }
-
-    /// Splits the list into an unshared copy of the newest `keep` revisions and the older remainder. O(keep).
-    pub(crate) fn split(self: &Arc<Self>, keep: usize) -> (Option<Arc<Past>>, Option<Arc<Past>>) {
-        let mut kept = Vec::new();
-        let mut rest = Some(self);
-        while kept.len() < keep
-            && let Some(node) = rest
-        {
-            kept.push(node.newest());
-            rest = node.prev.as_ref();
-        }
-        (rebuilt(None, &kept), rest.cloned())
-    }
-
-    /// Returns the list without its newest node, which is freed unless it is shared.
-    pub(crate) fn into_older(self: Arc<Self>) -> Option<Arc<Past>> {
-        match Arc::try_unwrap(self) {
-            Ok(mut newest) => newest.prev.take(),
-            Err(shared) => shared.prev.clone(),
-        }
-    }
-
-    /// Checks that every jump target is on the list's own chain and that the depths are correct.
-    pub fn check_invariants(&self) {
-        let mut node = self;
-        loop {
-            if let Some(jump) = &node.jump {
-                let mut behind = node;
+    /// Checks that every jump target is on the list's own chain and that the totals are correct.
+    pub(crate) fn check_invariants(&self) {
+        for chunk in std::iter::successors(Some(self), |chunk| chunk.prev.as_deref()) {
+            if let Some(jump) = &chunk.jump {
+                let mut behind = chunk;
                 while behind.depth > jump.depth {
-                    behind = behind.prev.as_deref().expect("a node with depth has a predecessor");
+                    behind = behind.prev.as_deref().expect("a chunk with depth has a predecessor");
                 }
-                assert!(std::ptr::eq(behind, &**jump), "jump of {:?} leaves its chain", node.revision());
+                assert!(std::ptr::eq(behind, &**jump), "jump of {} leaves its chain", chunk.main);
             }
-            let Some(prev) = node.prev.as_deref() else { break };
-            assert_eq!(node.depth, prev.depth + 1);
-            assert_eq!(node.bytes, prev.bytes.saturating_add(node.location.len));
-            assert!(node.revision() > prev.revision());
-            node = prev;
+            let len = chunk.rows.len();
+            assert!((1..=CHUNK_MAX).contains(&len) && chunk.main == chunk.rows.get(0).modified.main);
+            let (depth, count, bytes) = chunk.prev.as_ref().map_or((0, 0, 0), |p| (p.depth + 1, p.count, p.bytes));
+            let bytes = bytes + payload_bytes(chunk.iter(0).take(len));
+            assert_eq!((chunk.depth, chunk.count, chunk.bytes), (depth, count + len, bytes));
         }
-        assert_eq!(node.depth, 0);
     }
 
-    fn revision(&self) -> Revision {
-        Revision::new(self.main, i64::from(self.sub))
+    /// Returns the next chunk to visit in a search for `main`, or `None` if no older chunk starts after `main`.
+    fn toward(&self, main: i64) -> Option<&Past> {
+        let newer = |chunk: &&Past| chunk.main > main;
+        self.jump.as_deref().filter(newer).or_else(|| self.prev.as_deref().filter(newer))
     }
 
-    /// Returns the jump target. The oldest node jumps to itself.
+    /// Returns the jump pointer for a chunk that is prepended to this one.
+    fn next_jump(self: &Arc<Self>) -> Option<Arc<Past>> {
+        let near = self.jump_target();
+        let far = near.jump_target();
+        (self.depth - near.depth == near.depth - far.depth && !Arc::ptr_eq(far, self)).then(|| Arc::clone(far))
+    }
+
+    /// Returns the jump target. The oldest chunk jumps to itself.
     fn jump_target(self: &Arc<Self>) -> &Arc<Past> {
         self.jump.as_ref().or(self.prev.as_ref()).unwrap_or(self)
     }
@@ -191,26 +146,107 @@ impl Past {
 impl Drop for Past {
     /// Drops the chain iteratively, because a recursive drop of a long history would overflow the stack.
     ///
-    /// A jump target is also held by its successor on the chain, so clearing a jump never frees a node. The loop then
-    /// frees nodes until it reaches a shared one.
+    /// A jump target is also held by its successor on the chain, so clearing a jump never frees a chunk. The loop then
+    /// frees chunks until it reaches a shared one.
     fn drop(&mut self) {
         self.jump = None;
         let mut next = self.prev.take();
-        while let Some(mut node) = next.and_then(Arc::into_inner) {
-            node.jump = None;
-            next = node.prev.take();
+        while let Some(mut chunk) = next.and_then(Arc::into_inner) {
+            chunk.jump = None;
+            next = chunk.prev.take();
         }
     }
 }
 
-/// Pushes `newer`, which is newest first, onto `tail`.
-fn rebuilt(tail: Option<Arc<Past>>, newer: &[KeyRevision]) -> Option<Arc<Past>> {
-    newer.iter().rev().fold(tail, |list, revision| Some(Past::push(list, *revision)))
+/// An iterator over a key's revisions, newest first.
+#[derive(Clone, Debug)]
+pub struct Revisions<'a> {
+    first: Option<KeyRevision>,
+    rows: &'a Rows,
+    range: Range<usize>,
+    past: Option<&'a Arc<Past>>,
 }
 
-/// Narrows a sub revision, which counts the operations of one transaction, to its stored width of 32 bits.
-pub(crate) fn narrow_sub(sub: i64) -> u32 {
-    u32::try_from(sub).unwrap_or_else(|_| panic!("sub revision {sub} does not fit in 32 bits"))
+impl<'a> Revisions<'a> {
+    /// Yields `first`, then the `range` of `rows`, and then `past`.
+    #[inline]
+    pub(crate) fn new(
+        first: Option<KeyRevision>,
+        rows: &'a Rows,
+        range: Range<usize>,
+        past: Option<&'a Arc<Past>>,
+    ) -> Self {
+        Revisions { first, rows, range, past }
+    }
+
+    /// Skips the revisions whose main revision is greater than `main`. O(log n).
+    pub(crate) fn at_or_before(mut self, main: i64) -> Self {
+        self.first.take_if(|first| first.modified.main > main);
+        self.skip_rows(main);
+        if self.range.is_empty()
+            && let Some(mut chunk) = self.past.map(Arc::as_ref).filter(|past| past.main > main)
+        {
+            while let Some(older) = chunk.toward(main) {
+                chunk = older;
+            }
+            self = chunk.iter(0);
+            self.skip_rows(main);
+        }
+        self
+    }
+
+    /// Returns the total payload size of the remaining revisions, without traversing the list.
+    #[inline]
+    pub(crate) fn bytes(&self) -> u64 {
+        let (recent, past) = self.clone().split();
+        payload_bytes(recent) + past.map_or(0, |past| past.bytes)
+    }
+
+    /// Returns the remaining revisions as a list, which shares all but its first few chunks with the source.
+    pub(crate) fn into_list(self) -> Option<Arc<Past>> {
+        let (recent, past) = self.split();
+        Past::extend(past.cloned(), &recent.collect::<Vec<_>>())
+    }
+
+    /// Returns the revisions that precede the next chunk, and the list that starts with that chunk.
+    #[inline]
+    pub(crate) fn split(self) -> (Self, Option<&'a Arc<Past>>) {
+        (Revisions { past: None, ..self }, self.past)
+    }
+
+    fn skip_rows(&mut self, main: i64) {
+        while !self.range.is_empty() && self.rows.get(self.range.start).modified.main > main {
+            self.range.start += 1;
+        }
+    }
+}
+
+impl Iterator for Revisions<'_> {
+    type Item = KeyRevision;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<KeyRevision> {
+        if self.first.is_some() {
+            return self.first.take();
+        }
+        if self.range.is_empty() {
+            *self = self.past?.iter(0);
+        }
+        Some(self.rows.get(self.range.next()?))
+    }
+
+    #[inline]
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        let len = usize::from(self.first.is_some()) + self.range.len() + self.past.map_or(0, |past| past.count);
+        (len, Some(len))
+    }
+}
+
+impl ExactSizeIterator for Revisions<'_> {}
+
+#[inline]
+fn payload_bytes(revisions: impl Iterator<Item = KeyRevision>) -> u64 {
+    revisions.map(|revision| u64::from(revision.location.len)).sum()
 }
 
 #[cfg(test)]

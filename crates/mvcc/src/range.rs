@@ -1,5 +1,6 @@
-//! Executes small range queries at once and encodes the fields of a `RangeResponse`. Each payload is copied from the log
-//! after a tag and a length, and is not decoded unless the query sorts by value. The `scan` module reads large ranges.
+//! Executes small range queries at once and encodes the fields of a `RangeResponse`. Each payload is copied from the
+//! log after a tag and a length, and is not decoded unless the query sorts by value. The `scan` module reads large
+//! ranges.
 //!
 //! [`Reading`] serves both views and write transactions. They differ only in their current revision and in their source
 //! of payloads: a view reads flushed segments, while a transaction also sees pending records.
@@ -16,7 +17,7 @@ use crate::{
     error::MvccError,
     past::KeyRevision,
     query::{Bounds, RangeQuery, SortOrder, SortTarget},
-    tree::{KeyEnd, Tree},
+    tree::{Key, KeyEnd, KeyEntry, Tree},
 };
 
 /// `RangeResponse.kvs`.
@@ -88,7 +89,7 @@ pub(crate) struct Reading<'a, S> {
 
 /// A pair of a response that must be filtered or sorted before it is written.
 struct Row<'a> {
-    key: &'a [u8],
+    entry: KeyEntry<'a>,
     live: KeyRevision,
     /// When sorting by value, the ranges of the copied payload and of its value in the scratch buffer.
     payload: std::ops::Range<usize>,
@@ -116,8 +117,11 @@ impl<'a, S: Payloads> Reading<'a, S> {
         start: &'a [u8],
         end: KeyEnd<'a>,
         at: i64,
-    ) -> impl Iterator<Item = (&'a [u8], KeyRevision)> + use<'a, S> {
-        self.index.range(start, end).filter_map(move |(key, entry)| entry.at(at).map(|live| (key, live)))
+    ) -> impl Iterator<Item = (KeyEntry<'a>, KeyRevision)> + use<'a, S> {
+        self.index.range(start, end).filter_map(
+            #[inline(always)]
+            move |entry| Some((entry, entry.at(at)?)),
+        )
     }
 
     /// Iterates in order over the keys within `bounds` that are live at revision `at`.
@@ -125,22 +129,22 @@ impl<'a, S: Payloads> Reading<'a, S> {
         &self,
         bounds: Bounds<'a>,
         at: i64,
-    ) -> impl Iterator<Item = (&'a [u8], KeyRevision)> + use<'a, S> {
+    ) -> impl Iterator<Item = (Key<'a>, KeyRevision)> + use<'a, S> {
         let (one, span) = match bounds {
-            Bounds::Single(key) => (self.get(key, at).map(|live| (key, live)), None),
+            Bounds::Single(key) => (self.get(key, at).map(|live| (key.into(), live)), None),
             Bounds::Span(start, end) => (None, Some(self.span(start, end, at))),
         };
-        one.into_iter().chain(span.into_iter().flatten())
+        one.into_iter().chain(span.into_iter().flatten().map(|(entry, live)| (entry.key(), live)))
     }
 
-    /// Counts the keys that are live at revision `at`. O(log n) at the current revision.
+    /// Counts the keys that are live at revision `at`. O(log n), plus the leaves that have changed since then.
     pub(crate) fn count(&self, bounds: Bounds<'a>, at: i64) -> u64 {
         match bounds {
             Bounds::Single(key) => u64::from(self.get(key, at).is_some()),
             Bounds::Span(start, end) if at == self.current || is_planted(Bug::CountOfPresent) => {
                 self.index.totals(start, end).keys
             }
-            Bounds::Span(start, end) => self.span(start, end, at).count() as u64,
+            Bounds::Span(start, end) => self.index.count_at(start, end, at),
         }
     }
 
@@ -149,7 +153,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
     pub(crate) fn cost(&self, query: &RangeQuery<'a>, at: i64, max: u64) -> Option<u64> {
         let (start, end) = match query.bounds() {
             Bounds::Single(key) => {
-                return Some(self.get(key, at).map_or(0, |live| pair_cost(query, key.len(), &live)))
+                return Some(self.get(key, at).map_or(0, |live| pair_cost(query, || key.len(), &live)))
                     .filter(|it| *it <= max);
             }
             Bounds::Span(start, end) => (start, end),
@@ -157,18 +161,27 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let latest = at == self.current;
         let mut fetch = if query.count_only { 0 } else { query.fetch_limit().unwrap_or(u64::MAX) };
         // Only at the latest revision does the index know the count without a walk to the end of the range.
-        if (!latest || fetch == u64::MAX) && self.index.totals(start, end).keys * ENTRY_FUEL > max {
-            return None;
+        if !latest || fetch == u64::MAX {
+            let totals = self.index.totals(start, end);
+            if totals.keys * ENTRY_FUEL > max {
+                return None;
+            }
+            if latest && !query.keys_only && !query.has_revision_filters() {
+                // The query reads every live pair, so the entries need only be counted.
+                let entries_max = usize::try_from(max.checked_sub(totals.bytes)? / ENTRY_FUEL).unwrap_or(usize::MAX);
+                let entries = self.index.range(start, end).take(entries_max.saturating_add(1)).count();
+                return (entries <= entries_max).then(|| totals.bytes + entries as u64 * ENTRY_FUEL);
+            }
         }
         let mut cost = 0;
-        for (key, entry) in self.index.range(start, end) {
+        for entry in self.index.range(start, end) {
             if fetch == 0 && latest {
                 break;
             }
             cost += ENTRY_FUEL;
             if let Some(live) = entry.at(at).filter(|_| fetch > 0) {
                 fetch -= 1;
-                cost += pair_cost(query, key.len(), &live);
+                cost += pair_cost(query, || entry.key().len(), &live);
             }
             if cost > max {
                 return None;
@@ -190,7 +203,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let start = out.len();
         let totals = if let Bounds::Single(key) = query.bounds() {
             let live = self.get(key, at);
-            let Some(left) = budget.checked_sub(live.map_or(0, |live| pair_cost(query, key.len(), &live))) else {
+            let Some(left) = budget.checked_sub(live.map_or(0, |live| pair_cost(query, || key.len(), &live))) else {
                 return Ok(None);
             };
             *budget = left;
@@ -233,7 +246,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
         if query.count_only || !query.accepts(live.created, live.modified.main) {
             return Ok(RangeTotals { count: 1, ..Default::default() });
         }
-        self.put_pair(query, key, &live, out)?;
+        self.put_pair(query, || key.into(), &live, &mut Vec::new(), out)?;
         Ok(RangeTotals { count: 1, kvs: 1, more: false })
     }
 
@@ -243,34 +256,28 @@ impl<'a, S: Payloads> Reading<'a, S> {
             unreachable!("single-key queries are handled separately")
         };
         let limit = if query.limit > 0 { query.limit as u64 } else { u64::MAX };
-        let latest = at == self.current;
-        let mut totals = RangeTotals::default();
+        let (mut totals, mut buffer) = (RangeTotals::default(), Vec::new());
         let mut live = self.span(start, end, at);
         // Adjacent keys are scattered across the log, so prefetch a few records ahead of the copy.
         let mut ahead = VecDeque::with_capacity(LOOKAHEAD);
         loop {
             while ahead.len() < LOOKAHEAD
-                && let Some((key, found)) = live.next()
+                && let Some((entry, found)) = live.next()
             {
                 if !query.keys_only {
                     self.source.prefetch(found.location);
                 }
-                ahead.push_back((key, found));
+                ahead.push_back((entry, found));
             }
-            let Some((key, found)) = ahead.pop_front() else { break };
+            let Some((entry, found)) = ahead.pop_front() else { break };
             if totals.kvs == limit {
                 totals.more = true;
                 break;
             }
-            self.put_pair(query, key, &found, out)?;
+            self.put_pair(query, || entry.key(), &found, &mut buffer, out)?;
             totals.kvs += 1;
         }
-        totals.count = match totals.more {
-            false => totals.kvs as i64,
-            true if latest || is_planted(Bug::CountOfPresent) => self.index.totals(start, end).keys as i64,
-            // Add one for the pair that exceeded the limit, which has already been consumed.
-            true => totals.kvs as i64 + 1 + (ahead.len() + live.count()) as i64,
-        };
+        totals.count = if totals.more { self.count(query.bounds(), at) } else { totals.kvs } as i64;
         Ok(totals)
     }
 
@@ -286,7 +293,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
             .take(fetch)
             .inspect(|_| seen += 1)
             .filter(|(_, live)| query.accepts(live.created, live.modified.main))
-            .map(|(key, live)| Row { key, live, payload: 0..0, value: 0..0 })
+            .map(|(entry, live)| Row { entry, live, payload: 0..0, value: 0..0 })
             .collect();
         let count = if seen < fetch { seen as u64 } else { self.count(query.bounds(), at) };
         let mut payloads = Vec::new();
@@ -297,11 +304,12 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let limit = if query.limit > 0 { usize::try_from(query.limit).unwrap_or(usize::MAX) } else { usize::MAX };
         let more = rows.len() > limit;
         rows.truncate(limit);
+        let mut buffer = Vec::new();
         for row in &rows {
             if query.sort_target == SortTarget::Value {
                 put_payload(query.keys_only, &payloads[row.payload.clone()], out);
             } else {
-                self.put_pair(query, row.key, &row.live, out)?;
+                self.put_pair(query, || row.entry.key(), &row.live, &mut buffer, out)?;
             }
         }
         Ok(RangeTotals { count: count as i64, kvs: rows.len() as u64, more })
@@ -322,16 +330,17 @@ impl<'a, S: Payloads> Reading<'a, S> {
     }
 
     /// Writes one pair. Unless sorted by value, a keys-only pair comes from the index and has no lease (KV-5).
-    fn put_pair(
+    fn put_pair<'k>(
         &self,
         query: &RangeQuery<'_>,
-        key: &[u8],
+        key: impl FnOnce() -> Key<'k>,
         live: &KeyRevision,
+        buffer: &mut Vec<u8>,
         out: &mut BytesMut,
     ) -> Result<(), LogError> {
         if query.keys_only && query.sort_target != SortTarget::Value {
             let kv = KeyValueRef {
-                key,
+                key: key().assemble(buffer),
                 create_revision: live.created,
                 mod_revision: live.modified.main,
                 version: live.version,
@@ -355,11 +364,11 @@ impl<'a, S: Payloads> Reading<'a, S> {
 
 /// Returns the bytes that a query reads for one live key.
 #[inline]
-fn pair_cost(query: &RangeQuery<'_>, key_len: usize, live: &KeyRevision) -> u64 {
+fn pair_cost(query: &RangeQuery<'_>, key_len: impl FnOnce() -> usize, live: &KeyRevision) -> u64 {
     if query.count_only || !query.accepts(live.created, live.modified.main) {
         0
     } else if query.keys_only && query.sort_target != SortTarget::Value {
-        key_len as u64 + INDEXED_FIELDS_BYTES
+        key_len() as u64 + INDEXED_FIELDS_BYTES
     } else {
         u64::from(live.location.len)
     }
@@ -389,7 +398,7 @@ fn sort(rows: &mut [Row<'_>], query: &RangeQuery<'_>, payloads: &[u8]) {
     rows.sort_by(|a, b| {
         let (a, b) = if descend { (b, a) } else { (a, b) };
         match query.sort_target {
-            SortTarget::Key => a.key.cmp(b.key),
+            SortTarget::Key => a.entry.key().cmp(&b.entry.key()),
             SortTarget::Version => a.live.version.cmp(&b.live.version),
             SortTarget::Create => a.live.created.cmp(&b.live.created),
             SortTarget::Mod => a.live.modified.main.cmp(&b.live.modified.main),

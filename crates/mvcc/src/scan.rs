@@ -99,8 +99,9 @@ impl Selection {
         }
         match self.before.sub {
             0 => view.reading().count(Bounds::Span(start, end), self.revision()) as i64,
-            _ => view.index.range(start, end).filter(|(_, entry)| walk::visible(entry, self.before).is_some()).count()
-                as i64,
+            _ => {
+                view.index.range(start, end).filter(|entry| walk::visible(*entry, self.before).is_some()).count() as i64
+            }
         }
     }
 
@@ -160,7 +161,7 @@ impl Measure {
         let Measure { cursor, shape, limit, measured } = self;
         let is_done = cursor.run(view, allowance, false, |pair, allowance| {
             if measured.kvs == *limit {
-                measured.next_key = Some(pair.key.unwrap_or_default().to_vec());
+                measured.next_key = Some(pair.entry.map(|entry| entry.key().to_vec()).unwrap_or_default());
             } else {
                 measured.bytes += pair.encoded_len(*shape, allowance)? as u64;
                 measured.kvs += 1;

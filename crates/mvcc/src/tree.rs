@@ -8,30 +8,43 @@
 //! For each child, inner nodes store the count and total record length of its live keys and of all its revisions, so
 //! these totals are available for any range in O(log n).
 //!
-//! The tree treats keys as opaque bytes, never reads a clock, and allocates per key only for keys with several
-//! revisions. Tombstones are ordinary entries until a compaction removes them.
+//! A leaf stores the common prefix of its keys once, and packs their recent revisions (see `histories`), so there is no
+//! allocation per key unless its history is long. The tree treats keys as opaque bytes and never reads a clock.
+//! Tombstones are ordinary revisions until a compaction removes them.
 
+mod balance;
 mod bulk;
 mod check;
 mod edit;
 mod entry;
+mod histories;
+mod key;
 mod keys;
 mod leaves;
 mod live;
 mod node;
 mod range;
+mod span;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 
-use std::sync::Arc;
-
+pub use self::bulk::Builder;
 pub use self::entry::KeyEntry;
+pub use self::key::Key;
+pub(crate) use self::key::common;
 pub use self::leaves::{Entries, Leaves};
-use self::node::{Child, Inner, Leaf, Node};
+use self::node::{Child, Leaf, Node};
 pub use self::range::Range;
 use self::sums::Sums;
 pub use self::sums::{Records, Totals};
+
+/// The number of entries at which a leaf is split. Larger leaves would save memory but slow down writes, because the
+/// first change after a snapshot copies the leaf's recent revisions.
+const LEAF_MAX: usize = 64;
+/// The number of children at which an inner node is split. Copying an inner node updates each child's reference count.
+const INNER_MAX: usize = 16;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum KeyEnd<'a> {
@@ -43,29 +56,13 @@ pub enum KeyEnd<'a> {
 /// The key index. `clone` is an O(1) snapshot.
 #[derive(Clone, Debug)]
 pub struct Tree {
-    root: Arc<Node>,
-    sums: Sums,
+    root: Child,
     len: usize,
 }
 
 impl Tree {
     pub fn new() -> Self {
-        Tree { root: Arc::new(Node::Leaf(Leaf::new())), sums: Sums::default(), len: 0 }
-    }
-
-    /// Builds a tree with nearly full nodes.
-    ///
-    /// # Panics
-    /// If the keys are not strictly ascending.
-    pub fn from_sorted<K: AsRef<[u8]>>(entries: impl IntoIterator<Item = (K, KeyEntry)>) -> Self {
-        let mut builder = bulk::Builder::new();
-        let mut len = 0;
-        for (key, entry) in entries {
-            builder.push(key.as_ref(), entry);
-            len += 1;
-        }
-        let Child { node, sums } = builder.finish();
-        Tree { root: node, sums, len }
+        Tree { root: Child::new(Node::Leaf(Leaf::new(&[]))), len: 0 }
     }
 
     /// Returns the number of entries, including tombstones.
@@ -79,66 +76,20 @@ impl Tree {
     }
 
     /// Returns the entry for `key`. A deleted key may still have one.
-    pub fn get(&self, key: &[u8]) -> Option<&KeyEntry> {
-        let mut node = &*self.root;
+    pub fn get(&self, key: &[u8]) -> Option<KeyEntry<'_>> {
+        let mut node = &*self.root.node;
         loop {
             match node {
-                Node::Leaf(leaf) => return leaf.keys.find(key).map(|at| &leaf.entries[at]),
+                Node::Leaf(leaf) => return leaf.keys.search(key).ok().map(|at| leaf.entry(at)),
                 Node::Inner(inner) => node = &inner.children[inner.child_for(key)].node,
             }
         }
     }
 
-    /// Sets the entry for `key` and returns the previous one.
-    pub fn insert(&mut self, key: &[u8], entry: KeyEntry) -> Option<KeyEntry> {
-        let mut former = None;
-        self.upsert(key, |present| {
-            former = present;
-            entry
-        });
-        former
-    }
-
-    /// Inserts or replaces the entry for `key` in one descent. `make` receives the current entry and returns the new
-    /// one.
-    pub fn upsert(&mut self, key: &[u8], make: impl FnOnce(Option<KeyEntry>) -> KeyEntry) {
-        let done = edit::upsert(&mut self.root, key, true, make);
-        self.sums = self.sums - done.before + done.after;
-        self.len += usize::from(done.added);
-        if let Some(split) = done.split {
-            let sums = self.sums - split.right.sums;
-            let left = Child { node: Arc::clone(&self.root), sums };
-            self.root = Arc::new(Node::Inner(Inner::root(left, split)));
-        }
-    }
-
-    /// Calls `change` on the entry for `key`. Returns `None`, without copying any node, if there is no entry.
-    pub fn update<R>(&mut self, key: &[u8], change: impl FnOnce(&mut KeyEntry) -> R) -> Option<R> {
-        self.get(key)?;
-        let (before, after, result) = edit::update(&mut self.root, key, change);
-        self.sums = self.sums - before + after;
-        Some(result)
-    }
-
-    /// Removes the entry for `key` with its entire history. A client's delete upserts a tombstone instead.
-    pub fn remove(&mut self, key: &[u8]) -> Option<KeyEntry> {
-        self.get(key)?;
-        let removed = edit::remove(&mut self.root, key);
-        self.sums = self.sums - removed.sums();
-        self.len -= 1;
-        // An inner root had at least two children before the removal, so at least one remains.
-        while let Node::Inner(inner) = &*self.root
-            && let [only] = inner.children.as_slice()
-        {
-            self.root = Arc::clone(&only.node);
-        }
-        Some(removed)
-    }
-
     /// Returns a double-ended iterator over the entries from `start` up to `end`, including tombstones. Finding both
     /// ends takes O(log n). The range is empty if `end` is at or before `start`.
     pub fn range<'a>(&'a self, start: &[u8], end: KeyEnd<'_>) -> Range<'a> {
-        Range::new(&self.root, start, end)
+        Range::new(&self.root.node, start, end)
     }
 
     pub fn iter(&self) -> Range<'_> {
@@ -147,56 +98,25 @@ impl Tree {
 
     /// Consumes the tree leaf by leaf, releasing each leaf once it is read so that the writer no longer has to copy it.
     pub fn into_leaves(self) -> Leaves {
-        Leaves::new(self.root)
+        Leaves::new(self.root.node)
     }
 
     /// Returns the number of live keys in a range and the size of their records. O(log n).
     pub fn totals(&self, start: &[u8], end: KeyEnd<'_>) -> Totals {
-        self.sum(start, end, self.sums.live, KeyEntry::totals, |child| child.sums.live)
+        self.sum(start, end, |child| Some(child.sums.live), |entry| entry.totals())
     }
 
     /// Returns the number of revisions in a range and the size of their records. O(log n), but slower than
     /// [`Tree::totals`] because it reads the histories of some keys.
     pub fn records(&self, start: &[u8], end: KeyEnd<'_>) -> Records {
-        self.sum(start, end, self.sums.all, KeyEntry::records, |child| child.sums.all)
+        self.sum(start, end, |child| Some(child.sums.all), |entry| entry.records())
     }
 
-    /// Computes a sum over a range. `all` is the sum for the entire tree, `of` gives an entry's value, and `below` a
-    /// child's.
-    fn sum<S>(&self, start: &[u8], end: KeyEnd<'_>, all: S, of: fn(&KeyEntry) -> S, below: fn(&Child) -> S) -> S
-    where
-        S: Copy + Default + std::ops::Add<Output = S> + std::ops::Sub<Output = S> + std::iter::Sum,
-    {
-        let above = match end {
-            KeyEnd::Before(end) if end <= start => return S::default(),
-            KeyEnd::Before(end) => self.sum_before(end, of, below),
-            KeyEnd::Open => all,
-        };
-        above - self.sum_before(start, of, below)
-    }
-
-    fn sum_before<S>(&self, key: &[u8], of: fn(&KeyEntry) -> S, below: fn(&Child) -> S) -> S
-    where
-        S: Copy + Default + std::ops::Add<Output = S> + std::iter::Sum,
-    {
-        let mut sum = S::default();
-        if key.is_empty() {
-            return sum;
-        }
-        let mut node = &*self.root;
-        loop {
-            match node {
-                Node::Leaf(leaf) => {
-                    let at = leaf.keys.search(key).unwrap_or_else(|at| at);
-                    return sum + leaf.entries[..at].iter().map(of).sum();
-                }
-                Node::Inner(inner) => {
-                    let at = inner.child_for(key);
-                    sum = sum + inner.children[..at].iter().map(below).sum();
-                    node = &inner.children[at].node;
-                }
-            }
-        }
+    /// Returns the number of keys in a range that are live at the end of revision `main`. It visits only the leaves
+    /// that have changed since then, and the two at the ends of the range.
+    pub fn count_at(&self, start: &[u8], end: KeyEnd<'_>, main: i64) -> u64 {
+        let unchanged = |child: &Child| (child.newest <= main).then_some(child.sums.live.keys);
+        self.sum(start, end, unchanged, |entry| u64::from(entry.at(main).is_some()))
     }
 }
 
@@ -207,7 +127,7 @@ impl Default for Tree {
 }
 
 impl<'a> IntoIterator for &'a Tree {
-    type Item = (&'a [u8], &'a KeyEntry);
+    type Item = KeyEntry<'a>;
     type IntoIter = Range<'a>;
 
     fn into_iter(self) -> Range<'a> {

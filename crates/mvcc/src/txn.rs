@@ -25,11 +25,8 @@ use crate::{
     range::{RangeTotals, Reading},
     scan::Selection,
     store::Store,
-    tree::KeyEntry,
+    tree::{Key, KeyEntry},
 };
-
-/// Number of keys copied at a time during a range delete.
-pub(crate) const COPIED_KEYS: usize = 1_000;
 
 /// An open write transaction.
 ///
@@ -117,7 +114,7 @@ impl WriteTxn<'_> {
     }
 
     /// Iterates in order over the live keys from `key` to `end`, using etcd's range convention.
-    pub fn live<'b>(&'b self, key: &'b [u8], end: &'b [u8]) -> impl Iterator<Item = (&'b [u8], KeyRevision)> {
+    pub fn live<'b>(&'b self, key: &'b [u8], end: &'b [u8]) -> impl Iterator<Item = (Key<'b>, KeyRevision)> {
         self.reading().live(Bounds::new(key, end), self.revision())
     }
 
@@ -126,8 +123,8 @@ impl WriteTxn<'_> {
         let revision = self.next();
         let Store { log, index, arena, changes, sum, .. } = &mut *self.store;
         let mut replaced = None;
-        index.upsert(key, |old| {
-            let live = old.as_ref().map(KeyEntry::newest).filter(|newest| !newest.is_tombstone());
+        index.push(key, |old| {
+            let live = old.map(KeyEntry::newest).filter(|newest| !newest.is_tombstone());
             replaced = live.map(|live| live.location);
             let kv = KeyValueRef {
                 key,
@@ -142,10 +139,7 @@ impl WriteTxn<'_> {
             let location = log.append(revision, false, &[payload]);
             *sum = sum.wrapping_add(record_hash(revision, false, payload));
             changes.push(arena, start, key, revision, if live.is_some() { Kind::Update } else { Kind::Create });
-            match old {
-                Some(old) => old.put(revision, location),
-                None => KeyEntry::first_put(revision, location),
-            }
+            KeyRevision { modified: revision, created: kv.create_revision, version: kv.version, location }
         });
         self.written += 1;
         replaced
@@ -155,53 +149,40 @@ impl WriteTxn<'_> {
     /// deleted in order, each at its own sub revision, and passed to `deleted` with the location of their last pair
     /// (KV-17).
     pub fn delete_range(&mut self, key: &[u8], end: &[u8], deleted: &mut dyn FnMut(&[u8], Location)) -> u64 {
-        if end.is_empty() {
-            let Some(live) = self.get(key) else { return 0 };
-            self.delete(key, live.location, deleted);
-            return 1;
+        let bounds = Bounds::new(key, end);
+        let count = self.reading().count(bounds, self.revision());
+        if count == 0 {
+            return 0;
         }
-        self.expect(self.reading().count(Bounds::new(key, end), self.revision()) as usize);
-        // Copy the keys first, because the index cannot be modified during iteration.
-        let (mut keys, mut found) = (Vec::new(), Vec::new());
-        let mut next = key.to_vec();
-        let before = self.written;
-        loop {
-            for (key, live) in self.live(&next, end).take(COPIED_KEYS) {
-                let start = keys.len();
-                keys.extend_from_slice(key);
-                found.push((start..keys.len(), live.location));
-            }
-            for (key, location) in &found {
-                self.delete(&keys[key.clone()], *location, deleted);
-            }
-            let Some((last, _)) = found.get(COPIED_KEYS - 1) else { return (self.written - before) as u64 };
-            // Resume at the immediate successor of the last key.
-            next = [&keys[last.clone()], &[0]].concat();
-            keys.clear();
-            found.clear();
+        self.expect(count as usize);
+        let mut next = self.next();
+        let Store { log, index, arena, changes, sum, .. } = &mut *self.store;
+        let mut delete = |key: &[u8], last: Location| {
+            let revision = next;
+            next.sub += 1;
+            let start = encode_delete(arena, key, revision.main);
+            // A tombstone's payload is a KeyValue with only the key: the event's KeyValue without its last field.
+            let payload = &arena[start..key_range(start, key.len()).end];
+            let location = log.append(revision, true, &[payload]);
+            *sum = sum.wrapping_add(record_hash(revision, true, payload));
+            changes.push(arena, start, key, revision, Kind::Delete);
+            deleted(key, last);
+            (revision, location)
+        };
+        match bounds {
+            Bounds::Span(start, end) => index.delete_range(start, end, delete),
+            Bounds::Single(key) => index.push(key, |entry| {
+                let (revision, location) = delete(key, entry.expect("the key was just counted").newest().location);
+                KeyRevision::tombstone(revision, location)
+            }),
         }
+        self.written = next.sub;
+        count
     }
 
     /// Reserves capacity for the events of `changes` more changes.
     pub fn expect(&mut self, changes: usize) {
         self.store.changes.reserve(changes);
-    }
-
-    /// Deletes one live key.
-    fn delete(&mut self, key: &[u8], last: Location, deleted: &mut dyn FnMut(&[u8], Location)) {
-        let revision = self.next();
-        let Store { log, index, arena, changes, sum, .. } = &mut *self.store;
-        let start = encode_delete(arena, key, revision.main);
-        // A tombstone's payload is a KeyValue with only the key, which is the event's KeyValue without its last field.
-        let payload = &arena[start..key_range(start, key.len()).end];
-        let location = log.append(revision, true, &[payload]);
-        *sum = sum.wrapping_add(record_hash(revision, true, payload));
-        index
-            .update(key, |entry| *entry = entry.clone().delete(revision, location))
-            .expect("a live key is in the index");
-        changes.push(arena, start, key, revision, Kind::Delete);
-        self.written += 1;
-        deleted(key, last);
     }
 
     /// Commits the transaction and appends its events to `events`. Returns the store's revision, which is incremented

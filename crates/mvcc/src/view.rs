@@ -14,7 +14,7 @@ use crate::{
     past::KeyRevision,
     query::{Bounds, RangeQuery},
     range::{RangeTotals, Reading},
-    tree::{Totals, Tree},
+    tree::{Key, Totals, Tree},
 };
 
 /// The store at one revision. Cloning increments a few reference counts. A view keeps its index nodes and segment files
@@ -118,7 +118,7 @@ impl View {
     }
 
     /// Iterates in order over the live keys from `key` to `end`, using etcd's range convention.
-    pub fn live<'a>(&'a self, key: &'a [u8], end: &'a [u8]) -> impl Iterator<Item = (&'a [u8], KeyRevision)> {
+    pub fn live<'a>(&'a self, key: &'a [u8], end: &'a [u8]) -> impl Iterator<Item = (Key<'a>, KeyRevision)> {
         self.reading().live(Bounds::new(key, end), self.current)
     }
 

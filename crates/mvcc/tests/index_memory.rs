@@ -1,14 +1,14 @@
-//! The memory budget of the key index: under 100 bytes a key beyond the key itself, however the tree came about.
+//! Checks the memory that the key index uses per key, however the tree was built.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-use cetera_mvcc::tree::{KeyEntry, Tree};
+use cetera_mvcc::KeyRevision;
+use cetera_mvcc::tree::{Builder, KeyEnd, Tree};
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
 
-const KEYS: u64 = 100_000;
-const BUDGET_BYTES_PER_KEY: isize = 100;
+const KEYS: u64 = 20_000;
 
 struct Counting;
 
@@ -38,102 +38,105 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The key number `n`, 16 to 40 bytes long, in no order.
+/// Returns key number `n`, which is 56 bytes long.
 fn key(n: u64) -> Vec<u8> {
-    let scattered = n.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let text = format!("{scattered:016x}/{:0>23}", n % 1_000_003);
-    text.as_bytes()[..16 + (scattered % 25) as usize].to_vec()
+    format!("/registry/pods/team-payments/checkout-{n:018}").into_bytes()
 }
 
-fn entry(n: u64) -> KeyEntry {
-    KeyEntry::first_put(Revision::new(n as i64 + 2, 0), Location { segment: 1, offset: n as u32, len: 300 })
+/// Maps the numbers below `KEYS` to the same numbers in a scattered order.
+fn scattered(n: u64) -> u64 {
+    n * 48_271 % KEYS
 }
 
-fn assert_in_budget(what: &str, tree: &Tree, before: isize) {
-    let keys: usize = tree.iter().map(|(key, _)| key.len()).sum();
-    let beyond = (HELD.get() - before - keys as isize) / tree.len() as isize;
-    assert!(beyond < BUDGET_BYTES_PER_KEY, "{what}: {beyond} bytes a key beyond the key");
+/// Returns a put whose fields are as large as in a store with millions of revisions.
+fn revision(n: u64) -> KeyRevision {
+    let location = Location { segment: 300, offset: 20_000_000 + 320 * n as u32, len: 300 };
+    KeyRevision { modified: Revision::new(20_000_000 + n as i64, 0), created: 2, version: 1, location }
+}
+
+fn load() -> Tree {
+    let mut builder = Builder::new();
+    (0..KEYS).for_each(|n| builder.push(&key(n), &[revision(n)]));
+    builder.finish()
+}
+
+/// Asserts that at most `budget` bytes per key have been allocated since `before`.
+fn assert_in_budget(what: &str, before: isize, budget: isize) {
+    let held = (HELD.get() - before) / KEYS as isize;
+    assert!(held <= budget, "{what}: {held} bytes per key");
 }
 
 #[test]
-fn memory_stays_in_the_budget() {
+fn memory_is_bounded_in_any_order_of_inserts_and_is_freed_by_removals() {
+    // Four clients take turns sending batches of consecutive keys, which arrive interleaved.
+    let interleaved = |n: u64| n / 1_000 * 1_000 + n % 4 * 250 + n % 1_000 / 4;
+    let orders: [(&str, &dyn Fn(u64) -> u64); 2] = [("interleaved", &interleaved), ("scattered", &scattered)];
+    for (name, order) in orders {
+        let start = HELD.get();
+        let mut tree = Tree::new();
+        (0..KEYS).for_each(|n| tree.push(&key(order(n)), |_| revision(n)));
+        assert_eq!(tree.len() as u64, KEYS);
+        assert_in_budget(name, start, 48);
+        (0..KEYS).filter(|n| n % 20 != 0).for_each(|n| tree.replace(&key(order(n)), &[]));
+        tree.check_invariants();
+        assert_in_budget("a twentieth of the keys", start, 5);
+        drop(tree);
+        assert_eq!(HELD.get(), start);
+    }
+}
+
+#[test]
+fn old_revisions_take_little_memory() {
     let start = HELD.get();
     let mut tree = Tree::new();
-    for n in 0..KEYS {
-        tree.insert(&key(n), entry(n));
-    }
-    assert_eq!(tree.len() as u64, KEYS);
-    assert_in_budget("random inserts", &tree, start);
-
-    // With a snapshot each hundred changes, the last one let go.
-    let mut snapshot = tree.clone();
-    for n in 0..KEYS / 2 {
-        tree.insert(&key(n), entry(n));
-        if n % 100 == 0 {
-            snapshot = tree.clone();
-        }
-    }
-    drop(snapshot);
-    assert_in_budget("changes under snapshots", &tree, start);
-
-    // A snapshot of an unchanged tree weighs nothing.
-    let held = HELD.get();
-    let snapshots: Vec<Tree> = (0..100).map(|_| tree.clone()).collect();
-    assert!(HELD.get() - held < 100 * 64);
-    drop(snapshots);
-
-    let before = HELD.get();
-    let loaded = Tree::from_sorted(tree.iter().map(|(key, entry)| (key, entry.clone())));
-    assert_in_budget("bulk load", &loaded, before);
-    drop(loaded);
-
-    // What is removed comes back: of a tree thinned to a twentieth, nine tenths at least are free again.
-    let full = HELD.get() - start;
-    for n in (0..KEYS).filter(|n| n % 20 != 0) {
-        tree.remove(&key(n));
-    }
-    tree.check_invariants();
-    let thinned = HELD.get() - start;
-    assert!(thinned < full / 10, "{thinned} of {full} bytes still held with a twentieth of the keys");
-    for n in (0..KEYS).step_by(20) {
-        tree.remove(&key(n));
-    }
-    assert!(tree.is_empty());
-    drop(tree);
-    assert_eq!(HELD.get(), start);
+    (0..KEYS).for_each(|n| tree.push(&key(scattered(n) % 200), |_| revision(n)));
+    assert_in_budget("long histories", start, 30);
 }
 
-/// A snapshot that is written out while every leaf is changed meanwhile: a checkpoint beside a busy writer.
+#[test]
+fn a_range_delete_does_not_copy_the_keys_of_a_snapshot() {
+    let start = HELD.get();
+    let mut tree = load();
+    assert_in_budget("bulk load", start, 38);
+    let (snapshot, before) = (tree.clone(), HELD.get());
+    let (mut modified, mut location) = (Revision::new(30_000_000, -1), Location { segment: 301, offset: 0, len: 58 });
+    tree.delete_range(b"", KeyEnd::Open, |_, _| {
+        modified.sub += 1;
+        location.offset += location.record_bytes() as u32;
+        (modified, location)
+    });
+    assert_eq!([&snapshot, &tree].map(|tree| tree.totals(b"", KeyEnd::Open).keys), [KEYS, 0]);
+    assert_in_budget("tombstones", before, 8);
+
+    // A restart rebuilds the tree with both revisions of each key.
+    let before = HELD.get();
+    let mut builder = Builder::new();
+    tree.iter().for_each(|entry| builder.push(&entry.key().to_vec(), &entry.revisions().collect::<Vec<_>>()));
+    let restored = builder.finish();
+    assert_in_budget("restored tombstones", before, 58);
+    assert_eq!(restored.len() as u64, KEYS);
+}
+
+/// Simulates a checkpoint beside a busy writer, which changes most leaves while the snapshot is being read.
 #[test]
 fn a_snapshot_that_is_read_once_is_given_back_on_the_way() {
-    let mut tree = Tree::from_sorted((0..KEYS).map(|n| (format!("{n:020}"), entry(n))));
-    let weight = HELD.get();
-    // Nothing is read of it meanwhile: in the end every leaf was copied.
-    let mut order = (0..KEYS).map(|n| n.wrapping_mul(48_271) % KEYS).cycle();
-    let mut change = |tree: &mut Tree, count: u64| {
-        for n in order.by_ref().take(count as usize) {
-            tree.insert(format!("{n:020}").as_bytes(), entry(n));
+    let peak = |is_consumed: bool| {
+        let mut tree = load();
+        let settled = HELD.get();
+        let held = (!is_consumed).then(|| tree.clone());
+        let (mut read, mut peak) = (0, 0);
+        for leaf in tree.clone().into_leaves() {
+            let before = read;
+            read += leaf.iter().count() as u64;
+            drop(leaf);
+            (before / 60..read / 60).for_each(|n| tree.push(&key(scattered(n)), |_| revision(KEYS + n)));
+            peak = peak.max(HELD.get() - settled);
         }
+        assert_eq!(read, KEYS);
+        drop(held);
+        // Exclude the growth of the tree itself.
+        peak - (HELD.get() - settled)
     };
-    let snapshot = tree.clone();
-    change(&mut tree, KEYS);
-    let copied = HELD.get() - weight;
-    assert!(copied > weight * 9 / 10, "only {copied} of {weight} bytes were copied");
-    drop(snapshot);
-
-    let settled = HELD.get();
-    let (mut read, mut limit) = (0, 0);
-    for leaf in tree.clone().into_leaves() {
-        let before = read;
-        read += leaf.iter().inspect(|(key, _)| assert!(!key.is_empty())).count() as u64;
-        drop(leaf);
-        // Meanwhile the writer changes a tenth of the keys, in no order: most leaves have one of them.
-        change(&mut tree, read / 10 - before / 10);
-        limit = limit.max(HELD.get() - settled);
-    }
-    assert_eq!(read, KEYS);
-    assert!(limit < settled * 40 / 100, "{limit} of {settled} bytes were copied");
-    tree.check_invariants();
-    let left = HELD.get() - settled;
-    assert!(left < settled / 50, "{left} of {settled} bytes are still held");
+    let (consumed, held) = (peak(true), peak(false));
+    assert!(consumed < held / 2, "{consumed} bytes were copied, and {held} for a snapshot that is held");
 }

@@ -265,7 +265,7 @@ fn readable_keys(view: &View, problems: &mut Vec<String>) -> Vec<KeyRevision> {
     for (key, current) in view.live(b"\0", b"\0") {
         match view.at(current.location) {
             Ok(_) => live.push(current),
-            Err(error) => problems.push(format!("key \"{}\" is left out: {error}", key.escape_ascii())),
+            Err(error) => problems.push(format!("key \"{}\" is left out: {error}", key.to_vec().escape_ascii())),
         }
     }
     live.sort_by_key(|key| key.modified);

@@ -15,7 +15,7 @@ pub(crate) mod txn;
 
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{
-    EventRec, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, Selection, View, WriteTxn,
+    EventRec, Key, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, Selection, View, WriteTxn,
 };
 
 use crate::error::Failure;
@@ -161,7 +161,7 @@ impl Source for View {
 }
 
 fn visit<'a>(
-    keys: impl Iterator<Item = (&'a [u8], KeyRevision)>,
+    keys: impl Iterator<Item = (Key<'a>, KeyRevision)>,
     f: &mut dyn FnMut(KeyRevision) -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
     for (_, live) in keys {

@@ -1,133 +1,124 @@
-//! Compares revision lists with a plain vector, and tests very long lists.
+//! Compares packed rows and revision lists with a plain vector, and tests very long lists.
+
+use cetera_rng::Rng;
 
 use super::*;
 
-fn location(n: u32) -> Location {
-    Location { segment: n / 7, offset: n, len: n % 100 }
-}
-
 fn revision(main: i64, sub: i64) -> KeyRevision {
-    KeyRevision {
-        modified: Revision::new(main, sub),
-        created: main - main % 10,
-        version: main % 10,
-        location: location(main as u32),
-    }
+    let location = Location { segment: main as u32 / 7, offset: main as u32, len: main as u32 % 100 };
+    let created = if main % 10 == 0 { 0 } else { main - main % 10 };
+    KeyRevision { modified: Revision::new(main, sub), created, version: main % 10, location }
 }
 
-/// Builds a list with main revisions 3, 6, 9 and so on.
-fn list(count: i64) -> Arc<Past> {
-    let list = (1..=count).fold(None, |list, n| Some(Past::push(list, revision(3 * n, 0))));
-    list.expect("count is positive")
+/// Returns revisions with main revisions 3, 6, 9 and so on, newest first.
+fn revisions(count: i64) -> Vec<KeyRevision> {
+    (1..=count).rev().map(|n| revision(3 * n, 0)).collect()
 }
 
-#[test]
-fn at_or_before_finds_the_newest() {
-    for count in 1..130 {
-        let list = list(count);
-        list.check_invariants();
-        assert_eq!(list.count() as i64, count);
-        for main in 0..=3 * count + 4 {
-            let expected = (main / 3).min(count);
-            let found = list.at_or_before(main).map(|node| node.newest());
-            assert_eq!(found, (expected > 0).then(|| revision(3 * expected, 0)), "{main} of {count}");
-        }
-    }
+/// Builds a list by adding `step` revisions at a time.
+fn list(revisions: &[KeyRevision], step: usize) -> Arc<Past> {
+    revisions.rchunks(step).fold(None, Past::extend).expect("there are revisions")
 }
 
 #[test]
-fn lookups_take_logarithmic_steps() {
-    let list = list(100_000);
-    for main in [0, 3, 4, 150_000, 299_999, 300_000] {
-        let mut steps = 0;
-        let mut node = &*list;
-        while node.main > main {
-            node = match &node.jump {
-                Some(jump) if jump.main > main => jump,
-                _ => match node.prev.as_deref() {
-                    Some(prev) => prev,
-                    None => break,
-                },
+fn rows_hold_values_of_every_width() {
+    let mut rng = Rng::new(1);
+    for _ in 0..300 {
+        let mut bits = [0; 7];
+        let (mut rows, mut model) = (Rows::new(&[]), Vec::new());
+        for _ in 0..20 {
+            bits[rng.below(7) as usize] = rng.below(65) as u32;
+            let (snapshot, before) = (rows.clone(), model.clone());
+            let count = rng.below(4);
+            let mut random = || {
+                // Half of the values are the greatest of their width.
+                let [main, sub, created, version, segment, offset, len] =
+                    bits.map(|bits| (rng.next_u64() | rng.below(2).wrapping_neg()).unbounded_shr(64 - bits));
+                let location = Location { segment: segment as u32, offset: offset as u32, len: len as u32 };
+                let modified = Revision::new(main as i64, i64::from(sub as u32));
+                let created = if version == 0 { 0 } else { created as i64 };
+                KeyRevision { modified, created, version: version as i64, location }
             };
-            steps += 1;
+            let added: Vec<_> = (0..count).map(|_| random()).collect();
+            let start = rng.below(model.len() as u64 + 1) as usize;
+            let range = start..model.len().min(start + rng.below(3) as usize);
+            rows.splice(range.clone(), &added, rng.below(3) as usize);
+            model.splice(range, added);
+            for (rows, model) in [(&rows, &model), (&snapshot, &before)] {
+                assert_eq!(&(0..rows.len()).map(|at| rows.get(at)).collect::<Vec<_>>(), model);
+            }
         }
-        assert!(steps <= 70, "{steps} steps to {main}");
     }
 }
 
 #[test]
-fn sub_revisions_count_in_order() {
-    let list = Past::push(Some(Past::push(None, revision(5, 0))), revision(5, 1));
-    let list = Past::push(Some(list), revision(7, 2));
-    assert_eq!(list.at_or_before(6).expect("there").newest().modified, Revision::new(5, 1));
-    let all: Vec<_> = list.iter().map(|r| (r.modified.main, r.modified.sub)).collect();
-    assert_eq!(all, [(7, 2), (5, 1), (5, 0)]);
+#[should_panic(expected = "invalid revision")]
+fn an_oversized_sub_revision_is_refused() {
+    Rows::new(&[revision(5, 1 << 32)]);
+}
+
+#[test]
+fn a_search_finds_the_newest_revision_that_is_old_enough() {
+    for (count, step) in [(1, 1), (31, 2), (32, 32), (33, 1), (64, 5), (65, 65), (250, 40), (700, 7)] {
+        let all = revisions(count);
+        let list = list(&all, step);
+        list.check_invariants();
+        assert!(list.iter(0).eq(all.iter().copied()));
+        for main in 0..=3 * count + 4 {
+            let expected = &all[(count - (main / 3).min(count)) as usize..];
+            let mut found = list.iter(0).at_or_before(main);
+            assert_eq!((found.len(), found.bytes()), (expected.len(), payload_bytes(expected.iter().copied())));
+            assert_eq!(found.next(), expected.first().copied(), "{main} of {count}");
+        }
+    }
+}
+
+#[test]
+fn the_revisions_of_one_transaction_may_span_chunks() {
+    let all: Vec<_> = (0..300).rev().map(|n| revision(5 + n / 100, n % 100)).collect();
+    let list = list(&all, 9);
+    for (main, skipped) in [(4, 300), (5, 200), (6, 100), (7, 0)] {
+        assert!(list.iter(0).at_or_before(main).eq(all[skipped..].iter().copied()));
+    }
 }
 
 #[test]
 #[should_panic(expected = "pushed onto")]
 fn an_older_revision_is_refused() {
-    Past::push(Some(Past::push(None, revision(5, 1))), revision(5, 1));
+    list(&[revision(5, 1), revision(5, 1)], 1);
 }
 
 #[test]
-fn a_million_revisions_drop_in_a_small_stack() {
-    let drop_all = || {
-        let full = list(1_000_000);
+fn a_long_list_is_searched_in_logarithmic_steps_and_dropped_in_a_small_stack() {
+    let run = || {
+        let full = list(&revisions(4_000 * CHUNK_MAX as i64), 1_000);
+        for main in [0, 3, 4, 150_000, 299_999, 300_000] {
+            let steps = std::iter::successors(Some(&*full), |chunk| chunk.toward(main)).count();
+            assert!(steps <= 35, "{steps} steps to {main}");
+        }
         // A second list shares the tail, so the first drop must stop there and leave it intact.
-        let shared = Past::push(full.older().cloned(), revision(9_000_000, 0));
+        let shared = Past::extend(full.older().cloned(), &[revision(9_000_001, 0)]).expect("not empty");
         drop(full);
-        assert_eq!(shared.count(), 1_000_000);
-        assert_eq!(shared.at_or_before(5).expect("there").newest(), revision(3, 0));
+        assert_eq!(shared.iter(0).len(), 3_999 * CHUNK_MAX + 1);
+        assert_eq!(shared.iter(0).at_or_before(5).next(), Some(revision(3, 0)));
         let weak = Arc::downgrade(shared.older().expect("there"));
         drop(shared);
         assert!(weak.upgrade().is_none());
     };
-    let thread = std::thread::Builder::new().stack_size(64 * 1024).spawn(drop_all);
+    let thread = std::thread::Builder::new().stack_size(64 * 1024).spawn(run);
     thread.expect("a thread starts").join().expect("no overflow");
 }
 
 #[test]
-fn a_split_list_is_two() {
-    for (count, keep) in [(1, 0), (1, 1), (5, 0), (5, 3), (50, 1), (50, 49), (50, 50)] {
-        let full = list(count);
-        let expected: Vec<_> = full.iter().collect();
-        let (kept, rest) = full.split(keep);
-        assert_eq!(rest.iter().flat_map(|rest| rest.iter()).collect::<Vec<_>>(), expected[keep..]);
-        let kept_revisions: Vec<_> = kept.iter().flat_map(|kept| kept.iter()).collect();
-        assert_eq!(kept_revisions, expected[..keep]);
-        if let Some(kept) = &kept {
-            kept.check_invariants();
-        }
-        let newest = Arc::downgrade(&full);
-        drop((full, rest));
-        assert!(newest.upgrade().is_none(), "the kept list holds on to the old one");
+fn the_rest_of_a_list_does_not_retain_its_start() {
+    let all = revisions(70);
+    for skipped in 0..=all.len() {
+        let full = list(&all, 3);
+        let mut rest = full.iter(0);
+        rest.by_ref().take(skipped).for_each(drop);
+        let rest = rest.into_list();
+        assert!(rest.iter().flat_map(|rest| rest.iter(0)).eq(all[skipped..].iter().copied()));
+        rest.as_ref().inspect(|rest| rest.check_invariants());
+        assert_eq!(Arc::strong_count(&full), 1);
     }
-}
-
-#[test]
-fn relocate_changes_what_it_is_told_to() {
-    for count in 1..40 {
-        for target in 1..=count {
-            let before = list(count);
-            let mut moved = Arc::clone(&before);
-            let changed = moved.relocate(&mut |r, from| {
-                assert_eq!(from, location(r.main as u32));
-                (r.main == 3 * target).then_some(location(77))
-            });
-            assert_eq!(changed, 1);
-            moved.check_invariants();
-            assert_eq!(moved.count(), before.count());
-            for (new, old) in moved.iter().zip(before.iter()) {
-                let at = if old.modified.main == 3 * target { location(77) } else { old.location };
-                assert_eq!(new, KeyRevision { location: at, ..old });
-            }
-            assert_eq!(before.at_or_before(3 * target).expect("there").newest(), revision(3 * target, 0));
-        }
-    }
-    let mut list = list(9);
-    assert_eq!(list.relocate(&mut |_, _| None), 0);
-    assert_eq!(list.relocate(&mut |r, _| (r.main > 10).then_some(location(1))), 6);
-    assert_eq!(list.iter().filter(|r| r.location == location(1)).count(), 6);
-    list.check_invariants();
 }

@@ -6,9 +6,10 @@ use cetera_storage::revlog::{LogError, LogReader};
 
 use super::Allowance;
 use crate::{
-    encode::{KeyValueRef, around_value, key_of_payload},
+    encode::{KeyValueRef, around_value, bytes_field_len, key_of_payload},
     past::KeyRevision,
     query::{RangeQuery, SortTarget},
+    tree::KeyEntry,
 };
 
 /// The fields that a response reports for each pair (KV-5).
@@ -32,7 +33,7 @@ impl Shape {
 
 pub(super) struct Pair<'a> {
     /// `None` if the key must be read from the record.
-    pub(super) key: Option<&'a [u8]>,
+    pub(super) entry: Option<KeyEntry<'a>>,
     pub(super) live: KeyRevision,
     pub(super) log: &'a LogReader,
 }
@@ -41,9 +42,9 @@ impl Pair<'_> {
     /// Returns the length of the pair as a field of a response.
     #[inline]
     pub(super) fn encoded_len(&self, shape: Shape, allowance: &mut Allowance) -> Result<usize, LogError> {
-        let len = match (shape, self.key) {
+        let len = match (shape, self.entry) {
             (Shape::Whole, _) => self.live.location.len as usize,
-            (Shape::Indexed, Some(key)) => self.indexed(key).encoded_len(),
+            (Shape::Indexed, Some(entry)) => bytes_field_len(entry.key().len()) + self.indexed(&[]).encoded_len(),
             _ => {
                 allowance.spend(u64::from(self.live.location.len));
                 self.with_slices(shape, |head, tail| head.len() + tail.len())?
@@ -94,13 +95,13 @@ impl Pair<'_> {
             kv.encode(&mut out);
             out
         };
-        match (shape, self.key) {
+        match (shape, self.entry) {
             (Shape::Whole, _) => self.read(|payload| f(payload, &[])),
             (Shape::WithoutValue, _) => self.read(|payload| {
                 let (head, tail) = around_value(payload);
                 f(head, tail)
             }),
-            (Shape::Indexed, Some(key)) => Ok(f(&encoded(key), &[])),
+            (Shape::Indexed, Some(entry)) => Ok(f(&encoded(&entry.key().to_vec()), &[])),
             (Shape::Indexed, None) => self.read(|payload| f(&encoded(key_of_payload(payload)), &[])),
         }
     }

@@ -83,7 +83,7 @@ impl Sorted {
             return Ok(false);
         }
         while let Some(row) = pass.rows.get(pass.visited) {
-            if allowance.fuel == 0 || !visit(&Pair { key: None, live: row.live, log: &pass.log }, allowance)? {
+            if allowance.fuel == 0 || !visit(&Pair { entry: None, live: row.live, log: &pass.log }, allowance)? {
                 return Ok(false);
             }
             allowance.spend(ENTRY_FUEL);
@@ -211,7 +211,7 @@ impl Comparator {
         let mut ordering = a.rank.cmp(&b.rank);
         if ordering == Ordering::Equal && self.target == SortTarget::Value {
             allowance.spend(u64::from(a.live.location.len) + u64::from(b.live.location.len));
-            let pair = |row: &Row, log| Pair { key: None, live: row.live, log };
+            let pair = |row: &Row, log| Pair { entry: None, live: row.live, log };
             ordering = pair(a, a_log).read(|a| {
                 pair(b, b_log).read(|b| KeyValueRef::of_payload(a).value.cmp(KeyValueRef::of_payload(b).value))
             })??;

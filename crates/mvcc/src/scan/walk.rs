@@ -61,31 +61,31 @@ impl Walk {
         let mut ahead = VecDeque::with_capacity(lookahead);
         let next_key = loop {
             while ahead.len() < lookahead
-                && let Some((key, entry)) = if self.is_reversed { entries.next_back() } else { entries.next() }
+                && let Some(entry) = if self.is_reversed { entries.next_back() } else { entries.next() }
             {
                 let live = visible(entry, before);
                 if let Some(live) = live.filter(|_| reads) {
                     view.log.prefetch(live.location);
                 }
-                ahead.push_back((key, live));
+                ahead.push_back((entry, live));
             }
-            let Some((key, live)) = ahead.pop_front().filter(|_| self.fetch > 0) else { return Ok(true) };
+            let Some((entry, live)) = ahead.pop_front().filter(|_| self.fetch > 0) else { return Ok(true) };
             if allowance.fuel == 0 {
-                break key;
+                break entry.key().to_vec();
             }
             if let Some(live) = live {
-                let pair = Pair { key: Some(key), live, log: &view.log };
+                let pair = Pair { entry: Some(entry), live, log: &view.log };
                 if query.accepts(live.created, live.modified.main) && !visit(&pair, allowance)? {
-                    break key;
+                    break entry.key().to_vec();
                 }
                 self.fetch -= 1;
             }
             allowance.spend(ENTRY_FUEL);
         };
         if self.is_reversed {
-            self.rest.end = Some([next_key, &[0]].concat());
+            self.rest.end = Some([next_key, vec![0]].concat());
         } else {
-            self.rest.start = next_key.to_vec();
+            self.rest.start = next_key;
         }
         Ok(false)
     }
@@ -93,10 +93,9 @@ impl Walk {
 
 /// Returns a key's state after all changes older than `before`, or `None` if it did not exist then.
 #[inline]
-pub(super) fn visible(entry: &KeyEntry, before: Revision) -> Option<KeyRevision> {
+pub(super) fn visible(entry: KeyEntry<'_>, before: Revision) -> Option<KeyRevision> {
     if before.sub == 0 {
         return entry.at(before.main - 1);
     }
-    let newest = entry.revision_at(before.main).filter(|newest| newest.modified < before);
-    newest.or_else(|| entry.revisions().find(|older| older.modified < before)).filter(|found| !found.is_tombstone())
+    entry.revisions_at(before.main).find(|older| older.modified < before).filter(|found| !found.is_tombstone())
 }

@@ -137,20 +137,18 @@ impl Store {
 
     /// Trims one key. Returns the number of surviving revisions, which had to be copied.
     fn trim(&mut self, key: &[u8], target: i64) -> usize {
-        if !self.index.get(key).is_some_and(|entry| entry.needs_trim(target)) {
+        let Some(entry) = self.index.get(key) else { return 0 };
+        let (mut revisions, count) = (entry.revisions(), entry.kept(target));
+        if count == revisions.len() {
             return 0;
         }
-        let garbage = &mut self.garbage;
-        let (stays, copied) = self
-            .index
-            .update(key, |entry| (entry.trim(target, &mut |dropped| garbage.push(dropped)), entry.count()))
-            .expect("the key was just found");
-        let lost = is_planted(Bug::CompactionLosesKey)
-            && self.index.get(key).is_some_and(|entry| entry.past().is_none() && entry.modified().main == target);
-        if !stays || lost {
-            self.index.remove(key);
+        let mut kept: Vec<_> = revisions.by_ref().take(count).collect();
+        self.garbage.push(revisions.into_list().expect("not all revisions are kept"));
+        if is_planted(Bug::CompactionLosesKey) && count == 1 && kept[0].modified.main == target {
+            kept.clear();
         }
-        copied
+        self.index.replace(key, &kept);
+        count
     }
 
     /// Releases up to `max_records` queued records from the log, and accumulates their hashes for the end of the pass.

@@ -120,27 +120,22 @@ impl Store {
         let mut scratch = Vec::new();
         self.log.read(moved.new, |record| scratch.extend_from_slice(key_of_payload(record.payload)))?;
         let key = &scratch;
-        let count = self.index.get(key).map_or(0, KeyEntry::count);
-        match self.index.get(key).and_then(|entry| location_of(entry, moved.revision)) {
-            Some(location) if location == moved.old => {
-                // Relocate all of the key's records at once. Doing it one at a time would copy a long history for each.
-                self.index.update(key, |entry| {
-                    entry.relocate(&mut |_, old| {
-                        let (number, new) = relocation.find(old)?;
-                        taken[number] = true;
-                        Some(new)
-                    })
-                });
-            }
-            Some(location) => {
-                panic!("index has unexpected location {location:?} for moved record {:?}", moved.revision)
-            }
-            None => {
-                self.log.release(moved.new);
-                return Ok(0);
+        let found = self.index.get(key).and_then(|entry| Some((entry, location_of(entry, moved.revision)?)));
+        let Some((entry, location)) = found else {
+            self.log.release(moved.new);
+            return Ok(0);
+        };
+        assert_eq!(location, moved.old, "index has unexpected location for moved record {:?}", moved.revision);
+        // Relocate all of the key's records at once. Doing it one at a time would copy a long history for each.
+        let mut revisions: Vec<_> = entry.revisions().collect();
+        for revision in &mut revisions {
+            if let Some((number, new)) = relocation.find(revision.location) {
+                taken[number] = true;
+                revision.location = new;
             }
         }
-        Ok(count)
+        self.index.replace(key, &revisions);
+        Ok(revisions.len())
     }
 
     /// Unlinks the replaced segments that `durable` does not list, and returns their names. `durable` must be the
@@ -151,19 +146,8 @@ impl Store {
 }
 
 /// Returns the location of the record with exactly this `revision`.
-fn location_of(entry: &KeyEntry, revision: Revision) -> Option<Location> {
-    let newest = entry.revision_at(revision.main)?;
-    if newest.modified == revision {
-        return Some(newest.location);
-    }
-    if newest.modified.main < revision.main {
-        return None;
-    }
-    // One transaction wrote the key more than once. This is rare enough for a linear search.
-    entry
-        .revisions()
-        .skip_while(|found| found.modified > revision)
-        .take(1)
-        .find(|found| found.modified == revision)
-        .map(|found| found.location)
+fn location_of(entry: KeyEntry<'_>, revision: Revision) -> Option<Location> {
+    // One transaction rarely writes a key more than once, so a linear search within it is sufficient.
+    let found = entry.revisions_at(revision.main).find(|found| found.modified <= revision)?;
+    (found.modified == revision).then_some(found.location)
 }

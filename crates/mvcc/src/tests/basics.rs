@@ -6,7 +6,6 @@ use prost::Message;
 
 use super::{empty_store, finish_compaction, write};
 use crate::store::SLICE_REVISIONS;
-use crate::txn::COPIED_KEYS;
 use crate::{MvccError, RangeQuery, SortOrder, SortTarget, Store, View};
 
 fn range(view: &View, query: &RangeQuery<'_>) -> RangeResponse {
@@ -76,7 +75,7 @@ fn a_transaction_reads_its_own_writes_and_nobody_else_does() {
 
 #[test]
 fn a_long_range_is_deleted_whole_in_order_and_not_beyond_its_end() {
-    for count in [COPIED_KEYS - 1, COPIED_KEYS, COPIED_KEYS + 1, 2 * COPIED_KEYS, 2 * COPIED_KEYS + 7] {
+    for count in [62, 63, 64, 2_007] {
         let mut store = empty_store(1 << 20);
         // Each key is the immediate successor of the previous one, so no key can sort between them.
         let keys: Vec<Vec<u8>> = (0..count).map(|at| [&b"k"[..], &vec![0; at]].concat()).collect();
@@ -234,12 +233,12 @@ fn a_record_that_moved_ahead_and_died_is_counted_once() {
     // Simulate a compaction that drops the other keys but keeps the history of "long". Reaching this state naturally
     // would take many more segments.
     let index = store.index.clone();
-    for (key, entry) in index.iter().filter(|(key, _)| key.starts_with(b"other/")) {
-        store.index.remove(key);
+    for entry in index.range(b"other/", crate::KeyEnd::Before(b"other0")) {
+        store.index.replace(&entry.key().to_vec(), &[]);
         entry.revisions().for_each(|gone| store.log.release(gone.location));
     }
     let live = |store: &Store| -> u64 {
-        let found = store.index.iter().flat_map(|(_, entry)| entry.revisions());
+        let found = store.index.iter().flat_map(|entry| entry.revisions());
         found.map(|found| found.location.record_bytes()).sum::<u64>()
             + store.garbage.iter().map(|location| location.record_bytes()).sum::<u64>()
     };

@@ -37,7 +37,7 @@ fn kept(view: View, rng: &mut Rng) -> Kept {
 fn indexed(store: &mut Store) -> Kept {
     let view = store.view().unwrap();
     let mut all = Vec::new();
-    for (_, entry) in view.index.range(&[], crate::KeyEnd::Open) {
+    for entry in view.index.range(&[], crate::KeyEnd::Open) {
         for revision in entry.revisions() {
             all.push((revision.modified, revision.is_tombstone(), view.at(revision.location).unwrap().to_vec()));
         }

@@ -491,7 +491,7 @@ impl World {
         let retained = self.model.retained(finished);
         let hashes = retained.iter().map(|c| record_hash(c.revision, c.tombstone, &c.payload()));
         assert_eq!(sum, hashes.fold(0, u64::wrapping_add));
-        let indexed: Vec<_> = self.store.index.iter().flat_map(|(_, entry)| entry.revisions()).collect();
+        let indexed: Vec<_> = self.store.index.iter().flat_map(|entry| entry.revisions()).collect();
         let dropped = self.store.compaction.pass.is_some() || !self.store.garbage.is_empty();
         assert!(indexed.len() == retained.len() || dropped && indexed.len() < retained.len());
         if self.store.moving.is_none() {

@@ -116,7 +116,7 @@ fn a_checkpoint_while_a_rewrite_is_followed_counts_live_bytes_anew() {
     }
     let restored = restore.finish(|manifest| RevLog::open(disk, Path::new("log"), options, manifest)).unwrap();
     while store.rewrite_step(1).unwrap() {}
-    let indexed = restored.index.iter().flat_map(|(_, entry)| entry.revisions());
+    let indexed = restored.index.iter().flat_map(|entry| entry.revisions());
     let live: u64 = indexed.map(|found| found.location.record_bytes()).sum();
     assert_eq!((restored.log().live_bytes(), store.log().live_bytes()), (live, live));
 }
@@ -143,7 +143,7 @@ fn a_long_history_of_one_key_spans_chunks() {
     }
     let restored = restore.finish(|manifest| RevLog::open(disk, Path::new("log"), options, manifest)).unwrap();
     let all = |store: &Store| -> Vec<_> {
-        store.index.iter().flat_map(|(_, entry)| entry.revisions().collect::<Vec<_>>()).collect()
+        store.index.iter().flat_map(|entry| entry.revisions().collect::<Vec<_>>()).collect()
     };
     assert_eq!(all(&restored), all(&store));
 }

@@ -1,164 +1,123 @@
-//! Implements tree mutations. Each function copies its node if a snapshot shares it, modifies the node in place, and
-//! reports changed sums and splits to the parent.
+//! Changes single keys. A change copies each node on its path that a snapshot shares, modifies the leaf in place, and
+//! updates the sums and rebalances the nodes on the way back up.
 
 use std::sync::Arc;
 
-use super::Sums;
-use super::entry::KeyEntry;
-use super::node::{Child, INNER_MAX, Inner, LEAF_MAX, Leaf, Node, Split, separator};
+use super::balance::{rebalance, rebalance_root};
+use super::node::{Child, Leaf, Node};
+use super::{KeyEntry, Records, Sums, Totals, Tree};
+use crate::past::KeyRevision;
 
-/// The effects of an upsert on a subtree.
-pub(super) struct Upserted {
-    pub(super) before: Sums,
-    pub(super) after: Sums,
-    pub(super) added: bool,
-    pub(super) split: Option<Split>,
+/// The effect of a change on the subtrees that contain it.
+#[derive(Copy, Clone, Default)]
+pub(super) struct Change {
+    removed: Sums,
+    added: Sums,
+    /// The newest main revision that was added.
+    newest: i64,
 }
 
-/// Replaces the entry for `key` with the result of `make`. `last` is true if `node` is the rightmost on its level.
-pub(super) fn upsert(
-    node: &mut Arc<Node>,
-    key: &[u8],
-    last: bool,
-    make: impl FnOnce(Option<KeyEntry>) -> KeyEntry,
-) -> Upserted {
-    match Arc::make_mut(node) {
-        Node::Leaf(leaf) => upsert_leaf(leaf, key, last, make),
-        Node::Inner(inner) => {
-            let at = inner.child_for(key);
-            let last = last && at + 1 == inner.children.len();
-            let child = &mut inner.children[at];
-            let mut done = upsert(&mut child.node, key, last, make);
-            child.sums = child.sums - done.before + done.after;
-            if let Some(split) = done.split.take() {
-                child.sums = child.sums - split.right.sums;
-                done.split = adopt(inner, at, last, split);
+impl Change {
+    /// Describes the addition of `revision` to a key whose newest revision was `previous`.
+    ///
+    /// # Panics
+    /// If `revision` is not newer than `previous`.
+    #[inline]
+    pub(super) fn push(previous: Option<&KeyRevision>, revision: &KeyRevision) -> Change {
+        let older = previous.map(|previous| previous.modified);
+        assert!(older < Some(revision.modified), "{:?} pushed onto {older:?}", revision.modified);
+        let all = Records { revisions: 1, bytes: revision.location.len.into() };
+        Change {
+            removed: Sums { live: previous.map(Totals::of).unwrap_or_default(), all: Records::default() },
+            added: Sums { live: Totals::of(revision), all },
+            newest: revision.modified.main,
+        }
+    }
+
+    /// Combines the changes to two different sets of keys.
+    #[inline]
+    pub(super) fn and(self, other: Change) -> Change {
+        let newest = self.newest.max(other.newest);
+        Change { removed: self.removed + other.removed, added: self.added + other.added, newest }
+    }
+
+    #[inline]
+    pub(super) fn apply(&self, child: &mut Child) {
+        child.sums = child.sums - self.removed + self.added;
+        child.newest = child.newest.max(self.newest);
+    }
+}
+
+impl Tree {
+    /// Adds a revision to `key` in one descent. `make` receives the key's entry, if it has one, and returns the
+    /// revision.
+    ///
+    /// # Panics
+    /// If the revision is not the key's newest, or its sub revision does not fit in 32 bits.
+    pub fn push(&mut self, key: &[u8], make: impl FnOnce(Option<KeyEntry<'_>>) -> KeyRevision) {
+        self.edit(key, |leaf| match leaf.keys.search(key) {
+            Ok(at) => {
+                let revision = make(Some(leaf.entry(at)));
+                let change = Change::push(Some(&leaf.entry(at).newest()), &revision);
+                leaf.histories.push(at, revision);
+                change
             }
-            done
+            Err(at) => {
+                let revision = make(None);
+                Arc::make_mut(&mut leaf.keys).insert(at, key);
+                leaf.histories.insert(at, revision);
+                Change::push(None, &revision)
+            }
+        });
+    }
+
+    /// Replaces all revisions of `key` with `revisions`, which are newest first. If there are none, removes the key. A
+    /// client's delete pushes a tombstone instead.
+    ///
+    /// # Panics
+    /// If the key has no entry, or the revisions do not strictly decrease.
+    pub fn replace(&mut self, key: &[u8], revisions: &[KeyRevision]) {
+        assert!(revisions.is_sorted_by(|a, b| a.modified > b.modified), "revisions of {key:?} are out of order");
+        self.edit(key, |leaf| {
+            let at = leaf.keys.search(key).expect("the caller found the key");
+            let removed = leaf.entry(at).sums();
+            let Some(newest) = revisions.first() else {
+                Arc::make_mut(&mut leaf.keys).remove(at);
+                leaf.histories.remove(at);
+                return Change { removed, ..Change::default() };
+            };
+            leaf.histories.replace(at, revisions);
+            Change { removed, added: leaf.entry(at).sums(), newest: newest.modified.main }
+        });
+    }
+
+    fn edit(&mut self, key: &[u8], change: impl FnOnce(&mut Leaf) -> Change) {
+        let (_, growth) = edit(&mut self.root, key, change);
+        self.len = self.len.strict_add_signed(growth);
+        if growth != 0 {
+            rebalance_root(&mut self.root);
         }
     }
 }
 
-fn upsert_leaf(leaf: &mut Leaf, key: &[u8], last: bool, make: impl FnOnce(Option<KeyEntry>) -> KeyEntry) -> Upserted {
-    match leaf.keys.search(key) {
-        Ok(at) => {
-            let slot = &mut leaf.entries[at];
-            let before = slot.sums();
-            *slot = make(Some(std::mem::replace(slot, KeyEntry::vacant())));
-            Upserted { before, after: slot.sums(), added: false, split: None }
-        }
-        Err(at) => {
-            let entry = make(None);
-            let after = entry.sums();
-            let split = insert_leaf(leaf, at, key, last, entry);
-            Upserted { before: Sums::default(), after, added: true, split }
-        }
-    }
-}
-
-fn insert_leaf(leaf: &mut Leaf, at: usize, key: &[u8], last: bool, entry: KeyEntry) -> Option<Split> {
-    if !leaf.is_full() {
-        leaf.insert(at, key, entry);
-        return None;
-    }
-    let mut right = leaf.split(at, last);
-    let left = leaf.entries.len();
-    if at <= left && left < LEAF_MAX {
-        leaf.insert(at, key, entry);
-    } else {
-        right.insert(at - left, key, entry);
-    }
-    let separator = separator(leaf.keys.last(), right.keys.first());
-    Some(Split { separator, right: Child::new(Node::Leaf(right)) })
-}
-
-/// Inserts the right half of the split child `at`, splitting `inner` if it is full.
-fn adopt(inner: &mut Inner, at: usize, last: bool, split: Split) -> Option<Split> {
-    if !inner.is_full() {
-        inner.insert(at, split);
-        return None;
-    }
-    let (separator, mut right) = inner.split(at, last);
-    let left = inner.children.len();
-    if at < left {
-        inner.insert(at, split);
-    } else {
-        right.insert(at - left, split);
-    }
-    Some(Split { separator, right: Child::new(Node::Inner(right)) })
-}
-
-/// Calls `change` on the entry for `key`, which must exist.
-pub(super) fn update<R>(node: &mut Arc<Node>, key: &[u8], change: impl FnOnce(&mut KeyEntry) -> R) -> (Sums, Sums, R) {
-    match Arc::make_mut(node) {
+/// Calls `change` on the leaf for `key`. Returns its result and the change in the number of entries. The caller must
+/// rebalance `child` if that number changed.
+fn edit(child: &mut Child, key: &[u8], change: impl FnOnce(&mut Leaf) -> Change) -> (Change, isize) {
+    let (change, growth) = match Arc::make_mut(&mut child.node) {
         Node::Leaf(leaf) => {
-            let at = leaf.keys.find(key).expect("the caller found the key");
-            let entry = &mut leaf.entries[at];
-            let before = entry.sums();
-            let result = change(entry);
-            (before, entry.sums(), result)
+            leaf.histories.prefetch();
+            let len = leaf.len();
+            (change(leaf), leaf.len() as isize - len as isize)
         }
         Node::Inner(inner) => {
             let at = inner.child_for(key);
-            let child = &mut inner.children[at];
-            let (before, after, result) = update(&mut child.node, key, change);
-            child.sums = child.sums - before + after;
-            (before, after, result)
+            let (change, growth) = edit(&mut inner.children[at], key, change);
+            if growth != 0 {
+                rebalance(inner, at);
+            }
+            (change, growth)
         }
-    }
-}
-
-/// Removes the entry for `key`, which must exist. The caller rebalances `node` if it ends up empty or with one child.
-pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> KeyEntry {
-    match Arc::make_mut(node) {
-        Node::Leaf(leaf) => {
-            let at = leaf.keys.find(key).expect("the caller found the key");
-            leaf.remove(at)
-        }
-        Node::Inner(inner) => {
-            let at = inner.child_for(key);
-            let child = &mut inner.children[at];
-            let removed = remove(&mut child.node, key);
-            child.sums = child.sums - removed.sums();
-            rebalance(inner, at);
-            removed
-        }
-    }
-}
-
-/// Removes child `at` if it is empty. If it is less than a quarter full, merges it with a sibling, provided that the
-/// result is at most three quarters full.
-fn rebalance(inner: &mut Inner, at: usize) {
-    let fill = |node: &Node| match node {
-        Node::Leaf(leaf) => (leaf.entries.len(), LEAF_MAX),
-        Node::Inner(inner) => (inner.children.len(), INNER_MAX),
     };
-    let (len, max) = fill(&inner.children[at].node);
-    if len == 0 {
-        inner.remove(at);
-        return;
-    }
-    if len >= max / 4 {
-        return;
-    }
-    let fits = |left: usize| {
-        let right = inner.children.get(left + 1)?;
-        (fill(&inner.children[left].node).0 + fill(&right.node).0 <= max * 3 / 4).then_some(left)
-    };
-    if let Some(left) = fits(at).or_else(|| fits(at.checked_sub(1)?)) {
-        merge(inner, left);
-    }
-}
-
-/// Merges child `left + 1` into child `left`.
-fn merge(inner: &mut Inner, left: usize) {
-    let separator = inner.keys.get(left).to_vec();
-    let right = inner.remove(left + 1);
-    let child = &mut inner.children[left];
-    child.sums = child.sums + right.sums;
-    match (Arc::make_mut(&mut child.node), Arc::unwrap_or_clone(right.node)) {
-        (Node::Leaf(left), Node::Leaf(right)) => left.append(right),
-        (Node::Inner(left), Node::Inner(right)) => left.append(&separator, right),
-        _ => unreachable!("siblings have the same node type"),
-    }
+    change.apply(child);
+    (change, growth)
 }

@@ -59,8 +59,8 @@ impl Leaves {
 
 impl Entries {
     /// Iterates over the entries in order, including tombstones.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &KeyEntry)> {
+    pub fn iter(&self) -> impl Iterator<Item = KeyEntry<'_>> {
         let Node::Leaf(leaf) = &*self.0 else { unreachable!("`Entries` always holds a leaf") };
-        leaf.entries.iter().enumerate().map(|(at, entry)| (leaf.keys.get(at), entry))
+        leaf.entries()
     }
 }

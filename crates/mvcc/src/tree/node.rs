@@ -2,19 +2,9 @@
 
 use std::sync::Arc;
 
-use super::Sums;
-use super::entry::KeyEntry;
-use super::keys::{Keys, common};
-
-/// Maximum number of entries in a leaf. Larger leaves would save memory and speed up scans, but slow down writes,
-/// because the first change after a snapshot copies the leaf. Twenty entries are just under 1 KiB, the largest size
-/// that common allocators cache.
-pub(super) const LEAF_MAX: usize = 20;
-/// Maximum number of children of an inner node. Copying an inner node updates the reference count of each child.
-pub(super) const INNER_MAX: usize = 16;
-const SEPARATORS_MAX: usize = INNER_MAX - 1;
-/// Number of spare entries added when a leaf grows.
-const ENTRY_SLACK: usize = 3;
+use super::histories::{Draft, Histories};
+use super::keys::Keys;
+use super::{INNER_MAX, Key, KeyEntry, LEAF_MAX, Sums};
 
 #[derive(Clone, Debug)]
 pub(super) enum Node {
@@ -22,17 +12,18 @@ pub(super) enum Node {
     Inner(Inner),
 }
 
-#[derive(Debug)]
+/// Keys and their revisions. A clone shares both until it changes them.
+#[derive(Clone, Debug)]
 pub(super) struct Leaf {
-    pub(super) keys: Keys<LEAF_MAX>,
-    pub(super) entries: Vec<KeyEntry>,
+    pub(super) keys: Arc<Keys<LEAF_MAX>>,
+    pub(super) histories: Histories,
 }
 
-/// Children and their separators. `keys[i]` is greater than all keys of child `i`, and at most any key of child `i +
-/// 1`.
+/// Children and their separators. Separator `i` is greater than all keys of child `i`, and at most any key of the next
+/// child.
 #[derive(Debug)]
 pub(super) struct Inner {
-    pub(super) keys: Keys<SEPARATORS_MAX>,
+    pub(super) keys: Keys<{ INNER_MAX - 1 }>,
     pub(super) children: Vec<Child>,
 }
 
@@ -41,109 +32,76 @@ pub(super) struct Child {
     pub(super) node: Arc<Node>,
     /// Sums over all entries below `node`.
     pub(super) sums: Sums,
-}
-
-/// The right half of a split node, and the separator that precedes it.
-pub(super) struct Split {
-    pub(super) separator: Vec<u8>,
-    pub(super) right: Child,
+    /// No entry below `node` has a greater main revision. Removing an entry does not lower this bound.
+    pub(super) newest: i64,
 }
 
 impl Child {
     pub(super) fn new(node: Node) -> Self {
-        let sums = node.sums();
-        Child { node: Arc::new(node), sums }
+        let (sums, newest) = node.summary();
+        Child { node: Arc::new(node), sums, newest }
     }
 }
 
 impl Node {
-    pub(super) fn sums(&self) -> Sums {
+    /// Returns the number of entries or children.
+    pub(super) fn len(&self) -> usize {
         match self {
-            Node::Leaf(leaf) => leaf.entries.iter().map(KeyEntry::sums).sum(),
-            Node::Inner(inner) => inner.children.iter().map(|child| child.sums).sum(),
+            Node::Leaf(leaf) => leaf.len(),
+            Node::Inner(inner) => inner.children.len(),
+        }
+    }
+
+    /// Returns the length at which the node must be split. Between operations, every node is shorter.
+    pub(super) fn capacity(&self) -> usize {
+        match self {
+            Node::Leaf(_) => LEAF_MAX,
+            Node::Inner(_) => INNER_MAX,
+        }
+    }
+
+    /// Computes the sums and the newest main revision.
+    pub(super) fn summary(&self) -> (Sums, i64) {
+        let add = |all: (Sums, i64), part: (Sums, i64)| (all.0 + part.0, all.1.max(part.1));
+        let none = (Sums::default(), i64::MIN);
+        match self {
+            Node::Leaf(leaf) => leaf.entries().map(|it| (it.sums(), it.newest().modified.main)).fold(none, add),
+            Node::Inner(inner) => inner.children.iter().map(|child| (child.sums, child.newest)).fold(none, add),
         }
     }
 }
 
 impl Leaf {
-    pub(super) fn new() -> Self {
-        Leaf { keys: Keys::new(), entries: Vec::new() }
-    }
-
-    pub(super) fn with_capacity(entries: usize) -> Self {
-        Leaf { keys: Keys::new(), entries: Vec::with_capacity(entries) }
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.entries.len() == LEAF_MAX
-    }
-
-    pub(super) fn insert(&mut self, at: usize, key: &[u8], entry: KeyEntry) {
-        self.keys.insert(at, key);
-        if self.entries.len() == self.entries.capacity() {
-            let capacity = LEAF_MAX - self.entries.len();
-            self.entries.reserve_exact((1 + ENTRY_SLACK).min(capacity));
+    /// Creates a leaf from consecutive entries of other leaves.
+    pub(super) fn new(entries: &[KeyEntry<'_>]) -> Self {
+        let keys: Vec<_> = entries.iter().map(|entry| entry.key()).collect();
+        let mut draft = Draft::new();
+        for entry in entries {
+            let (recent, past) = entry.revisions().split();
+            draft.push(recent, past.cloned());
         }
-        self.entries.insert(at, entry);
+        Leaf { keys: Arc::new(Keys::new(&keys)), histories: draft.pack() }
     }
 
-    pub(super) fn remove(&mut self, at: usize) -> KeyEntry {
-        self.keys.remove(at);
-        let entry = self.entries.remove(at);
-        if self.entries.capacity() > 2 * self.entries.len() + 2 * ENTRY_SLACK {
-            self.entries.shrink_to(self.entries.len() + ENTRY_SLACK);
-        }
-        entry
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.histories.len()
     }
 
-    /// Splits this full leaf for an insert at `at`. `last` is true if it is the rightmost leaf.
-    pub(super) fn split(&mut self, at: usize, last: bool) -> Leaf {
-        let from = match at == LEAF_MAX {
-            // Sequential inserts leave full leaves behind.
-            true if last => LEAF_MAX,
-            true => LEAF_MAX - LEAF_MAX / 8,
-            false => LEAF_MAX / 2,
-        };
-        let mut entries = Vec::with_capacity((LEAF_MAX - from + 1 + ENTRY_SLACK).min(LEAF_MAX));
-        entries.extend(self.entries.drain(from..));
-        self.entries.shrink_to(from + ENTRY_SLACK);
-        Leaf { keys: self.keys.split_off(from), entries }
+    #[inline]
+    pub(super) fn entry(&self, at: usize) -> KeyEntry<'_> {
+        KeyEntry { leaf: self, at }
     }
 
-    pub(super) fn append(&mut self, mut right: Leaf) {
-        self.keys.extend_from(&right.keys, 0..right.keys.len());
-        self.entries.reserve_exact(right.entries.len());
-        self.entries.append(&mut right.entries);
-    }
-}
-
-impl Clone for Leaf {
-    fn clone(&self) -> Self {
-        // Prefetch the reference counts, as `Inner::clone` does.
-        let pasts = self.entries.iter().filter_map(KeyEntry::past);
-        std::hint::black_box(pasts.map(Arc::strong_count).sum::<usize>());
-        let capacity = (self.entries.len() + ENTRY_SLACK).min(LEAF_MAX);
-        let mut entries = Vec::with_capacity(capacity);
-        entries.extend_from_slice(&self.entries);
-        Leaf { keys: self.keys.clone(), entries }
+    pub(super) fn entries(&self) -> impl Iterator<Item = KeyEntry<'_>> {
+        (0..self.len()).map(|at| self.entry(at))
     }
 }
 
 impl Inner {
-    pub(super) fn new() -> Self {
-        Inner { keys: Keys::new(), children: Vec::new() }
-    }
-
-    pub(super) fn with_capacity(children: usize) -> Self {
-        Inner { keys: Keys::new(), children: Vec::with_capacity(children) }
-    }
-
-    /// Creates a root with two children.
-    pub(super) fn root(left: Child, split: Split) -> Self {
-        let mut inner = Inner::new();
-        inner.children.push(left);
-        inner.insert(0, split);
-        inner
+    pub(super) fn new(separators: &[Key<'_>], children: Vec<Child>) -> Self {
+        assert_eq!(separators.len() + 1, children.len());
+        Inner { keys: Keys::new(separators), children }
     }
 
     /// Returns the index of the child whose range contains `key`.
@@ -155,58 +113,19 @@ impl Inner {
         }
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.children.len() == INNER_MAX
+    /// Inserts `child` after child `at`.
+    pub(super) fn insert(&mut self, at: usize, separator: &[u8], child: Child) {
+        self.keys.insert(at, separator);
+        self.children.reserve_exact(1);
+        self.children.insert(at + 1, child);
     }
 
-    /// Inserts the right half of the split child `at` after it.
-    pub(super) fn insert(&mut self, at: usize, split: Split) {
-        self.keys.insert(at, &split.separator);
-        if self.children.len() == self.children.capacity() {
-            let capacity = INNER_MAX - self.children.len();
-            self.children.reserve_exact(2.min(capacity));
-        }
-        self.children.insert(at + 1, split.right);
-    }
-
-    pub(super) fn remove(&mut self, at: usize) -> Child {
+    /// Removes child `at` and the separator that precedes it, or else the one that follows it.
+    pub(super) fn remove(&mut self, at: usize) {
         if self.keys.len() > 0 {
             self.keys.remove(at.saturating_sub(1));
         }
-        let child = self.children.remove(at);
-        if self.children.capacity() > 2 * self.children.len() + 2 {
-            self.children.shrink_to(self.children.len() + 1);
-        }
-        child
-    }
-
-    /// Appends `child` after `separator`, which must be greater than all existing keys.
-    pub(super) fn push(&mut self, separator: &[u8], child: Child) {
-        if !self.children.is_empty() {
-            self.keys.push(separator);
-        }
-        self.children.push(child);
-    }
-
-    /// Splits this full node for an insert after child `at`.
-    pub(super) fn split(&mut self, at: usize, last: bool) -> (Vec<u8>, Inner) {
-        // As with leaves, favor sequential inserts, but keep at least two children in each node.
-        let from = if last && at + 1 == INNER_MAX { INNER_MAX - 2 } else { INNER_MAX / 2 };
-        let mut right = Inner::new();
-        right.keys = self.keys.split_off(from);
-        let separator = self.keys.last().to_vec();
-        self.keys.remove(from - 1);
-        right.children.reserve_exact(INNER_MAX - from + 1);
-        right.children.extend(self.children.drain(from..));
-        self.children.shrink_to(from + 1);
-        (separator, right)
-    }
-
-    pub(super) fn append(&mut self, separator: &[u8], mut right: Inner) {
-        self.keys.push(separator);
-        self.keys.extend_from(&right.keys, 0..right.keys.len());
-        self.children.reserve_exact(right.children.len());
-        self.children.append(&mut right.children);
+        self.children.remove(at);
     }
 }
 
@@ -215,15 +134,14 @@ impl Clone for Inner {
         // The children's reference counts are scattered in memory. Reading them first lets the cache misses overlap,
         // whereas the atomic increments would incur them one at a time.
         std::hint::black_box(self.children.iter().map(|child| Arc::strong_count(&child.node)).sum::<usize>());
-        let capacity = (self.children.len() + 1).min(INNER_MAX);
-        let mut children = Vec::with_capacity(capacity);
-        children.extend_from_slice(&self.children);
-        Inner { keys: self.keys.clone(), children }
+        Inner { keys: self.keys.clone(), children: self.children.clone() }
     }
 }
 
 /// Returns the shortest key that is greater than `left` and at most `right`.
-pub(super) fn separator(left: &[u8], right: &[u8]) -> Vec<u8> {
+pub(super) fn separator(left: Key<'_>, right: Key<'_>) -> Vec<u8> {
     debug_assert!(left < right);
-    right[..common(left, right) + 1].to_vec()
+    let mut separator = right.to_vec();
+    separator.truncate(left.common(&right) + 1);
+    separator
 }

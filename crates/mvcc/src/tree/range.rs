@@ -32,23 +32,24 @@ impl<'a> Range<'a> {
         Range { front, back }
     }
 
+    #[inline]
     fn same_leaf(&self) -> bool {
         std::ptr::eq(self.front.leaf, self.back.leaf)
     }
 }
 
 impl<'a> Iterator for Range<'a> {
-    type Item = (&'a [u8], &'a KeyEntry);
+    type Item = KeyEntry<'a>;
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let leaf = self.front.leaf;
             let at = self.front.at;
-            let stop = if self.same_leaf() { self.back.at } else { leaf.entries.len() };
+            let stop = if self.same_leaf() { self.back.at } else { leaf.len() };
             if at < stop {
                 self.front.at += 1;
-                return Some((leaf.keys.get(at), &leaf.entries[at]));
+                return Some(leaf.entry(at));
             }
             if self.same_leaf() || !self.front.next_leaf() {
                 return None;
@@ -66,7 +67,7 @@ impl DoubleEndedIterator for Range<'_> {
             if stop < self.back.at {
                 self.back.at -= 1;
                 let at = self.back.at;
-                return Some((leaf.keys.get(at), &leaf.entries[at]));
+                return Some(leaf.entry(at));
             }
             if self.same_leaf() || !self.back.previous_leaf() {
                 return None;
@@ -83,8 +84,8 @@ impl<'a> Position<'a> {
             match node {
                 Node::Leaf(leaf) => {
                     let at = match before {
-                        KeyEnd::Before(key) => leaf.keys.search(key).unwrap_or_else(|at| at),
-                        KeyEnd::Open => leaf.entries.len(),
+                        KeyEnd::Before(key) => leaf.keys.rank(key),
+                        KeyEnd::Open => leaf.len(),
                     };
                     return Position { path, leaf, at };
                 }
@@ -122,7 +123,7 @@ impl<'a> Position<'a> {
         self.path.truncate(level + 1);
         self.path[level].1 -= 1;
         self.descend(|inner| inner.children.len() - 1);
-        self.at = self.leaf.entries.len();
+        self.at = self.leaf.len();
         true
     }
 

@@ -3,6 +3,8 @@
 use std::iter::Sum;
 use std::ops::{Add, Sub};
 
+use crate::past::KeyRevision;
+
 /// Sums over the live keys of a range.
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub struct Totals {
@@ -23,6 +25,14 @@ pub struct Records {
 pub(super) struct Sums {
     pub(super) live: Totals,
     pub(super) all: Records,
+}
+
+impl Totals {
+    /// Returns the totals of a key whose newest revision is `newest`.
+    #[inline]
+    pub(super) fn of(newest: &KeyRevision) -> Totals {
+        if newest.is_tombstone() { Totals::default() } else { Totals { keys: 1, bytes: newest.location.len.into() } }
+    }
 }
 
 impl Add for Totals {
@@ -92,11 +102,5 @@ impl Sum for Totals {
 impl Sum for Records {
     fn sum<I: Iterator<Item = Records>>(parts: I) -> Records {
         parts.fold(Records::default(), Add::add)
-    }
-}
-
-impl Sum for Sums {
-    fn sum<I: Iterator<Item = Sums>>(parts: I) -> Sums {
-        parts.fold(Sums::default(), Add::add)
     }
 }

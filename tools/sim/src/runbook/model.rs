@@ -44,7 +44,7 @@ impl Model {
         let (view, auth) = (&published.view, &published.auth);
         let mut keys = BTreeMap::new();
         for (key, _) in view.live(b"\0", b"\0") {
-            let stored = view.kv(key, view.revision()).map_err(|error| error.to_string())?;
+            let stored = view.kv(&key.to_vec(), view.revision()).map_err(|error| error.to_string())?;
             let kv = KeyValue::decode(stored.unwrap_or_default()).map_err(|error| error.to_string())?;
             keys.insert(kv.key, Version { value: kv.value, lease: kv.lease, mod_revision: kv.mod_revision });
         }

@@ -4,25 +4,22 @@ use cetera_storage::revision::Revision;
 use cetera_storage::revlog::Location;
 
 use crate::past::KeyRevision;
-use crate::tree::KeyEntry;
+use crate::tree::{Builder, Tree};
 
 /// Changes as (main, sub, is put), oldest first.
 type Script<'a> = &'a [(i64, i64, bool)];
 
-fn entry(script: Script<'_>) -> KeyEntry {
-    let mut entry: Option<KeyEntry> = None;
+/// Returns a tree whose only key is the empty one.
+fn tree(script: Script<'_>) -> Tree {
+    let mut revisions: Vec<KeyRevision> = Vec::new();
     for (at, (main, sub, put)) in script.iter().enumerate() {
-        let revision = Revision::new(*main, *sub);
         let location = Location { segment: 0, offset: at as u32, len: 1 };
-        entry = Some(match entry {
-            None => KeyEntry::first_put(revision, location),
-            Some(entry) if *put => entry.put(revision, location),
-            Some(entry) => entry.delete(revision, location),
-        });
+        let tombstone = KeyRevision::tombstone(Revision::new(*main, *sub), location);
+        revisions.insert(0, if *put { KeyRevision { created: 2, version: 1, ..tombstone } } else { tombstone });
     }
-    let entry = entry.expect("a script is not empty");
-    entry.check_invariants();
-    entry
+    let mut builder = Builder::new();
+    builder.push(b"", &revisions);
+    builder.finish()
 }
 
 /// Returns the surviving revisions, newest first. The first generation whose tombstone is not below the watermark, or
@@ -47,7 +44,8 @@ fn kept_by_generations(script: Script<'_>, watermark: i64) -> Vec<Revision> {
 }
 
 fn check(script: Script<'_>) {
-    let whole = entry(script);
+    let tree = tree(script);
+    let whole = tree.get(b"").unwrap();
     let all: Vec<_> = whole.revisions().collect();
     assert_eq!(all.len(), script.len());
     let newest = all[0].modified.main;
@@ -56,23 +54,10 @@ fn check(script: Script<'_>) {
         assert_eq!(whole.at(at), expected.copied(), "{script:?} at {at}");
     }
     for watermark in 0..=newest + 1 {
-        let mut trimmed = whole.clone();
-        let mut dropped = Vec::new();
-        let stays = trimmed.trim(watermark, &mut |list| dropped.extend(list.iter()));
-        let kept: Vec<_> = if stays { trimmed.revisions().collect() } else { Vec::new() };
+        let kept = &all[..whole.kept(watermark)];
         let expected = kept_by_generations(script, watermark);
         assert_eq!(kept.iter().map(|r| r.modified).collect::<Vec<_>>(), expected, "{script:?} {watermark}");
-        assert_eq!([kept, dropped.clone()].concat(), all, "nothing is lost, nothing is told twice");
-        assert_eq!(whole.needs_trim(watermark), !dropped.is_empty());
-        assert_eq!(whole.revisions().collect::<Vec<_>>(), all, "a snapshot does not change");
-        if stays {
-            trimmed.check_invariants();
-            assert!(!trimmed.needs_trim(watermark));
-            // Reads at or above the watermark are unaffected.
-            for at in watermark..=newest + 1 {
-                assert_eq!(trimmed.at(at), whole.at(at), "{script:?} trimmed at {watermark}, read at {at}");
-            }
-        }
+        assert_eq!(whole.kept_from(watermark), expected.last().copied().filter(|oldest| oldest.main <= watermark));
     }
 }
 
@@ -111,44 +96,18 @@ fn every_script_of_eight_changes() {
 }
 
 #[test]
-fn versions_and_creation_follow_the_generations() {
-    let entry = entry(&[(2, 0, true), (3, 0, true), (5, 0, false), (6, 2, true), (6, 3, true)]);
-    let got: Vec<_> = entry.revisions().map(|r| (r.modified.main, r.created, r.version)).collect();
-    assert_eq!(got, [(6, 6, 2), (6, 6, 1), (5, 0, 0), (3, 2, 2), (2, 2, 1)]);
-    assert!(entry.is_live());
-    let revision = |main, sub| Some(Revision::new(main, sub));
-    assert_eq!(entry.at(4).map(|r| r.modified), revision(3, 0));
-    assert_eq!(entry.at(5), None);
-    assert_eq!(entry.at(6).map(|r| r.modified), revision(6, 3));
-    assert_eq!(entry.at(1), None);
+fn a_history_that_spans_rows_and_chunks() {
+    check(&(0..250).map(|n| (2 + n / 3, n % 3, n % 7 != 6)).collect::<Vec<_>>());
 }
 
 #[test]
 fn hash_counts_the_kept_put_but_no_tombstone_at_the_watermark() {
-    let entry = entry(&[(2, 0, true), (3, 0, true), (5, 0, false), (7, 0, true), (7, 1, false)]);
+    let first = tree(&[(2, 0, true), (3, 0, true), (5, 0, false), (7, 0, true), (7, 1, false)]);
+    let entry = first.get(b"").unwrap();
     let hashed: Vec<_> = (0..9).map(|at| entry.hashed_below(at).map(|r| (r.main, r.sub))).collect();
     assert_eq!(hashed, [None, None, Some((2, 0)), Some((3, 0)), Some((3, 0)), None, None, None, None]);
-    let entry = self::entry(&[(2, 0, true), (5, 0, false), (5, 1, true)]);
+    let second = tree(&[(2, 0, true), (5, 0, false), (5, 1, true)]);
+    let entry = second.get(b"").unwrap();
     assert_eq!(entry.hashed_below(5), None);
     assert_eq!(entry.hashed_below(6), Some(Revision::new(5, 1)));
-}
-
-#[test]
-fn relocation_reaches_all_revisions() {
-    let mut entry = entry(&[(2, 0, true), (3, 0, true), (5, 0, false), (6, 0, true)]);
-    let to = |n| Location { segment: 9, offset: n, len: 1 };
-    let changed = entry.relocate(&mut |r, from| (from.segment == 0).then_some(to(r.main as u32)));
-    assert_eq!(changed, 4);
-    assert!(entry.revisions().all(|r: KeyRevision| r.location == to(r.modified.main as u32)));
-}
-
-#[test]
-#[should_panic(expected = "delete at")]
-fn a_deleted_key_is_not_deleted_again() {
-    entry(&[(2, 0, true), (3, 0, false), (4, 0, false)]);
-}
-
-#[test]
-fn an_entry_is_small() {
-    assert_eq!(size_of::<KeyEntry>(), 48);
 }
