@@ -17,6 +17,9 @@ use crate::limits;
 
 /// Estimated checkpoint bytes per key. Used only for scheduling.
 const INDEX_BYTES_PER_KEY: u64 = 32;
+/// Write-ahead log bytes between checkpoints, per byte of checkpoint. A checkpoint takes roughly as long as applying
+/// its own size in small writes, so this trades its share of the CPU against the length of the replay at startup.
+const LOG_BYTES_PER_INDEX_BYTE: u64 = 4;
 
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
@@ -95,15 +98,15 @@ impl Checkpoints {
     /// Returns whether a checkpoint should start now.
     ///
     /// One is due when the write-ahead log reaches its threshold. While no rewrite is running, one is also due if it
-    /// would free as many bytes of retired segments, or if retired segments block further rewrites. Without writes,
+    /// would free its own size in retired segments, or if retired segments block further rewrites. Without writes,
     /// nothing else would ever free them.
     pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
         if self.is_in_progress() {
             return false;
         }
-        let due = self.due_bytes(view);
+        let due = self.due_bytes(view, LOG_BYTES_PER_INDEX_BYTE);
         let rests = self.rewrite == Rewrite::Idle && !store.is_relocating();
-        let worth = if store.log().is_low_on_space() { 1 } else { due };
+        let worth = if store.log().is_low_on_space() { 1 } else { self.due_bytes(view, 1) };
         now_ms >= self.pause_until_ms
             && (self.log_bytes >= due
                 || (rests && (store.log().reclaimable_bytes() >= worth || store.log().waits_for_checkpoint())))
@@ -111,15 +114,17 @@ impl Checkpoints {
 
     /// Makes the next checkpoint due immediately.
     pub(crate) fn expedite(&mut self, view: &View) {
-        self.log_bytes = self.due_bytes(view);
+        self.log_bytes = self.due_bytes(view, LOG_BYTES_PER_INDEX_BYTE);
     }
 
-    fn due_bytes(&self, view: &View) -> u64 {
+    /// Returns `factor` times the expected size of a checkpoint, within the limits.
+    fn due_bytes(&self, view: &View, factor: u64) -> u64 {
         if let Some(bytes) = self.log_bytes_set {
             return bytes;
         }
         let index_bytes = view.totals(b"\0", b"\0").keys * INDEX_BYTES_PER_KEY;
-        index_bytes.max(self.last_bytes).clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX)
+        (index_bytes.max(self.last_bytes) * factor)
+            .clamp(limits::CHECKPOINT_LOG_BYTES_MIN, limits::CHECKPOINT_LOG_BYTES_MAX)
     }
 
     pub(crate) fn begun(&mut self) {
