@@ -10,6 +10,7 @@ use bytes::{Buf as _, Bytes};
 use cetera_proto::services::{Kind, Method};
 use cetera_services::budget::{Budget, Category, Charge};
 
+use super::LocalCall;
 use crate::front::abort::Abort;
 use crate::front::call::compact;
 use crate::front::message::PREFIX_BYTES;
@@ -120,6 +121,14 @@ impl Responses {
     fn check_full(&mut self) -> bool {
         self.is_full |= self.bytes > self.limit();
         self.is_full
+    }
+}
+
+impl LocalCall {
+    /// Returns whether [`poll_piece`](LocalCall::poll_piece) would ask the services for another part.
+    pub(crate) fn is_between_parts(&self) -> bool {
+        let responses = self.responses.borrow();
+        responses.is_part_due && responses.pieces.is_empty() && responses.status.is_none()
     }
 }
 

@@ -98,11 +98,6 @@ impl Output {
             }
             Poll::Ready(Err(status)) => Poll::Ready(Err(status)),
             Poll::Pending if self.json.is_empty() => Poll::Pending,
-            // The next part may be waiting for the memory that this chunk holds.
-            Poll::Pending if self.piece.left > 0 && self.account.is_tight() => {
-                self.json.shrink_to_fit();
-                Poll::Ready(Ok(Some(self.take_chunk(false))))
-            }
             Poll::Pending => {
                 self.charge = Some(self.account.charge(self.json.capacity()));
                 Poll::Pending
@@ -129,6 +124,11 @@ impl Output {
                 return Poll::Ready(Ok(false));
             }
             if self.piece.data.is_empty() {
+                // The services limit the parts that a client holds, so this one must be sent before the next is due.
+                if !self.json.is_empty() && self.opened.is_between_parts() && self.account.is_tight() {
+                    self.json.shrink_to_fit();
+                    return Poll::Ready(Ok(false));
+                }
                 let Some(piece) = ready!(self.opened.poll_piece(cx)) else {
                     return self.poll_status(cx).map_ok(|()| false);
                 };

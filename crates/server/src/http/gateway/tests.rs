@@ -21,7 +21,7 @@ use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::transport::{self, CallId, Inbound, Mail, Outbound, Services, prefix};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const PART_BYTES: usize = 50_001;
+const PART_BYTES: usize = 30_001;
 const RANGE: &str = "/v3/kv/range";
 const WATCH: &str = "/v3/watch";
 
@@ -336,4 +336,21 @@ async fn http2_streams_are_paced_and_reset_individually() {
     for body in stalled {
         assert_eq!(read(body).await.err(), Some(Some(h2::Reason::INTERNAL_ERROR)));
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_stalled_stream_gets_one_part_while_memory_is_tight() {
+    let server = Server::start();
+    let _others = server.shared.memory.charge(Category::Responses, 1 << 30);
+    let stream = tokio::net::TcpStream::connect(server.address).await.unwrap();
+    let handshake = h2::client::Builder::new().initial_window_size(0).handshake::<_, Bytes>(stream);
+    let (mut sender, connection) = handshake.await.unwrap();
+    tokio::spawn(connection);
+    let mut stalled = Vec::new();
+    for streams in 1..=4 {
+        let request = Request::post(format!("http://x{RANGE}")).body(()).unwrap();
+        stalled.push(sender.send_request(request, true).unwrap().0.await.unwrap());
+        assert_eq!(server.shared.parts.load(SeqCst), streams);
+    }
+    assert!(server.used() - (1 << 30) < stalled.len() * PART_BYTES * 3 / 2);
 }
