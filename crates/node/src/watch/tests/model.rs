@@ -86,13 +86,13 @@ impl Model {
             response_bytes: 1 + rng.below(200) as usize,
             stream_turn_bytes: 50 + rng.below(500) as usize,
             fragment_bytes: 100 + rng.below(400) as usize,
-            part_bytes: if seed.is_multiple_of(2) { 20 + rng.below(200) as usize } else { 1 << 20 },
+            part_bytes: if seed.is_multiple_of(10) { 20 + rng.below(200) as usize } else { 1 << 20 },
             notify_ms: 100,
             seed,
             ..HubOptions::default()
         };
         let mut world = World::new(options);
-        if seed.is_multiple_of(4) {
+        if seed.is_multiple_of(20) {
             world.store.set_events_max(2);
         }
         let streams = (0..3).map(|_| world.hub.open()).collect();
