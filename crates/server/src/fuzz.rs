@@ -111,7 +111,7 @@ pub fn connection(
                     keepalive_timeout: Duration::from_secs(20),
                 };
                 let peer = Arc::new(PeerIdentity { address: "fuzz".to_string(), common_name: None });
-                let (client_info, http) = (ClientInfo { peer, is_secure: false }, Rc::new(http));
+                let (client_info, http) = (ClientInfo::new(peer, false), Rc::new(http));
                 match peek(io).await {
                     Ok((Protocol::Http2, io)) => {
                         internals::serve_http2(io, client_info, frontend, serving, http, options).await;

@@ -82,10 +82,20 @@ pub(crate) trait HttpService {
 #[derive(Clone)]
 pub(crate) struct ClientInfo {
     pub(crate) peer: Arc<PeerIdentity>,
+    /// `peer` without its common name. The services identify a connection by this allocation, so all requests share it.
+    pub(crate) nameless_peer: Arc<PeerIdentity>,
     pub(crate) is_secure: bool,
 }
 
 impl ClientInfo {
+    pub(crate) fn new(peer: Arc<PeerIdentity>, is_secure: bool) -> ClientInfo {
+        let nameless_peer = match peer.common_name {
+            None => Arc::clone(&peer),
+            Some(_) => Arc::new(PeerIdentity { common_name: None, ..(*peer).clone() }),
+        };
+        ClientInfo { peer, nameless_peer, is_secure }
+    }
+
     pub(crate) fn has_common_name(&self) -> bool {
         self.peer.common_name.as_ref().is_some_and(|name| !name.is_empty())
     }

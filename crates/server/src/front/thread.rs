@@ -252,7 +252,7 @@ impl Connections {
         spawn_local(async move {
             let serving = connection.serving;
             let Some((stream, peer)) = this.handshaker.establish(connection, &this.http2).await else { return };
-            let client_info = ClientInfo { peer, is_secure: matches!(stream, Either::Right(_)) };
+            let client_info = ClientInfo::new(peer, matches!(stream, Either::Right(_)));
             // The first bytes decide, whatever ALPN has selected (H-20).
             let Ok(Ok((protocol, io))) = within(HEADER_READ_TIMEOUT, peek(stream)).await else { return };
             match protocol {

@@ -21,7 +21,7 @@ use http::{Request, Response, StatusCode};
 use self::body::Requests;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, RequestBody, full};
-use crate::transport::{CallMetadata, PeerIdentity};
+use crate::transport::CallMetadata;
 
 /// Allowed size of JSON relative to protobuf. Base64 adds a third; the rest covers names, whitespace and escapes.
 const JSON_LEN_FACTOR: usize = 2;
@@ -99,8 +99,7 @@ fn call_metadata(metadata: Metadata, client_info: Option<&ClientInfo>) -> CallMe
         has_leader: take("hasleader"),
         client_api_version: take("client-api-version"),
         token: take("token").or_else(|| take("authorization")),
-        peer: client_info
-            .map(|client_info| Arc::new(PeerIdentity { common_name: None, ..(*client_info.peer).clone() })),
+        peer: client_info.map(|client_info| Arc::clone(&client_info.nameless_peer)),
         ..CallMetadata::default()
     }
 }

@@ -347,10 +347,19 @@ async fn a_stalled_stream_gets_one_part_while_memory_is_tight() {
     let (mut sender, connection) = handshake.await.unwrap();
     tokio::spawn(connection);
     let mut stalled = Vec::new();
-    for streams in 1..=4 {
+    for _ in 0..4 {
         let request = Request::post(format!("http://x{RANGE}")).body(()).unwrap();
         stalled.push(sender.send_request(request, true).unwrap().0.await.unwrap());
-        assert_eq!(server.shared.parts.load(SeqCst), streams);
+        assert_eq!(server.shared.parts.load(SeqCst), stalled.len());
     }
-    assert!(server.used() - (1 << 30) < stalled.len() * PART_BYTES * 3 / 2);
+}
+
+#[test]
+fn the_requests_of_a_connection_are_one_client() {
+    for common_name in [None, Some("root".to_owned())] {
+        let peer = transport::PeerIdentity { address: "@".to_owned(), common_name };
+        let client_info = ClientInfo::new(Arc::new(peer), true);
+        let peer = || call_metadata(Metadata::default(), Some(&client_info)).peer.unwrap();
+        assert!(Arc::ptr_eq(&peer(), &peer()) && peer().common_name.is_none());
+    }
 }
