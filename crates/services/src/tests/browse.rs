@@ -180,3 +180,15 @@ fn a_search_ends_when_its_right_does() {
     harness.turn();
     assert_eq!(harness.frontend.response(call).status, Some(Error::PermissionDenied.into()));
 }
+
+#[test]
+fn a_page_of_very_long_names_ends_early() {
+    let mut harness = Harness::new();
+    harness.frontend = harness.node.frontend(1 << 20, None);
+    for n in 0..3 {
+        let _: PutResponse =
+            harness.ok(PUT, &PutRequest { key: vec![b'a' + n; 600 << 10].into(), ..Default::default() });
+    }
+    let page: ChildrenResponse = harness.ok(CHILDREN, &below(""));
+    assert_eq!((page.children.len(), page.more), (2, true));
+}

@@ -77,3 +77,13 @@ fn only_the_largest_stalled_connections_are_evicted_and_only_in_a_shortage() {
     ledger.tick(STALL_MS_MAX);
     assert_eq!(evicted(), [true, false, false, false, false, false]);
 }
+
+#[test]
+fn a_connection_that_alone_exceeds_the_allowance_is_evicted_at_once() {
+    let account = full().open();
+    for (bytes, is_evicted) in [(12 * MIB, false), (13 * MIB, true)] {
+        let _hold = account.hold(Purpose::Responses, bytes);
+        account.evict_if_overdrawn(Purpose::Responses);
+        assert_eq!(account.is_evicted(), is_evicted);
+    }
+}
