@@ -6,6 +6,7 @@
 //! ticket, whose slot is the RPC's ID.
 
 pub(crate) mod internal;
+mod listings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use cetera_node::published::Published;
 use cetera_proto::services::ServiceId;
 
 use self::internal::InternalCalls;
+use self::listings::Listings;
 use crate::access::NodeAccess;
 use crate::budget::Budget;
 use crate::calls::wait::Wait;
@@ -48,6 +50,7 @@ pub(crate) struct Context<N> {
     pub(crate) headers: Headers,
     pub(crate) calls: IdMap<State>,
     pub(crate) internal: InternalCalls,
+    listings: Listings,
     /// This batch's output for the frontend.
     pub(crate) out: Vec<Outbound>,
     /// This batch's output for the node.
@@ -86,6 +89,7 @@ impl<N: NodeAccess> Context<N> {
             settings,
             calls: IdMap::default(),
             internal: InternalCalls::default(),
+            listings: Listings::default(),
             out: Vec::new(),
             outbox: Outbox::default(),
             counts: Counts::default(),
@@ -116,6 +120,7 @@ impl<N: NodeAccess> Context<N> {
         if !self.outbox.reads.is_empty() {
             self.node.send(Event::Read(std::mem::take(&mut self.outbox.reads)));
         }
+        self.run_listings();
         for ticket in self.outbox.settling.drain(..) {
             self.node.send(Event::Settle(ticket));
         }

@@ -67,8 +67,8 @@ impl<N: NodeAccess> Service<N> for Lease {
             MethodId::LeaseLeases => {
                 // L-10.
                 match check(cx, &call.caller, cx.ticket(call.id), LeaseAccess::List)? {
-                    true => cx.wait(call.id, Wait::ListPermission),
-                    false => list(cx, call.id),
+                    true => cx.wait(call.id, Wait::ListPermission(call.caller.client)),
+                    false => cx.list((call.id, call.caller.client), LeaseQuery::Leases, Wait::Leases),
                 }
                 Ok(())
             }
@@ -125,15 +125,15 @@ pub(crate) fn resume<N: NodeAccess>(cx: &mut Context<N>, call: CallId, wait: Wai
     match (wait, reply) {
         (Wait::TimeToLive(id, caller), Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
             cx.check(&caller, Requirement::ReadAll(&keys))?;
-            cx.respond_message(call, &LeaseTimeToLiveResponse { header: None, id, ttl, granted_ttl, keys });
+            cx.respond_listing(call, &LeaseTimeToLiveResponse { header: None, id, ttl, granted_ttl, keys })?;
         }
-        (Wait::ListPermission, Reply::Checked(checked)) => {
+        (Wait::ListPermission(client), Reply::Checked(checked)) => {
             checked.map_err(Error::from)?;
-            list(cx, call);
+            cx.list((call, client), LeaseQuery::Leases, Wait::Leases);
         }
         (Wait::Leases, Reply::Leases(leases)) => {
             let leases = leases.into_iter().map(|id| LeaseStatus { id }).collect();
-            cx.respond_message(call, &LeaseLeasesResponse { header: None, leases });
+            cx.respond_listing(call, &LeaseLeasesResponse { header: None, leases })?;
         }
         (_, reply) => return Err(cx.reply_to_status(reply)),
     }
@@ -206,15 +206,14 @@ fn revoke<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progr
 /// Handles LeaseTimeToLive (L-9).
 fn time_to_live<N: NodeAccess>(cx: &mut Context<N>, call: &Call, body: Bytes) -> Progress {
     let LeaseTimeToLiveRequest { id: lease, keys } = decode(body)?;
-    cx.node.send(Event::Lease(cx.ticket(call.id), LeaseQuery::TimeToLive { lease, keys }));
-    cx.wait(call.id, Wait::TimeToLive(lease, call.caller.clone()));
+    let (query, wait) = (LeaseQuery::TimeToLive { lease, keys }, Wait::TimeToLive(lease, call.caller.clone()));
+    if keys {
+        cx.list((call.id, call.caller.client), query, wait);
+    } else {
+        cx.node.send(Event::Lease(cx.ticket(call.id), query));
+        cx.wait(call.id, wait);
+    }
     Ok(())
-}
-
-/// Requests the list of leases from the lessor (L-10).
-fn list<N: NodeAccess>(cx: &mut Context<N>, call: CallId) {
-    cx.node.send(Event::Lease(cx.ticket(call), LeaseQuery::Leases));
-    cx.wait(call, Wait::Leases);
 }
 
 /// Queues a permission check on the node, which knows the keys of each lease. Returns false if no check is

@@ -409,6 +409,7 @@ fn a_long_answer_shows_what_was_allowed() {
     assert_eq!(harness.frontend.response(call).status, None, "the range runs in the background");
     let put = PutRequest { key: "a".into(), value: "later".into(), ..Default::default() };
     assert_eq!(harness.end(&root, PUT, &put), Some(ok()));
+    assert_eq!(harness.read_to_end(call), ok());
     let response = RangeResponse::decode(harness.frontend.take_messages(call).remove(0)).expect("a response");
     assert_eq!(response.count, 600);
     assert_eq!(harness.end(&anonymous(), RANGE_STREAM, &all), rejected(Error::UserEmpty));

@@ -215,3 +215,24 @@ fn without_memory_each_client_still_makes_progress_and_stalled_responses_end() {
     assert_eq!(harness.frontend.response(stalled).status, exhausted);
     assert_complete(&harness.read_response::<RangeResponse>(queued[0]).kvs);
 }
+
+#[test]
+fn the_keys_of_a_lease_are_listed_a_few_at_a_time_and_only_with_memory() {
+    const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
+    let mut harness = Harness::new();
+    let _: LeaseGrantResponse = harness.ok(GRANT, &LeaseGrantRequest { id: 7, ttl: 1_000 });
+    for n in 0..10 {
+        let _: PutResponse =
+            harness.ok(PUT, &PutRequest { key: vec![n; 2_000].into(), lease: 7, ..Default::default() });
+    }
+    let request = LeaseTimeToLiveRequest { id: 7, keys: true };
+    let calls: Vec<CallId> = (0..9).map(|_| harness.frontend.call(TIME_TO_LIVE, &request)).collect();
+    harness.frontend.turn(&mut Vec::new());
+    assert_eq!(harness.node.0.borrow().events.len(), 2);
+    for call in calls {
+        assert_eq!(harness.read_response::<LeaseTimeToLiveResponse>(call).keys.len(), 10);
+    }
+    let _full = harness.node.memory().charge(Category::Responses, 1 << 40);
+    assert_eq!(harness.fails(TIME_TO_LIVE, &request), harness.node.memory().exhausted());
+    let _: LeaseTimeToLiveResponse = harness.ok(TIME_TO_LIVE, &LeaseTimeToLiveRequest { keys: false, ..request });
+}
