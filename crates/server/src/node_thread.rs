@@ -22,6 +22,7 @@ mod handle;
 mod keepalive;
 mod log;
 mod notices;
+mod pacer;
 mod process;
 mod work;
 

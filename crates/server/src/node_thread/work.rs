@@ -7,7 +7,7 @@
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cetera_node::event::Ticket;
 use cetera_services::status::Error;
@@ -15,6 +15,7 @@ pub use cetera_services::{Work, WorkKind};
 
 use super::handle::NodeHandle;
 use super::lock;
+use super::pacer::{Pacer, thread_cpu_time};
 use crate::requests::slow::{self, Activity};
 
 /// Queue limit per kind of work. Beyond it, requests fail with `TooManyRequests`.
@@ -72,23 +73,38 @@ impl Workers {
     /// Starts the workers and adds them to `threads`.
     pub(super) fn spawn(self, handle: &NodeHandle, threads: &mut Vec<thread::JoinHandle<()>>) -> std::io::Result<()> {
         for (pool, queue) in self.0 {
-            let (queue, reads) = (Arc::new(Mutex::new(queue)), pool.kind == WorkKind::Response);
+            // The pool has one thread per core.
+            let pacer = (pool.kind == WorkKind::Response).then(|| Pacer::new(pool.threads, Instant::now()));
+            let queue = Arc::new(Mutex::new((queue, pacer)));
             for _ in 0..pool.threads {
                 let (handle, queue) = (handle.clone(), Arc::clone(&queue));
-                threads.push(thread::Builder::new().name(pool.name.into()).spawn(move || {
-                    loop {
-                        let next = lock(&queue).recv();
-                        let Ok(Some((ticket, work))) = next else { return };
-                        let began = Instant::now();
-                        let result = work(&handle.published().view);
-                        if reads {
-                            slow::record(Activity::Read, began.elapsed());
-                        }
-                        handle.complete_job(ticket, result);
-                    }
-                })?);
+                threads.push(thread::Builder::new().name(pool.name.into()).spawn(move || run(&handle, &queue))?);
             }
         }
         Ok(())
+    }
+}
+
+/// Runs jobs until the pool stops.
+fn run(handle: &NodeHandle, queue: &Mutex<(Receiver<Queued>, Option<Pacer>)>) {
+    let mut cpu_time = Duration::ZERO;
+    loop {
+        let (ticket, work, reads) = {
+            let (queue, pacer) = &mut *lock(queue);
+            if let Some(pacer) = pacer {
+                let before = std::mem::replace(&mut cpu_time, thread_cpu_time());
+                let used = cpu_time.saturating_sub(before);
+                // Sleeping with the lock held spaces out the jobs of all threads.
+                thread::sleep(pacer.delay(used, handle.published().applied_index, Instant::now()));
+            }
+            let Ok(Some((ticket, work))) = queue.recv() else { return };
+            (ticket, work, pacer.is_some())
+        };
+        let began = Instant::now();
+        let result = work(&handle.published().view);
+        if reads {
+            slow::record(Activity::Read, began.elapsed());
+        }
+        handle.complete_job(ticket, result);
     }
 }
