@@ -2,7 +2,7 @@
 //!
 //! A range delete or a lease revocation writes its keys in order, so a large revision consists of a few ascending
 //! *runs*. A reader skips the runs outside its key range and finds its first key in the others by binary search. Its
-//! cost therefore depends on the changes that it wants, and hardly on the size of the revision.
+//! cost therefore depends on the changes that it wants, and is nearly independent of the size of the revision.
 
 use std::{
     fmt,

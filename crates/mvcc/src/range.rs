@@ -257,7 +257,8 @@ impl<'a, S: Payloads> Reading<'a, S> {
         };
         let limit = if query.limit > 0 { query.limit as u64 } else { u64::MAX };
         let (mut totals, mut buffer) = (RangeTotals::default(), Vec::new());
-        let mut live = self.span(start, end, at);
+        // Looking further ahead could cross any number of tombstones, which `cost` has not counted.
+        let mut live = self.span(start, end, at).take(usize::try_from(limit.saturating_add(1)).unwrap_or(usize::MAX));
         // Adjacent keys are scattered across the log, so prefetch a few records ahead of the copy.
         let mut ahead = VecDeque::with_capacity(LOOKAHEAD);
         loop {

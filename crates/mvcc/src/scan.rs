@@ -94,8 +94,9 @@ impl Selection {
     /// Counts the keys in the range, ignoring the limit and the filters.
     pub fn count(&self, view: &View, allowance: &mut Allowance) -> i64 {
         let (start, end) = (&self.start[..], self.key_end());
-        if self.before.sub != 0 || self.revision() != view.current {
-            allowance.spend(view.index.totals(start, end).keys * ENTRY_FUEL);
+        // The index counts whole revisions from its sums. A point within a transaction takes a walk.
+        if self.before.sub != 0 {
+            allowance.spend(view.index.records(start, end).revisions * ENTRY_FUEL);
         }
         match self.before.sub {
             0 => view.reading().count(Bounds::Span(start, end), self.revision()) as i64,

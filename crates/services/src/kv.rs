@@ -98,7 +98,7 @@ impl Kv {
             return cx.respond_applied(call, result);
         };
         let producer = Producer::of_outline(cx.headers.shared(revision), deferred.outline);
-        self.responses.start(cx, (call, client), deferred.view, producer);
+        self.responses.start(cx, (call, client), Some(deferred.view), producer);
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use crate::budget::Category;
 use crate::caller::ClientId;
 use crate::calls::wait::Wait;
 use crate::fair::FairQueue;
+use crate::status::Error;
 use crate::transport::{CallId, Status};
 
 /// Queries in flight per frontend thread.
@@ -19,14 +20,16 @@ const SMALL_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct Listings {
-    waiting: FairQueue<(CallId, LeaseQuery)>,
+    /// Each query with its deadline.
+    waiting: FairQueue<(CallId, LeaseQuery, u64)>,
     running: Vec<CallId>,
 }
 
 impl<N: NodeAccess> Context<N> {
     /// Queues a query, and suspends the RPC until its reply arrives.
     pub(crate) fn list(&mut self, (call, client): (CallId, ClientId), query: LeaseQuery, wait: impl Into<Wait>) {
-        self.listings.waiting.push(client, (call, query));
+        let deadline_ms = self.node.now_ms() + self.settings.request_timeout_ms();
+        self.listings.waiting.push(client, (call, query, deadline_ms));
         self.wait(call, wait);
     }
 
@@ -37,9 +40,14 @@ impl<N: NodeAccess> Context<N> {
         }
         self.listings.running.retain(|call| self.calls.contains_key(call));
         while self.listings.running.len() < RUNNING_MAX
-            && let Some((call, query)) = self.listings.waiting.pop()
+            && let Some((call, query, deadline_ms)) = self.listings.waiting.pop()
         {
-            if self.is_open(call) {
+            if !self.is_open(call) {
+                continue;
+            }
+            if self.node.now_ms() >= deadline_ms {
+                self.end(call, Error::Timeout);
+            } else {
                 self.listings.running.push(call);
                 self.node.send(Event::Lease(self.ticket(call), query));
             }

@@ -99,13 +99,27 @@ fn a_response_waits_for_its_client_and_survives_a_compaction() {
 #[test]
 fn a_stalled_client_loses_its_response_after_a_compaction() {
     let mut harness = filled();
-    let call = harness.call(RANGE, &all());
+    let read = harness.call(RANGE, &all());
+    let write = harness.call(TXN, &TxnRequest { success: vec![put_op(), range_op()], ..Default::default() });
     harness.delete_and_compact();
+    let codes =
+        |harness: &Harness| [read, write].map(|call| harness.frontend.response(call).status.as_ref().map(|it| it.code));
     harness.pass_time(20_000);
-    assert_eq!(harness.frontend.response(call).status, None);
+    assert_eq!(codes(&harness), [None, None]);
     harness.pass_time(10_000);
-    assert_eq!(harness.frontend.response(call).status.as_ref().map(|status| status.code), Some(14));
+    assert_eq!(codes(&harness), [Some(14), Some(8)], "only the read may be retried");
     assert_eq!(harness.node.memory().used(Category::Responses), 0);
+}
+
+#[test]
+fn a_stalled_sort_ends_after_a_compaction_at_its_own_revision() {
+    let mut harness = filled();
+    let plain = harness.call(RANGE, &all());
+    let sorted = harness.call(RANGE, &RangeRequest { sort_order: 2, sort_target: 3, ..all() });
+    let revision = harness.revision();
+    let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision, physical: true });
+    harness.pass_time(30_000);
+    assert_eq!([plain, sorted].map(|call| harness.frontend.response(call).status.is_some()), [false, true]);
 }
 
 #[test]
@@ -211,9 +225,11 @@ fn without_memory_each_client_still_makes_progress_and_stalled_responses_end() {
     let exhausted = Some(harness.node.memory().exhausted());
     assert_eq!(harness.frontend.response(extra).status, exhausted);
     assert_eq!(harness.frontend.response(stalled).partial.len(), 16 << 10);
+    // The unread response delays the client's others only briefly.
+    harness.pass_time(1_000);
+    assert_complete(&harness.read_response::<RangeResponse>(queued[0]).kvs);
     harness.pass_time(30_000);
     assert_eq!(harness.frontend.response(stalled).status, exhausted);
-    assert_complete(&harness.read_response::<RangeResponse>(queued[0]).kvs);
 }
 
 #[test]

@@ -104,7 +104,7 @@ pub(super) fn fit(view: &View, compares: &[Compare], budget: &mut u64) -> bool {
 
 /// Comparisons that are evaluated in bounded steps.
 pub(super) struct Comparisons {
-    /// Those that have not been decided, last first.
+    /// Pending comparisons, in reverse order.
     pending: Vec<(Compare, Selection)>,
     /// The position in the next one's range, and whether it has had a key.
     walk: Option<(Walk, bool)>,
