@@ -29,7 +29,7 @@ const COUNT: u8 = int_key(4);
 /// Number of records that are prefetched ahead of the one being copied.
 pub(crate) const LOOKAHEAD: usize = 16;
 /// The cost of examining one index entry, as the number of bytes that could be copied instead.
-pub(crate) const ENTRY_FUEL: u64 = 16;
+pub(crate) const ENTRY_FUEL: u64 = 64;
 /// An upper bound on the encoded size of a keys-only pair, excluding its key, for all but extreme revisions.
 const INDEXED_FIELDS_BYTES: u64 = 24;
 /// Maximum size of a gRPC message.
@@ -144,7 +144,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
             Bounds::Span(start, end) if at == self.current || is_planted(Bug::CountOfPresent) => {
                 self.index.totals(start, end).keys
             }
-            Bounds::Span(start, end) => self.index.count_at(start, end, at),
+            Bounds::Span(start, end) => self.index.totals_at(start, end, at).keys,
         }
     }
 

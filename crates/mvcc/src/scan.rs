@@ -27,6 +27,9 @@ use crate::{
     view::View,
 };
 
+/// The index's sums measure a range quickly if at most this many revisions have followed the one that it is read at.
+const SUMMED_REVISIONS_MAX: i64 = 2_048;
+
 /// The pairs that a query returns at one point in history.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Selection {
@@ -143,6 +146,8 @@ impl Measured {
 
 /// Computes the size of a selection, from the index alone unless it is sorted by value.
 pub struct Measure {
+    /// Present before the first step, if the index's sums describe the pairs.
+    summable: Option<Selection>,
     cursor: Cursor,
     shape: Shape,
     limit: u64,
@@ -154,12 +159,20 @@ impl Measure {
         let limit = selection.limit();
         // Without a limit, the order does not affect the size.
         let cursor = Cursor::new(selection, limit.saturating_add(1), limit != u64::MAX);
-        Measure { cursor, shape: Shape::of(&selection.query), limit, measured: Measured::default() }
+        let (query, shape) = (&selection.query, Shape::of(&selection.query));
+        let is_all = limit == u64::MAX && shape == Shape::Whole && !query.count_only && !query.has_revision_filters();
+        let summable = (is_all && selection.before.sub == 0).then(|| selection.clone());
+        Measure { summable, cursor, shape, limit, measured: Measured::default() }
     }
 
     /// Continues measuring. Returns `None` if the fuel ran out first.
     pub fn step(&mut self, view: &View, allowance: &mut Allowance) -> Result<Option<Measured>, LogError> {
-        let Measure { cursor, shape, limit, measured } = self;
+        let Measure { summable, cursor, shape, limit, measured } = self;
+        if let Some(all) = summable.take().filter(|all| view.current - all.revision() <= SUMMED_REVISIONS_MAX) {
+            let totals = view.index.totals_at(&all.start, all.key_end(), all.revision());
+            allowance.spend((view.current - all.revision()) as u64 * ENTRY_FUEL);
+            return Ok(Some(Measured { bytes: totals.bytes + totals.framing, kvs: totals.keys, next_key: None }));
+        }
         let is_done = cursor.run(view, allowance, false, |pair, allowance| {
             if measured.kvs == *limit {
                 measured.next_key = Some(pair.entry.map(|entry| entry.key().to_vec()).unwrap_or_default());

@@ -112,11 +112,11 @@ impl Tree {
         self.sum(start, end, |child| Some(child.sums.all), |entry| entry.records())
     }
 
-    /// Returns the number of keys in a range that are live at the end of revision `main`. It visits only the leaves
+    /// Returns the totals of the keys in a range that are live at the end of revision `main`. It visits only the leaves
     /// that have changed since then, and the two at the ends of the range.
-    pub fn count_at(&self, start: &[u8], end: KeyEnd<'_>, main: i64) -> u64 {
-        let unchanged = |child: &Child| (child.newest <= main).then_some(child.sums.live.keys);
-        self.sum(start, end, unchanged, |entry| u64::from(entry.at(main).is_some()))
+    pub fn totals_at(&self, start: &[u8], end: KeyEnd<'_>, main: i64) -> Totals {
+        let unchanged = |child: &Child| (child.newest <= main).then_some(child.sums.live);
+        self.sum(start, end, unchanged, |entry| entry.at(main).as_ref().map(Totals::of).unwrap_or_default())
     }
 }
 

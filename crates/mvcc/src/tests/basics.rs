@@ -302,15 +302,15 @@ fn a_range_is_read_at_once_only_within_its_budget() {
             bytes == 0 || view.range_within(query, &mut (bytes - 1), &mut out).unwrap().is_none() && out.is_empty()
         );
     };
-    near(&all, 102_000);
+    near(&all, 106_800);
     // One more pair reveals whether the limit truncates the response.
-    near(&RangeQuery { limit: 10, ..all }, 11_200);
-    near(&RangeQuery { keys_only: true, ..all }, 4_200);
+    near(&RangeQuery { limit: 10, ..all }, 11_700);
+    near(&RangeQuery { keys_only: true, ..all }, 9_000);
     near(&RangeQuery { count_only: true, ..all }, 0);
     near(&RangeQuery { key: &[b'k', 7], end: b"", ..all }, 1_000);
     near(&RangeQuery { end: b"", ..all }, 0);
     near(&RangeQuery { key: b"l", end: b"m", ..all }, 0);
     // These queries examine every key, regardless of the limit.
-    near(&RangeQuery { limit: 10, sort_order: SortOrder::Descend, sort_target: SortTarget::Value, ..all }, 102_000);
-    near(&RangeQuery { revision: 50, count_only: true, ..all }, 1_600);
+    near(&RangeQuery { limit: 10, sort_order: SortOrder::Descend, sort_target: SortTarget::Value, ..all }, 106_800);
+    near(&RangeQuery { revision: 50, count_only: true, ..all }, 6_400);
 }

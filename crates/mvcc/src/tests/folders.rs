@@ -107,7 +107,7 @@ fn folders_are_those_of_a_walk_over_all_keys_and_their_history() {
         let view = store.view().unwrap();
         let entries = view.index.iter().map(|entry| {
             let bytes = |revision: crate::KeyRevision| u64::from(revision.location.len);
-            let live = entry.is_live().then(|| Totals { keys: 1, bytes: bytes(entry.newest()) });
+            let live = entry.is_live().then(|| Totals::of(&entry.newest()));
             let (revisions, bytes) = (entry.revisions().count() as u64, entry.revisions().map(bytes).sum());
             (entry.key().to_vec(), live.unwrap_or_default(), Records { revisions, bytes })
         });

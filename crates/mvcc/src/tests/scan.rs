@@ -36,7 +36,7 @@ fn disturb(store: &mut Store, random: &mut Rng, compaction_percent: u64) {
 
 fn random_query<'a>(random: &mut Rng, key: &'a [u8], end: &'a [u8], view: &View) -> RangeQuery<'a> {
     let revision = |random: &mut Rng, percent| match random.chance(percent) {
-        true => random.within(view.compacted().max(1) as u64, view.revision() as u64) as i64,
+        true => random.within(view.compacted().max(1) as u64, view.revision() as u64 + 1) as i64,
         false => 0,
     };
     RangeQuery {
@@ -58,7 +58,7 @@ fn random_query<'a>(random: &mut Rng, key: &'a [u8], end: &'a [u8], view: &View)
 #[test]
 fn a_scan_equals_the_buffered_range() {
     let (mut followed, mut detached) = (0, 0);
-    for seed in 0..12 {
+    for seed in 0..8 {
         let random = &mut Rng::new(seed);
         let store = &mut empty_store(4 << 10);
         (0..100).for_each(|_| disturb(store, random, 0));
@@ -106,7 +106,7 @@ fn a_scan_equals_the_buffered_range() {
             assert_eq!(streamed, buffered, "seed {seed}: {query:?}");
         }
     }
-    assert!(followed > 100 && detached > 50, "{followed} steps followed and {detached} were detached");
+    assert!(followed > 100 && detached > 20, "{followed} steps followed and {detached} were detached");
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::iter::Sum;
 use std::ops::{Add, Sub};
 
+use cetera_proto::wire::varint_len;
+
 use crate::past::KeyRevision;
 
 /// Sums over the live keys of a range.
@@ -11,6 +13,8 @@ pub struct Totals {
     pub keys: u64,
     /// Total payload size of their newest records.
     pub bytes: u64,
+    /// Total size of the tags and lengths that precede those payloads in a response.
+    pub framing: u64,
 }
 
 /// Sums over all revisions of the keys in a range, including current ones and tombstones.
@@ -30,8 +34,12 @@ pub(super) struct Sums {
 impl Totals {
     /// Returns the totals of a key whose newest revision is `newest`.
     #[inline]
-    pub(super) fn of(newest: &KeyRevision) -> Totals {
-        if newest.is_tombstone() { Totals::default() } else { Totals { keys: 1, bytes: newest.location.len.into() } }
+    pub(crate) fn of(newest: &KeyRevision) -> Totals {
+        if newest.is_tombstone() {
+            return Totals::default();
+        }
+        let bytes = newest.location.len.into();
+        Totals { keys: 1, bytes, framing: 1 + varint_len(bytes) as u64 }
     }
 }
 
@@ -39,7 +47,7 @@ impl Add for Totals {
     type Output = Totals;
 
     fn add(self, other: Totals) -> Totals {
-        Totals { keys: self.keys + other.keys, bytes: self.bytes + other.bytes }
+        Totals { keys: self.keys + other.keys, bytes: self.bytes + other.bytes, framing: self.framing + other.framing }
     }
 }
 
@@ -65,7 +73,11 @@ impl Sub for Totals {
     /// # Panics
     /// If `other` exceeds this sum.
     fn sub(self, other: Totals) -> Totals {
-        Totals { keys: less(self.keys, other.keys), bytes: less(self.bytes, other.bytes) }
+        Totals {
+            keys: less(self.keys, other.keys),
+            bytes: less(self.bytes, other.bytes),
+            framing: less(self.framing, other.framing),
+        }
     }
 }
 

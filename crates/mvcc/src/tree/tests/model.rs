@@ -109,13 +109,17 @@ fn assert_range(tree: &Tree, model: &Model, start: &[u8], end: KeyEnd<'_>, main:
     assert!(both.next().is_none() && both.next_back().is_none());
     let bytes = |revision: KeyRevision| u64::from(revision.location.len);
     let live = || newest().filter(|revision| !revision.is_tombstone());
-    assert_eq!(tree.totals(start, end), Totals { keys: live().count() as u64, bytes: live().map(bytes).sum() });
+    let framing = live().map(|revision| 1 + prost::length_delimiter_len(bytes(revision) as usize) as u64).sum();
+    assert_eq!(
+        tree.totals(start, end),
+        Totals { keys: live().count() as u64, bytes: live().map(bytes).sum(), framing }
+    );
     assert_eq!(tree.next_live(start, end).map(KeyEntry::newest), live().next());
     let all = || expected.iter().flat_map(|(_, revisions)| revisions.iter().copied());
     assert_eq!(tree.records(start, end), Records { revisions: all().count() as u64, bytes: all().map(bytes).sum() });
     let then = || expected.iter().map(|(_, revisions)| revisions.iter().find(|r| r.modified.main <= main).copied());
     assert!(tree.range(start, end).map(|entry| entry.revision_at(main)).eq(then()));
-    assert_eq!(tree.count_at(start, end, main), then().flatten().filter(|r| !r.is_tombstone()).count() as u64);
+    assert_eq!(tree.totals_at(start, end, main), then().flatten().map(|revision| Totals::of(&revision)).sum());
 }
 
 fn push(tree: &mut Tree, model: &mut Model, key: &[u8], revision: KeyRevision) {
