@@ -122,6 +122,8 @@ pub const LONG_DELETIONS: u64 = 1_000;
 pub const STALL_CHANGES_PER_MS: u64 = 10;
 /// The longest apply for which a member keeps its role and leases stop aging.
 pub const STALL_MS_MAX: u64 = 60_000;
+/// A follower's long applies share one [`STALL_MS_MAX`] unless they are this far apart.
+pub const STALL_QUIET_MS: u64 = 30_000;
 /// How long a new commit index waits for an append to carry it to the followers. This bounds the extra latency for
 /// watchers on followers.
 pub const COMMIT_PIGGYBACK_MS: u64 = 2;

@@ -82,6 +82,7 @@ pub struct Node {
     applied_at_tick: u64,
     /// The longest time that the applies since the last tick event can reasonably have taken.
     stall_ms_max: u64,
+    busy_members: stall::BusyMembers,
 
     /// The last observed leadership, used to detect changes, and the time at which the leader last changed.
     leadership: Leadership,
@@ -180,6 +181,7 @@ impl Node {
             ticked_ms: None,
             applied_at_tick: 0,
             stall_ms_max: 0,
+            busy_members: stall::BusyMembers::default(),
             leadership: Leadership::of(&group),
             leader_since_ms: now_ms,
             leadership_unconfirmed: false,

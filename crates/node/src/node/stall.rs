@@ -1,22 +1,26 @@
-//! Keeps a long apply, such as a bulk delete, from costing an election or a lease.
+//! Keeps a long apply, such as a bulk delete, from causing an election or lease expiry.
 //!
 //! The node processes nothing while it applies an entry, and members take different times for the same entry. Before a
 //! long apply, the node therefore hands the shell messages to repeat meanwhile: heartbeats from a leader, and heartbeat
 //! responses from a follower. They carry no read context and no commit index, so they confirm nothing, and only reset
 //! the receiver's timers. Renewals wait during such an apply, so the leader stops the lease clock for as long as it or
-//! any other member is in one.
+//! another voter is in one. A voter that replays a backlog does not count (see [`BusyMembers`]).
 //!
 //! Invariant: both measures last at most as long as the apply can reasonably take, so a member that hangs is replaced.
+
+mod busy;
 
 use bytes::Bytes;
 use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::raftpb::{self, MessageType};
 
+pub(super) use self::busy::BusyMembers;
 use super::{Mode, Node};
 use crate::event::{Effects, Keepalive};
 use crate::limits;
 
 /// Marks a repeated heartbeat response. It matches no read context, so older releases treat it as a plain response.
+/// Its `index` is the last entry that the sender is applying.
 const BUSY: &[u8] = b"busy";
 
 /// Returns the longest time that applying this many changes can reasonably take, in milliseconds.
@@ -26,17 +30,27 @@ fn stall_ms_max(changes: u64) -> u64 {
 
 impl Node {
     /// Prepares the messages to repeat while up to `changes` changes are applied, if that can take longer than a tick.
-    pub(super) fn announce_stall(&self, changes: u64, effects: &mut Effects) {
+    pub(super) fn announce_stall(&mut self, changes: u64, effects: &mut Effects) {
         let (for_ms, from, leader) = (stall_ms_max(changes), self.config.member_id, self.group.leader());
         if for_ms <= self.config.tick_ms || leader == 0 || self.mode != Mode::Running {
             return;
         }
-        let (kind, context) = match self.leads() {
-            true => (MessageType::MsgHeartbeat, Bytes::new()),
-            false => (MessageType::MsgHeartbeatResp, Bytes::from_static(BUSY)),
+        let mut indexes = self.committed.iter().flatten().map(|entry| entry.index);
+        let first = indexes.next().unwrap_or_default();
+        let last = indexes.next_back().unwrap_or(first);
+        self.busy_members.expect_apply(first, for_ms, self.now_ms);
+        let (kind, context, index) = match self.leads() {
+            true => (MessageType::MsgHeartbeat, Bytes::new(), 0),
+            false => (MessageType::MsgHeartbeatResp, Bytes::from_static(BUSY), last),
         };
-        let base =
-            raftpb::Message { r#type: kind as i32, from, term: self.group.term(), context, ..Default::default() };
+        let base = raftpb::Message {
+            r#type: kind as i32,
+            from,
+            term: self.group.term(),
+            context,
+            index,
+            ..Default::default()
+        };
         let mut repeated = Effects::default();
         let members = self.state.members();
         for to in members.iter().map(|member| member.id).filter(|id| *id != from && (self.leads() || *id == leader)) {
@@ -48,8 +62,15 @@ impl Node {
     /// Stops the lease clock for the last two ticks if `message` says that its sender is in a long apply. Such messages
     /// come once per tick.
     pub(super) fn note_busy_member(&mut self, message: &raftpb::Message) {
-        if message.r#type() == MessageType::MsgHeartbeatResp && message.context == BUSY {
-            self.leases.exclude(self.now_ms.saturating_sub(2 * self.config.tick_ms), self.now_ms);
+        if message.r#type() != MessageType::MsgHeartbeatResp || message.context != BUSY {
+            return;
+        }
+        let is_voter = self.state.membership().get(message.from).is_some_and(|member| !member.is_learner);
+        if is_voter && self.leads() && message.term == self.group.term() {
+            let span_ms = self.busy_members.grant(message.from, message.index, 2 * self.config.tick_ms, self.now_ms);
+            if span_ms > 0 {
+                self.leases.exclude(self.now_ms.saturating_sub(span_ms), self.now_ms);
+            }
         }
     }
 

@@ -1,8 +1,10 @@
-//! Tests that a long apply costs no election and no lease, however much its duration differs between members.
+//! Tests that a long apply causes no election or lease expiry, however much its duration differs between members.
 
 use cetera_node::event::{Event, Renewal, Reply, Ticket};
 use cetera_node::limits::STALL_CHANGES_PER_MS;
+use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb as pb;
+use cetera_proto::raftpb::{self, ConfChangeType};
 
 use crate::harness::{Cluster, TICK_MS, put, seconds};
 
@@ -97,4 +99,31 @@ fn a_single_member_keeps_its_leases() {
 #[test]
 fn a_leader_that_hangs_in_an_apply_is_replaced() {
     assert!(!survives(KEYS / 10, &[40, 1, 1]));
+}
+
+#[test]
+fn learners_old_terms_and_old_entries_do_not_delay_expiry() {
+    let (mut cluster, leader) = filled(3, KEYS / 2);
+    cluster.change(leader, ConfChangeType::ConfChangeAddLearnerNode, 3, false);
+    cluster.tick(2);
+    let learner = cluster.join();
+    cluster.tick(10);
+    assert!(cluster.published(learner).is_learner);
+    cluster.grant(leader, 1, TTL);
+    let range = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    cluster.propose(leader, pb::InternalRaftRequest { delete_range: Some(range.into()), ..Default::default() });
+    while cluster.deliver() {}
+    let mut busy = |at: usize, change: fn(&mut raftpb::Message)| {
+        let mut message = cluster.hosts[at].keepalive.take().expect("a long apply").messages.remove(0);
+        let Some(Body::Raft(raft)) = &mut message.body else { panic!("not a Raft message") };
+        change(raft);
+        message
+    };
+    let messages =
+        [busy(learner, |_| {}), busy((leader + 1) % 3, |it| it.term -= 1), busy((leader + 2) % 3, |it| it.index = 1)];
+    for _ in 0..seconds(3) {
+        cluster.queue.extend(messages.clone());
+        cluster.tick(1);
+    }
+    assert!(cluster.node(leader).state().leases().get(1).is_none());
 }

@@ -17,7 +17,7 @@ impl Repeater {
         let Keepalive { messages, every_ms, for_ms } = keepalive;
         let (stop, stopped) = mpsc::channel();
         let until = Instant::now() + Duration::from_millis(for_ms);
-        // Without the thread, a long apply may cost an election, which is no reason to stop the member.
+        // A spawn failure is not fatal: at worst, the long apply causes an election.
         let _ = std::thread::Builder::new().name("cetera-beats".into()).spawn(move || {
             while stopped.recv_timeout(Duration::from_millis(every_ms)) == Err(RecvTimeoutError::Timeout)
                 && Instant::now() < until
