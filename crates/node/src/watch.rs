@@ -216,7 +216,7 @@ pub struct Hub {
     resumable: Vec<u32>,
     /// Streams that have transfers.
     transferring: BTreeSet<u32>,
-    /// Those of them that can accept output, in the order of their turns.
+    /// Transferring streams that can accept output, in the order of their turns.
     scheduled: VecDeque<u32>,
     is_frugal: bool,
     /// Total size of the watchers' keys.
@@ -300,7 +300,7 @@ impl Hub {
         StreamKey(self.streams.insert(Stream { notify_every_ms, ..Stream::default() }))
     }
 
-    /// Opens a stream for a consumer that takes no parts. It receives a large revision as fragments instead.
+    /// Opens a stream for a consumer that cannot accept partial messages. It receives a large revision as fragments.
     pub fn open_internal(&mut self) -> StreamKey {
         let stream = self.open();
         self.streams.at_mut(stream.0).is_internal = true;
@@ -319,6 +319,11 @@ impl Hub {
             true => Sizes { response_bytes: response_bytes.min(least), turn_bytes: least, part_bytes: least },
             false => Sizes { response_bytes, turn_bytes, part_bytes },
         }
+    }
+
+    /// Returns the number of watchers on a stream.
+    pub fn watchers_of(&self, stream: StreamKey) -> usize {
+        self.streams.at(stream.0).watchers.len()
     }
 
     /// Estimates the memory of the streams and watchers, excluding their output.

@@ -7,6 +7,7 @@
 //! index exceeds the limit therefore stays usable for recovery.
 
 mod size;
+mod watchers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use bytes::Bytes;
 
 pub use self::size::Size;
+pub(crate) use self::watchers::WatcherState;
 use crate::status::{Code, other};
 use crate::transport::Status;
 
@@ -67,6 +69,8 @@ pub struct Budget {
     limit: AtomicUsize,
     /// The part of the last measurement that was not charged.
     uncharged: AtomicUsize,
+    /// The part of [`Category::Watchers`] that is not unsent events.
+    watcher_state: AtomicUsize,
     rejections: AtomicU64,
 }
 

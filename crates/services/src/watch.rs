@@ -25,7 +25,7 @@ use cetera_state::auth::Requirement;
 
 use self::output::{Ending, Output};
 use crate::access::NodeAccess;
-use crate::budget::{Category, Charge};
+use crate::budget::WatcherState;
 use crate::caller::Caller;
 use crate::calls::{Call, IdMap};
 use crate::context::internal::FIRST_INTERNAL_CALL;
@@ -45,7 +45,7 @@ pub struct WatchService {
     /// The statistics last reported to the metrics.
     counted: HubStats,
     /// The memory of the hub's streams and watchers.
-    charge: Option<Charge>,
+    charge: Option<WatcherState>,
 }
 
 fn origin(published: &Published) -> Origin {
@@ -133,7 +133,9 @@ impl WatchService {
     /// Creates a watcher if there is memory for it. Otherwise ends the stream, because clients treat a rejected watcher
     /// as final but reopen a stream that was unavailable.
     fn create<N: NodeAccess>(&mut self, cx: &mut Context<N>, call: CallId, stream: StreamKey, create: Create) {
-        if call.0 < FIRST_INTERNAL_CALL && cx.memory.try_charge(Category::Watchers, create.memory_bytes()).is_none() {
+        if call.0 < FIRST_INTERNAL_CALL
+            && !cx.memory.admits_watcher(self.hub.watchers_of(stream), create.memory_bytes())
+        {
             let status = cx.memory.exhausted();
             return self.finish(cx, call, status);
         }
@@ -142,7 +144,7 @@ impl WatchService {
     }
 
     fn update_charge<N: NodeAccess>(&mut self, cx: &Context<N>) {
-        self.charge.get_or_insert_with(|| cx.memory.charge(Category::Watchers, 0)).resize(self.hub.memory_bytes());
+        self.charge.get_or_insert_with(|| WatcherState::new(&cx.memory)).resize(self.hub.memory_bytes());
     }
 
     /// Starts a turn with the latest published state.

@@ -18,7 +18,7 @@ use super::{Failure, Hub, Part, STALE_MS_MAX, Sink};
 const HELD_MAX: usize = 64 << 10;
 
 impl Hub {
-    /// Starts a transfer for each watcher of the group that the revision may concern.
+    /// Starts a transfer for each watcher of the group that the revision may match.
     pub(super) fn serve_large(&mut self, pass: Pass<'_>, changes: &LargeRevision) {
         for slot in self.groups[usize::from(pass.group)].targets.all() {
             let watcher = self.watchers.at(slot);

@@ -262,12 +262,24 @@ fn watchers_are_charged_and_rejected_when_memory_runs_out() {
     let first = harness.watch("a");
     assert!(memory.used(Category::Watchers) > 0);
     memory.set_limit(Some(10 << 20));
-    let others = memory.charge(Category::Watchers, 10 << 20);
-    let second = harness.watch("a");
-    assert_eq!(harness.frontend.response(second).status, Some(memory.exhausted()));
+    let backlog = memory.charge(Category::Watchers, 100 << 20);
+    let mut others = crate::budget::WatcherState::new(&memory);
+    // Returns how many of 20 watchers a new stream gets, and its status.
+    let mut open = || {
+        let call = harness.watch("b");
+        (1..20).for_each(|_| harness.frontend.send(call, &create("b")));
+        harness.turn();
+        let outcome = (harness.received(call).len(), harness.frontend.response(call).status.clone());
+        harness.frontend.cancel(call);
+        outcome
+    };
+    others.resize(20 << 20);
+    assert_eq!(open(), (20, None), "unsent events do not count");
+    others.resize(32 << 20);
+    assert_eq!(open(), (16, Some(memory.exhausted())));
     harness.put("a", "1");
     assert_eq!(harness.received(first), [(0, 1, vec![]), (0, 2, vec![2])]);
-    drop(others);
+    drop((backlog, others));
     harness.frontend.cancel(first);
     harness.turn();
     assert_eq!(memory.used(Category::Watchers), 0);
