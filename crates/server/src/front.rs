@@ -38,6 +38,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use cetera_gateway::hide_mistyped_fields;
+use cetera_proto::services::Kind;
 use cetera_services::budget::Budget;
 
 pub use self::message::Assembler;
@@ -205,8 +206,15 @@ impl Frontend {
 
     /// Records a completed call in the metrics and request logs.
     fn handled(&self, call: &mut Call, status: &Status, now: Instant) {
-        let took = call.elapsed(now);
-        self.counters.handled(call.method, status.code, took);
+        self.counters.handled(call.method, status.code);
+        self.executed(call, status, now);
+    }
+
+    /// Records a call's latency and writes its request logs, unless that has been done.
+    fn executed(&self, call: &mut Call, status: &Status, now: Instant) {
+        let Some(started_at) = call.started_at.take() else { return };
+        let took = now.saturating_duration_since(started_at);
+        self.counters.measured(call.method, status.code, took);
         if let Some(record) = call.record.take() {
             self.observer.ended(call.method, record, status, took);
         }
@@ -450,6 +458,10 @@ impl Inner {
         frontend.counters.sent(open.method, usize::from(is_last), body.len());
         if let Some(record) = open.record.as_mut().filter(|_| is_first) {
             record.on_response(&[body]);
+        }
+        if is_first && open.method.kind == Kind::Unary {
+            // The outcome no longer depends on whether or how fast the client reads.
+            frontend.executed(open, &Status { code: 0, message: String::new() }, Instant::now());
         }
         let sent = open.send_part(data, is_last);
         if sent != Sent::Gone && open.take_drained() {

@@ -1,6 +1,7 @@
 //! Records requests for the slow-request log ([`slow`]) and the audit log ([`audit`]).
 //!
 //! The frontend records each client call when it starts and reports it when it completes, whichever protocol it uses.
+//! A unary call with a large response is reported when the response starts.
 //! The audit log resolves the user at the start, because a call may invalidate its own token.
 //!
 //! # Invariants

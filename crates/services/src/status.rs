@@ -276,12 +276,16 @@ pub fn malformed_of_stream(_: &prost::DecodeError) -> Status {
     other(Code::Internal, text)
 }
 
+const TOO_LONG: &str = "grpc: trying to send message larger than max";
+
 /// Returns grpc-go's status for a response of `len` bytes that exceeds the message size limit.
 pub fn too_long(len: usize) -> Status {
-    other(
-        Code::ResourceExhausted,
-        format!("grpc: trying to send message larger than max ({len} vs. {RESPONSE_BYTES_MAX})"),
-    )
+    other(Code::ResourceExhausted, format!("{TOO_LONG} ({len} vs. {RESPONSE_BYTES_MAX})"))
+}
+
+/// Returns whether `status` came from [`too_long`], which means that the request itself succeeded.
+pub fn is_too_long(status: &Status) -> bool {
+    status.code == Code::ResourceExhausted as u32 && status.message.starts_with(TOO_LONG)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ mod queue;
 
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use cetera_proto::services::{Kind, Method, MethodId, ServiceId};
@@ -34,6 +34,7 @@ pub(crate) struct Call {
     pub(crate) method: &'static Method,
     /// On the monotonic clock. `u64::MAX` means no deadline.
     pub(crate) deadline_ms: u64,
+    /// `None` once the latency has been recorded.
     pub(crate) started_at: Option<Instant>,
     pub(crate) record: Option<Box<RequestRecord>>,
     /// The companion task, woken when output is queued or the call is removed.
@@ -92,10 +93,6 @@ impl Call {
 
     pub(crate) fn local(method: &'static Method, sink: LocalSink, deadline_ms: u64, account: &Rc<Account>) -> Self {
         Call::new(method, deadline_ms, Sink::Local(sink), account)
-    }
-
-    pub(crate) fn elapsed(&self, now: Instant) -> Duration {
-        self.started_at.map_or(Duration::ZERO, |started_at| now.saturating_duration_since(started_at))
     }
 
     fn new(method: &'static Method, deadline_ms: u64, sink: Sink, account: &Rc<Account>) -> Self {
@@ -205,7 +202,11 @@ impl Call {
             return self.update_backpressure(is_over);
         }
         self.owes_drained = !is_last;
-        self.queue.set_purpose(Purpose::of_output(self.method, true));
+        // The services stop limiting a message with its last part, so that part counts like a whole message.
+        let purpose = Purpose::of_output(self.method, !is_last);
+        self.queue.set_purpose(purpose);
+        // Copying releases the services' charge, which would count the part twice.
+        let data = if purpose == Purpose::Responses { Bytes::copy_from_slice(&data) } else { data };
         self.send_pieces(std::iter::once(data))
     }
 

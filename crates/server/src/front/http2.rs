@@ -268,8 +268,10 @@ fn accept(
 /// Returns whether a connection may start a call that needs `bytes`.
 fn admits(account: &Account, method: &Method, bytes: usize) -> bool {
     match Purpose::of_call(method) {
-        // A response to a unary call waits in `h2` for as long as its client does not read.
-        Purpose::Serving => account.admits(Purpose::Serving, bytes) && account.admits(Purpose::Responses, 0),
+        // The end of a response stays in memory for as long as its client does not read.
+        Purpose::Serving => {
+            account.admits(Purpose::Serving, bytes) && account.admits(Purpose::of_output(method, false), 0)
+        }
         // The call waits for its request first.
         purpose if method.kind != Kind::Bidi => {
             account.admits(purpose, bytes) && account.admits(Purpose::Receiving, bytes)
@@ -285,7 +287,8 @@ fn metadata_bytes(metadata: &CallMetadata) -> usize {
 /// Ends a call without starting it.
 fn refuse(frontend: &Frontend, method: &'static Method, respond: SendResponse<Payload>, status: &Status) {
     frontend.counters.started(method);
-    frontend.counters.handled(method, status.code, Duration::ZERO);
+    frontend.counters.handled(method, status.code);
+    frontend.counters.measured(method, status.code, Duration::ZERO);
     reject(respond, StatusCode::OK, status);
 }
 

@@ -36,7 +36,7 @@ const PARTS_STALL_MS_MAX: u64 = 45_000;
 /// Soft limit on a thread's unsent stream output. A memory limit may lower it.
 const STREAM_OUTPUT_BYTES_MAX: usize = 64 << 20;
 
-/// What memory is held for.
+/// The reason that a connection holds memory.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
     /// Requests that the client has not finished sending.
@@ -51,7 +51,7 @@ pub(crate) enum Purpose {
     Responses,
     /// Unsent messages of streams other than watches.
     Messages,
-    /// Unsent parts of large responses. The services charge them.
+    /// Unsent parts of large messages, except the last. The services charge and limit them.
     Parts,
     /// Unsent messages of watches. The services charge them.
     Events,

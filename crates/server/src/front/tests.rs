@@ -27,6 +27,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// Put and Watch echo. RangeStream sends the number of chunks in its request byte, within its budget. Status never
 /// responds. Compact returns the number of canceled calls once there is one. LeaseLeases returns 100 KiB.
+/// DeleteRange returns 100 KiB in two parts, of which the first is only the prefix.
 #[derive(Default)]
 struct Playback {
     methods: HashMap<CallId, MethodId>,
@@ -88,6 +89,9 @@ impl Services for Playback {
                         out.push(Outbound::Message { call, slices: vec![vec![0; 100 << 10].into()] });
                         out.push(ok(call));
                     }
+                    MethodId::DeleteRange => {
+                        out.push(Outbound::Part { call, data: prefix(100 << 10).to_vec().into(), is_last: false });
+                    }
                     MethodId::Compact => self.compacts.push(call),
                     MethodId::Range => {
                         let message = "50% wrong\n".to_string();
@@ -103,6 +107,10 @@ impl Services for Playback {
                 Inbound::Cancel { call } => {
                     self.chunks.remove(&call);
                     self.cancelled += 1;
+                }
+                Inbound::Drained { call } if self.methods[&call] == MethodId::DeleteRange => {
+                    out.push(Outbound::Part { call, data: vec![0; 100 << 10].into(), is_last: true });
+                    out.push(ok(call));
                 }
                 Inbound::Drained { call } => {
                     assert_eq!(self.paused.insert(call, false), Some(true), "drained without having been full");

@@ -37,9 +37,13 @@ fn is_success(method: MethodId, code: usize) -> bool {
     code == 0 || (method != MethodId::Range && is_decided)
 }
 
-/// Returns a code's name. Like gRPC clients, treats an invalid code as `Unknown`.
+/// Returns a code's index in [`CODES`]. Like gRPC clients, treats an invalid code as `Unknown`.
+fn code_index(code: u32) -> usize {
+    if (code as usize) < CODES.len() { code as usize } else { 2 }
+}
+
 pub(crate) fn code_name(code: u32) -> &'static str {
-    CODES.get(code as usize).unwrap_or(&CODES[2])
+    CODES[code_index(code)]
 }
 
 /// A counter with one writer and any number of readers.
@@ -105,12 +109,14 @@ impl FrontendCounters {
         self.methods[method.id as usize].started.add(1);
     }
 
-    pub fn handled(&self, method: &Method, code: u32, took: Duration) {
-        // An invalid code counts as `Unknown`.
-        let code = if (code as usize) < CODES.len() { code as usize } else { 2 };
-        let counters = &self.methods[method.id as usize];
-        counters.handled[code].add(1);
-        counters.took.add(took, is_success(method.id, code));
+    /// Counts the status that ended a call.
+    pub fn handled(&self, method: &Method, code: u32) {
+        self.methods[method.id as usize].handled[code_index(code)].add(1);
+    }
+
+    /// Records the latency of a call.
+    pub fn measured(&self, method: &Method, code: u32, took: Duration) {
+        self.methods[method.id as usize].took.add(took, is_success(method.id, code_index(code)));
         if method.kind == Kind::Unary {
             self.took[latency::bucket(took)].add(1);
         }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cetera_proto::services::{Method, MethodId};
-use cetera_services::status::Code;
+use cetera_services::status::{Code, is_too_long};
 use cetera_services::summary::{KeyOp, RequestSummary};
 
 use super::RequestRecord;
@@ -107,6 +107,9 @@ impl Line {
             if !status.message.is_empty() {
                 out.push_str(",\"error\":");
                 quote(&status.message, out);
+            }
+            if is_too_long(status) {
+                out.push_str(",\"executed\":true");
             }
         }
         out.push_str("}\n");
@@ -335,3 +338,6 @@ fn is_audited(method: MethodId) -> bool {
         M::Children | M::Folders | M::Search | M::History | M::Numbers => false,
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -89,7 +89,7 @@ mod tests {
     use crate::front::ledger::Ledger;
 
     #[test]
-    fn clients_that_read_nothing_share_a_bound() {
+    fn stalled_clients_share_one_limit() {
         let ledger = Ledger::new(Arc::default());
         let room = ledger.stream_output_room();
         let piece = Bytes::from(vec![7; COPY_BYTES_MAX]);
@@ -99,9 +99,9 @@ mod tests {
                 queue.push(piece.clone());
             }
         }
-        assert!(queues[0].bytes() > STREAM_BUDGET_BYTES, "the first may have all that one may");
+        assert!(queues[0].bytes() > STREAM_BUDGET_BYTES, "the first queue gets the full stream budget");
         let total: usize = queues.iter().map(Queue::bytes).sum();
-        assert!(total <= room + queues.len() * piece.len(), "{total} bytes wait");
+        assert!(total <= room + queues.len() * piece.len(), "{total} bytes are queued");
         // A client that reads is still served, because its queue keeps draining.
         let live = &mut queues[1_999];
         live.take(1_000);
@@ -112,12 +112,12 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_keeps_no_more_than_itself() {
+    fn a_short_queued_piece_does_not_retain_its_buffer() {
         let arena = Bytes::from(vec![7; 64 << 10]);
         let mut queue = Queue::new(&Ledger::new(Arc::default()).open(), Purpose::Events);
         queue.push(arena.slice(100..150));
         drop(arena);
-        let queued = queue.take(usize::MAX).try_into_mut().expect("nobody else has it");
+        let queued = queue.take(usize::MAX).try_into_mut().expect("the piece is not shared");
         assert!(queued.capacity() < 1 << 10);
     }
 }

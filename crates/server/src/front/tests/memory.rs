@@ -19,8 +19,13 @@ fn start_over_limit() -> Server {
 
 /// Connects with empty stream windows, so that the server can send only headers. Aborting the task disconnects.
 async fn connect_stalled(address: SocketAddr) -> (SendRequest<Bytes>, tokio::task::AbortHandle) {
+    connect_with_window(address, 0).await
+}
+
+async fn connect_with_window(address: SocketAddr, bytes: u32) -> (SendRequest<Bytes>, tokio::task::AbortHandle) {
     let stream = tokio::net::TcpStream::connect(address).await.expect("connects");
-    let handshake = h2::client::Builder::new().initial_window_size(0).handshake(stream);
+    let handshake =
+        h2::client::Builder::new().initial_window_size(bytes).initial_connection_window_size(1 << 30).handshake(stream);
     let (sender, connection) = handshake.await.expect("speaks HTTP/2");
     (sender, tokio::task::spawn_local(connection).abort_handle())
 }
@@ -94,6 +99,34 @@ fn unfinished_requests_are_bounded() {
         assert_eq!(finish(last).await.status(), EXHAUSTED);
         assert_others_are_served(&server).await;
         assert!((4 << 20..SHARE_BYTES_MAX).contains(&server.budget.used(Category::Requests)));
+        connection.abort();
+        until_released(&server).await;
+    });
+    server.frontends.stop(Duration::from_secs(5));
+}
+
+#[test]
+fn unread_last_parts_block_further_calls() {
+    const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
+    let server = start_over_limit();
+    client(async {
+        let (mut hoarder, connection) = connect_with_window(server.address, 1 << 10).await;
+        let mut unread = Vec::new();
+        let status = loop {
+            let (response, mut stream) = call(&mut hoarder, DELETE, &[]);
+            stream.send_data(framed(b""), true).expect("open");
+            let response = response.await.expect("headers");
+            match response.headers().get("grpc-status") {
+                Some(status) => break status.clone(),
+                None => unread.push(response),
+            }
+            assert!(unread.len() * (100 << 10) < SHARE_BYTES_MAX);
+        };
+        assert_eq!(status, "14");
+        let mut reader = connect(server.address).await;
+        for _ in 0..unread.len() {
+            assert_eq!(unary(&mut reader, DELETE, &[], framed(b"")).await.status(), ("0", ""));
+        }
         connection.abort();
         until_released(&server).await;
     });

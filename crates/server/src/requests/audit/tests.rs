@@ -1,0 +1,50 @@
+//! Tests the audit lines of writes whose response does not reach the client.
+
+use cetera_proto::etcdserverpb::{DeleteRangeResponse, ResponseHeader};
+use cetera_services::status::too_long;
+use prost::Message as _;
+
+use super::*;
+use crate::front::Frontend;
+use crate::front::message::prefix;
+use crate::metrics::FrontendCounters;
+use crate::requests::RequestObserver;
+use crate::transport::{CallId, CallMetadata, Inbound, Mail, Outbound, Services};
+
+struct Idle;
+
+impl Services for Idle {
+    fn handle(&mut self, _: &mut Vec<Inbound>, _: &mut Vec<Outbound>) {}
+    fn deliver(&mut self, _: &mut Vec<Mail>, _: &mut Vec<Outbound>) {}
+    fn tick(&mut self, _: u64, _: &mut Vec<Outbound>) {}
+    fn full(&mut self, _: CallId) {}
+}
+
+/// Returns the only audit line of a DeleteRange whose client disconnects after `output`.
+fn line_after(output: impl FnOnce(CallId) -> Outbound) -> String {
+    let audit = AuditLog::new(false);
+    let observer = RequestObserver { audit: Some(Arc::clone(&audit)), ..RequestObserver::default() };
+    let frontend = Frontend::new(1 << 20, FrontendCounters::register(), observer, Arc::default());
+    let call = frontend.open_local(MethodId::DeleteRange.method(), CallMetadata::default(), None);
+    frontend.deliver(&mut vec![output(CallId(0))], &mut Idle);
+    drop(call);
+    let (queue, mut text) = (audit.lock(), String::new());
+    assert_eq!(queue.lines.len(), 1);
+    queue.lines[0].render(&mut text);
+    text
+}
+
+#[test]
+fn a_write_is_logged_when_its_response_starts() {
+    let header = Some(ResponseHeader { revision: 7, ..Default::default() });
+    let start = DeleteRangeResponse { header, ..Default::default() }.encode_to_vec();
+    let data = [&prefix(1 << 20)[..], &start].concat().into();
+    let line = line_after(|call| Outbound::Part { call, data, is_last: false });
+    assert!(line.ends_with("\"revision\":7,\"result\":\"OK\"}\n"), "{line}");
+}
+
+#[test]
+fn a_write_with_an_oversized_response_is_logged_as_executed() {
+    let line = line_after(|call| Outbound::Finish { call, status: too_long(1 << 31) });
+    assert!(line.contains("ResourceExhausted") && line.ends_with("\"executed\":true}\n"), "{line}");
+}
