@@ -27,6 +27,9 @@ use super::{Proxy, namespace};
 const SMALL_BYTES: usize = 32 << 10;
 /// The largest Range response that is buffered to remove a namespace. Typical pages of a list are read only once.
 const BUFFERED_RANGE_BYTES: usize = 4 << 20;
+/// The error for a write whose response found no room. It must not invite a retry.
+const DROPPED: &str =
+    "grpc-proxy: the request was executed, but its response was dropped because too many large responses are in flight";
 
 pub(super) struct Relay {
     pub(super) proxy: Arc<Proxy>,
@@ -62,6 +65,7 @@ enum Outcome {
     Large(Box<Source>, Option<Ticket>),
     /// There is no room, so the read was canceled. It uses no memory while it waits to be repeated.
     Postponed,
+    /// There is no room, so the response was dropped.
     Rejected(Status),
 }
 
@@ -77,11 +81,12 @@ impl Relay {
                 match self.caller.call(self.retry, attempt).await? {
                     (Outcome::Small(response), _) => return Ok(Started::Small(self.leave(response)?)),
                     (Outcome::Large(source, ticket), member) => {
-                        let ticket = ticket.or(reserved).expect("an attempt gets a ticket unless there is one");
+                        let ticket = ticket.or(reserved).expect("a large response has a new or a reserved ticket");
                         return Ok(Started::Large(Box::new(Large { source: *source, ticket, member })));
                     }
                     (Outcome::Postponed, _) => reserved = Some(self.admission.admit().await?),
-                    (Outcome::Rejected(status), _) => return Err(status),
+                    (Outcome::Rejected(status), _) if self.retry == Retry::Read => return Err(status),
+                    (Outcome::Rejected(_), _) => return Err(Status::new(Code::Unavailable, DROPPED)),
                 }
             }
         };

@@ -17,6 +17,7 @@ mod reader;
 mod share;
 mod stream;
 mod upstream;
+mod windows;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};

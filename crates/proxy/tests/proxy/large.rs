@@ -5,20 +5,21 @@ use std::time::Duration;
 
 use cetera_etcd::raw::proto::etcdserverpb::request_op::Request;
 use cetera_etcd::raw::proto::etcdserverpb::response_op::Response;
+use cetera_etcd::raw::proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_etcd::raw::proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RangeResponse, RangeStreamResponse, RequestOp,
-    SnapshotRequest, SnapshotResponse, TxnRequest, TxnResponse,
+    SnapshotRequest, SnapshotResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use cetera_etcd::raw::proto::mvccpb::KeyValue;
 use cetera_etcd::raw::proto::services::MethodId;
-use cetera_etcd::raw::{ResponseParts, RetryPolicy, Status};
+use cetera_etcd::raw::{RawStream, ResponseParts, RetryPolicy, Status};
 use cetera_etcd::{Client, Code};
 use cetera_proxy::grpc::{Limits, Options};
 use cetera_testing::Server;
 use prost::Message;
 use tokio::time::timeout;
 
-use super::{PATIENCE, TURN, client, options, proxy};
+use super::{PATIENCE, TURN, client, options, page, proxy};
 
 /// Limits under which one large response fits.
 fn tight() -> Limits {
@@ -186,4 +187,56 @@ async fn deadlines_cancellation_and_member_failures_end_a_response() {
 
     server.stop();
     assert_eq!(messages(interrupted).await.err().map(|status| status.code), Some(Code::Unavailable));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_response_to_a_write_says_that_it_was_executed() {
+    let _turn = TURN.lock().await;
+    let (server, _) = filled().await;
+    let limits = Limits { waiting_bytes: 1, stall_timeout: PATIENCE, ..tight() };
+    let address = proxy(&[server.endpoint()], Options { limits, ..options() }).await;
+    let _stalled = stall(address, MethodId::Range, &range("ns/")).await;
+    // One of the two responses may wait.
+    let (other, request) = (client(address), txn("ns/"));
+    let call = || other.call_in_parts_raw(MethodId::Txn, RetryPolicy::No, &request);
+    let status = tokio::select! { first = call() => first, second = call() => second }.err().expect("no room");
+    assert!(status.message.contains("was executed") && !status.message.contains("retry"), "{status:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn surplus_stalled_watches_are_suspended_and_miss_nothing() {
+    /// The number of upstream watches that may stay open while their clients do not read.
+    const PAUSED_MAX: usize = 32;
+    let _turn = TURN.lock().await;
+    let server = Server::start().expect("a member");
+    let direct = Client::new(server.endpoint()).expect("an address");
+    for _ in 0..12 {
+        direct.put("k", vec![7; 64 << 10]).await.expect("written");
+    }
+    let address = proxy(&[server.endpoint()], options()).await;
+    let stalled = Client::builder(address.to_string()).stream_window_raw(64 << 10).build().expect("an address");
+    let mut streams = Vec::new();
+    for index in 0..PAUSED_MAX + 4 {
+        let mut stream: RawStream<_, WatchResponse> = stalled.stream_raw(MethodId::Watch).await.expect("a stream");
+        // Distinct ranges prevent coalescing.
+        let range_end = format!("l{index}").into();
+        let create = WatchCreateRequest { key: "k".into(), range_end, start_revision: 1, ..Default::default() };
+        stream.send(&WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }).await.expect("sent");
+        assert!(stream.message().await.expect("open").is_some_and(|response| response.created));
+        streams.push(stream);
+    }
+    let watchers = || async {
+        let page = page(address, "/metrics").await;
+        let count = |line: &str| line.strip_prefix("etcd_debugging_mvcc_watcher_total ")?.parse::<usize>().ok();
+        page.lines().find_map(count).expect("a metric")
+    };
+    timeout(PATIENCE, async { while watchers().await > PAUSED_MAX {} }).await.expect("in time");
+    for stream in &mut streams[PAUSED_MAX..] {
+        let mut versions = Vec::new();
+        while versions.len() < 12 {
+            let response = timeout(PATIENCE, stream.message()).await.expect("in time").expect("open").expect("events");
+            versions.extend(response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.version)));
+        }
+        assert!(versions.into_iter().eq(1..=12));
+    }
 }

@@ -17,6 +17,11 @@ pub(super) fn is_memory_low() -> bool {
     HELD_BYTES.load(Ordering::Relaxed) > TOTAL_BYTES
 }
 
+/// Returns whether replays should wait before they start.
+pub(super) fn is_memory_exhausted() -> bool {
+    HELD_BYTES.load(Ordering::Relaxed) > 2 * TOTAL_BYTES
+}
+
 /// A complete response: its fragments, in order.
 #[derive(Clone)]
 pub(super) struct Fragments(Arc<Held>);

@@ -21,6 +21,8 @@ const BUFFER_BYTES: usize = 4 << 20;
 const BUFFER_RESPONSES: usize = 1_024;
 /// Replaces [`BUFFER_BYTES`] for an unshared watch while memory is low.
 const LOW_BUFFER_BYTES: usize = 64 << 10;
+/// The same while it replays history. One full response from a member exceeds it.
+const REPLAY_BUFFER_BYTES: usize = 32 << 10;
 
 /// Tells a client stream that one of its readers has news. Each reader has at most one notification outstanding.
 #[derive(Clone)]
@@ -185,8 +187,15 @@ impl State {
     }
 
     fn is_full(&self) -> bool {
-        let limit = if self.is_memory_low && self.cursors.len() == 1 { LOW_BUFFER_BYTES } else { BUFFER_BYTES };
-        (self.buffered_bytes > limit && self.buffer.len() > 1) || self.buffer.len() > BUFFER_RESPONSES
+        let is_unshared = self.cursors.len() == 1;
+        let is_over_limit = if is_unshared && !self.is_live {
+            // A replay need not read ahead, because its next response waits in the flow control window.
+            self.buffered_bytes > REPLAY_BUFFER_BYTES
+        } else {
+            let limit = if is_unshared && self.is_memory_low { LOW_BUFFER_BYTES } else { BUFFER_BYTES };
+            self.buffered_bytes > limit && self.buffer.len() > 1
+        };
+        is_over_limit || self.buffer.len() > BUFFER_RESPONSES
     }
 
     /// Records that the watch was created, and that its first revision is `from`.

@@ -13,10 +13,11 @@ use cetera_etcd::raw::proto::etcdserverpb::{
 };
 use cetera_etcd::raw::proto::services::MethodId;
 use cetera_etcd::raw::{RawStream, Status};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::fragments::Fragments;
 use super::share::{End, Place, Share, Waker};
+use super::windows::{Pause, Turn};
 use super::{NO_ID, Spec};
 use crate::grpc::caller::{Attempts, Caller, INVALID_TOKEN, Retry};
 use crate::grpc::pool::Member;
@@ -25,8 +26,6 @@ use crate::grpc::pool::Member;
 const PROGRESS_RETRY: Duration = Duration::from_millis(50);
 /// How often progress is requested otherwise, so that an idle watch does not resume from a compacted revision.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a member gets backpressure before the watch is suspended. Unread streams use up buffers of the connection.
-const SUSPEND_AFTER: Duration = Duration::from_secs(10);
 /// How long to wait for the member to confirm a cancellation.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -55,8 +54,9 @@ impl Upstream {
                 self.share.changed.notified().await;
                 continue;
             }
+            let Some(turn) = self.wait_for_turn().await else { return };
             let (member, mut rejection) = (attempts.member(), None);
-            let following = self.follow(&member, &mut attempts, &mut rejection);
+            let following = self.follow(&member, turn, &mut attempts, &mut rejection);
             let result = member.unless_stalled(Retry::Watch.tolerance(), following).await;
             self.share.lock().source = None;
             let Err(status) = result else { continue };
@@ -66,11 +66,28 @@ impl Upstream {
         }
     }
 
+    /// Waits until the watch may start. Returns `None` if the share is over.
+    async fn wait_for_turn(&self) -> Option<Turn> {
+        if self.request().start_revision == 0 {
+            return Some(Turn::default());
+        }
+        let over = async {
+            while !self.share.is_over() {
+                self.share.changed.notified().await;
+            }
+        };
+        tokio::select! {
+            turn = Turn::wait() => Some(turn),
+            () = over => None,
+        }
+    }
+
     /// Watches at one member until the share is over or suspended. Stores a response that rejects the token in
     /// `rejection`.
     async fn follow(
         &self,
         member: &Member,
+        mut turn: Turn,
         attempts: &mut Attempts<'_>,
         rejection: &mut Option<Arc<WatchResponse>>,
     ) -> Result<(), Status> {
@@ -79,6 +96,7 @@ impl Upstream {
         let created = loop {
             tokio::select! {
                 response = receive(&mut stream) => break response?,
+                () = turn.expire() => {}
                 () = self.share.changed.notified() => if self.share.is_over() { return Ok(()) },
             }
         };
@@ -92,7 +110,7 @@ impl Upstream {
         }
         attempts.succeeded();
         self.record_creation(member, &created);
-        self.relay(&mut stream).await?;
+        self.relay(&mut stream, &mut turn).await?;
         // Responses that arrive for a reset stream are protocol errors, and too many of them close the connection.
         let cancel = async {
             send(&mut stream, RequestUnion::CancelRequest(WatchCancelRequest { watch_id: created.watch_id })).await;
@@ -130,20 +148,25 @@ impl Upstream {
     }
 
     /// Buffers responses until the share is over or must be suspended.
-    async fn relay(&self, stream: &mut Stream) -> Result<(), Status> {
+    async fn relay(&self, stream: &mut Stream, turn: &mut Turn) -> Result<(), Status> {
         let mut fragments = Vec::new();
         // The response to the first progress request tells when the watch has caught up.
         let mut ask_at = Instant::now() + if self.share.lock().is_live { PROGRESS_INTERVAL } else { Duration::ZERO };
         let mut retry_at = Instant::now();
+        let mut pause = None;
         loop {
             let (has_room, wanted, next) = {
                 let mut state = self.share.lock();
                 if state.is_over() {
                     return Ok(());
                 }
+                if state.is_live || state.next > state.revision {
+                    turn.end();
+                }
                 (state.make_room(), state.wanted, state.next)
             };
-            let ask = if wanted >= next { retry_at } else { ask_at };
+            pause = (!has_room).then(|| pause.take().unwrap_or_else(Pause::begin));
+            let ask = if wanted >= next || turn.is_held() { retry_at } else { ask_at };
             if has_room && ask <= Instant::now() {
                 send(stream, RequestUnion::ProgressRequest(WatchProgressRequest {})).await;
                 (ask_at, retry_at) = (Instant::now() + PROGRESS_INTERVAL, Instant::now() + PROGRESS_RETRY);
@@ -152,7 +175,14 @@ impl Upstream {
             let response = tokio::select! {
                 response = receive(stream), if has_room => response?,
                 () = sleep_until(ask), if has_room => continue,
-                () = sleep(SUSPEND_AFTER), if !has_room => return Ok(()),
+                Some(may_stay) = async { Some(pause.as_mut()?.extend().await) } => {
+                    if !may_stay {
+                        return Ok(());
+                    }
+                    turn.end();
+                    continue;
+                }
+                () = turn.expire() => continue,
                 () = self.share.changed.notified() => continue,
             };
             let mut state = self.share.lock();
