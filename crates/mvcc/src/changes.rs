@@ -4,8 +4,8 @@ use bytes::BytesMut;
 use cetera_storage::{revision::Revision, revlog::RevLog};
 
 use crate::{
+    event::large::{LargeRevision, Summary},
     event::{EventRec, key_range},
-    large::{LargeRevision, Summary},
 };
 
 /// Maximum number of events for one revision. An event costs about 150 bytes and as much time as the change itself.

@@ -1,10 +1,16 @@
 //! Encodes the store's changes as watch events. Each event is encoded once and shared by all watchers.
 
+pub(crate) mod large;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use cetera_proto::wire::{bytes_key, int_key, put_varint, varint_len};
 use cetera_storage::{revision::Revision, revlog::Record};
 
-use crate::{encode::KeyValueRef, large::LargeRevision};
+use self::large::LargeRevision;
+use crate::encode::KeyValueRef;
+
+/// The cost of visiting a record in addition to its payload, in bytes.
+pub(crate) const RECORD_COST: usize = 64;
 
 const TYPE: u8 = int_key(1);
 const TYPE_DELETE: u8 = 1;

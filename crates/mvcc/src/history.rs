@@ -2,18 +2,36 @@
 
 use std::ops::ControlFlow;
 
-use bytes::BytesMut;
-use cetera_storage::revision::Revision;
+use bytes::{Bytes, BytesMut};
+use cetera_storage::{revision::Revision, revlog::LogError};
 
-use crate::{encode::key_of_payload, error::MvccError, event::EventRec, store::ARENA_BYTES, view::View};
+use crate::{
+    encode::key_of_payload,
+    error::MvccError,
+    event::{EventRec, RECORD_COST},
+    store::ARENA_BYTES,
+    view::View,
+};
 
 /// A call reads at most this multiple of its result limit, so that a watcher of rarely changed keys does not block its
 /// thread for a scan of the entire log.
 const SCAN_FACTOR: usize = 16;
-/// The cost of visiting a record in addition to its payload, in bytes.
-pub(crate) const RECORD_COST: usize = 64;
 
 impl View {
+    /// Returns the encoded KeyValue at `mod_revision - 1`, for an event's `prev_kv`. Returns `None` if the event
+    /// created the key or that revision is compacted (W-9).
+    pub fn previous(&self, event: &EventRec) -> Result<Option<Bytes>, LogError> {
+        // The key may have existed at the previous revision and been deleted earlier in the same transaction.
+        if event.creates {
+            return Ok(None);
+        }
+        match self.kv(&event.key, event.revision.main - 1) {
+            Ok(found) => Ok(found),
+            Err(MvccError::Compacted | MvccError::FutureRevision) => Ok(None),
+            Err(MvccError::Log(error)) => Err(error),
+        }
+    }
+
     /// Returns the events from revision `from` onward whose keys satisfy `matches`, in order, and the revision at which
     /// to resume. That revision is the current one plus one if no events remain (W-11, W-12).
     ///

@@ -22,7 +22,6 @@ mod hash;
 mod history;
 mod import;
 mod kept;
-mod large;
 pub mod past;
 mod query;
 mod range;
@@ -45,11 +44,11 @@ pub use self::{
     encode::KeyValueRef,
     error::MvccError,
     event::EventRec,
+    event::large::{ChangeCursor, ChangeFilter, LargeRevision, Summary},
     folders::{Folder, Folders},
     hash::CompactionHash,
     import::{ImportError, StoreImport},
     kept::KeptRecords,
-    large::{ChangeCursor, ChangeFilter, LargeRevision, Summary},
     past::{KeyRevision, KeyRevision as LiveKey},
     query::{RangeQuery, SortOrder, SortTarget, UnknownSortOption},
     range::{KVS_TAG, RESPONSE_BYTES_MAX, RangeTotals},

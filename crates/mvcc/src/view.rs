@@ -10,7 +10,6 @@ use cetera_storage::revlog::{Location, LogError, LogReader};
 
 use crate::{
     error::MvccError,
-    event::EventRec,
     past::KeyRevision,
     query::{Bounds, RangeQuery},
     range::{RangeTotals, Reading},
@@ -95,20 +94,6 @@ impl View {
         match self.get(key, revision)? {
             Some(live) => Ok(Some(self.at(live.location)?)),
             None => Ok(None),
-        }
-    }
-
-    /// Returns the encoded KeyValue at `mod_revision - 1`, for an event's `prev_kv`. Returns `None` if the event
-    /// created the key or that revision is compacted (W-9).
-    pub fn previous(&self, event: &EventRec) -> Result<Option<Bytes>, LogError> {
-        // The key may have existed at the previous revision and been deleted earlier in the same transaction.
-        if event.creates {
-            return Ok(None);
-        }
-        match self.kv(&event.key, event.revision.main - 1) {
-            Ok(found) => Ok(found),
-            Err(MvccError::Compacted | MvccError::FutureRevision) => Ok(None),
-            Err(MvccError::Log(error)) => Err(error),
         }
     }
 

@@ -16,7 +16,8 @@ use cetera_storage::{
     revlog::{LogError, LogReader},
 };
 
-use crate::{encode::key_of_payload, error::MvccError, event::EventRec, history::RECORD_COST, view::View};
+use super::{EventRec, RECORD_COST};
+use crate::{encode::key_of_payload, error::MvccError, view::View};
 
 /// Maximum number of runs. Each operation adds at most one, so only unusual transactions have more.
 const RUNS_MAX: usize = 256;
