@@ -585,6 +585,7 @@ impl Options {
                 ..HubOptions::default()
             },
             stream_budget_bytes: 512,
+            response_sizes: cetera_services::ResponseSizes::default(),
             sync_us: (100, 300),
             job_us: (1_000, 5_000),
             delay_us: (100, 300),

@@ -18,7 +18,7 @@ pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
         Kind::Uint => parse_flag_uint(text).map(|n| n.to_string()).map_err(str::to_string),
         // A negative duration becomes zero.
         Kind::Duration => parse_duration(text).map(go_duration).map_err(|_| MALFORMED.to_string()),
-        Kind::Size if matches!(text, "" | "auto") => Ok("auto".to_string()),
+        Kind::Size if text.is_empty() || text.eq_ignore_ascii_case("auto") => Ok("auto".to_string()),
         Kind::Size if Size::parse(text).is_some() => Ok(text.trim().to_string()),
         Kind::Size => Err("must be a size such as 512MiB or 2GB, auto, or 0 for no limit".to_string()),
         Kind::Urls if text.is_empty() => Ok(String::new()),

@@ -297,7 +297,7 @@ pub const SECTIONS: &[Section] = &[
                 "memory-limit",
                 Size,
                 "auto",
-                "Memory to stay within, such as 512MiB or 2GB, by queueing and rejecting large requests. auto uses \
+                "Memory limit, such as 512MiB or 2GB. Near it, large requests are queued or rejected. auto uses \
                  the cgroup's limit; 0 means no limit.",
             ),
             flag(
