@@ -11,7 +11,9 @@ use rustix::time::{ClockId, clock_gettime};
 /// Scans may use the time of one in this many cores. Sending and receiving their output takes about twice as much again.
 const CORES_PER_SHARE: u32 = 8;
 /// Unused time accumulates for this long.
-const BURST: Duration = Duration::from_millis(500);
+const BURST: Duration = Duration::from_secs(4);
+/// The most that one long job delays the next.
+const JOB_DELAY_MAX: Duration = Duration::from_millis(50);
 /// The member counts as applying writes for this long after its applied index has changed.
 const BUSY: Duration = Duration::from_secs(1);
 
@@ -36,8 +38,7 @@ impl Pacer {
         }
         self.paid_at = self.paid_at.max(now);
         if now < self.busy_until {
-            // One long job must not hold up the next for long.
-            self.paid_at += (used * CORES_PER_SHARE / self.cores).min(BURST / 10);
+            self.paid_at += (used * CORES_PER_SHARE / self.cores).min(JOB_DELAY_MAX);
         }
         self.paid_at.saturating_duration_since(now + BURST)
     }
@@ -65,7 +66,7 @@ mod tests {
     #[test]
     fn only_sustained_scans_beside_writes_are_slowed() {
         assert_eq!(elapsed(10_000, false), Duration::from_secs(10));
-        assert_eq!(elapsed(100, true), Duration::from_millis(100));
-        assert_eq!(elapsed(10_000, true).as_secs(), 39);
+        assert_eq!(elapsed(1_000, true), Duration::from_secs(1));
+        assert_eq!(elapsed(10_000, true).as_secs(), 35);
     }
 }
