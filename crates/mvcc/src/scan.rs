@@ -8,6 +8,7 @@
 //!
 //! Steps are limited by *fuel*, which is measured in bytes copied or the equivalent in other work.
 
+mod batch;
 mod cursor;
 mod pair;
 mod sorted;
@@ -43,7 +44,7 @@ pub struct Selection {
 }
 
 /// The limits of one step.
-#[derive(Copy, Clone, Debug)]
+#[derive(Copy, Clone, Debug, Default)]
 pub struct Allowance {
     /// The work that the step may still do. The step ends when it reaches zero.
     pub fuel: u64,
@@ -130,14 +131,16 @@ pub struct Measured {
     pub bytes: u64,
     /// Number of pairs.
     pub kvs: u64,
-    /// The key of the first pair beyond the limit, if there is one. Empty for a sorted selection.
-    pub next_key: Option<Vec<u8>>,
+    /// Whether the limit excludes further pairs.
+    pub more: bool,
+    /// The key of the last pair, if the limit was reached.
+    pub last_key: Vec<u8>,
 }
 
 impl Measured {
     /// Returns the totals of a `RangeResponse` with these pairs.
     pub fn totals(&self, selection: &Selection, view: &View, allowance: &mut Allowance) -> RangeTotals {
-        let more = self.next_key.is_some();
+        let more = self.more;
         let is_all = !more && !selection.query.count_only && !selection.query.has_revision_filters();
         let count = if is_all { self.kvs as i64 } else { selection.count(view, allowance) };
         RangeTotals { count, kvs: self.kvs, more }
@@ -171,14 +174,21 @@ impl Measure {
         if let Some(all) = summable.take().filter(|all| view.current - all.revision() <= SUMMED_REVISIONS_MAX) {
             let totals = view.index.totals_at(&all.start, all.key_end(), all.revision());
             allowance.spend((view.current - all.revision()) as u64 * ENTRY_FUEL);
-            return Ok(Some(Measured { bytes: totals.bytes + totals.framing, kvs: totals.keys, next_key: None }));
+            return Ok(Some(Measured {
+                bytes: totals.bytes + totals.framing,
+                kvs: totals.keys,
+                ..Measured::default()
+            }));
         }
         let is_done = cursor.run(view, allowance, false, |pair, allowance| {
             if measured.kvs == *limit {
-                measured.next_key = Some(pair.entry.map(|entry| entry.key().to_vec()).unwrap_or_default());
+                measured.more = true;
             } else {
                 measured.bytes += pair.encoded_len(*shape, allowance)? as u64;
                 measured.kvs += 1;
+                if measured.kvs == *limit {
+                    measured.last_key = pair.key()?;
+                }
             }
             Ok(true)
         })?;

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 use cetera_proto::wire::{put_varint, varint_len};
 use cetera_storage::revlog::{LogError, LogReader};
 
-use super::Allowance;
+use super::{Allowance, ENTRY_FUEL};
 use crate::{
     encode::{KeyValueRef, around_value, bytes_field_len, key_of_payload},
     past::KeyRevision,
@@ -32,7 +32,7 @@ impl Shape {
 }
 
 pub(super) struct Pair<'a> {
-    /// `None` if the key must be read from the record.
+    /// `None` for a sorted pair. Its `live` has only the location and the main revision, and the rest is in the record.
     pub(super) entry: Option<KeyEntry<'a>>,
     pub(super) live: KeyRevision,
     pub(super) log: &'a LogReader,
@@ -82,15 +82,27 @@ impl Pair<'_> {
     #[inline]
     pub(super) fn read<R>(&self, f: impl FnOnce(&[u8]) -> R) -> Result<R, LogError> {
         let KeyRevision { location, modified, .. } = self.live;
-        let result = self.log.read(location, |record| (record.revision == modified).then(|| f(record.payload)))?;
+        let result =
+            self.log.read(location, |record| (record.revision.main == modified.main).then(|| f(record.payload)))?;
         result.ok_or(LogError::Misplaced { location })
+    }
+
+    /// Passes the value to `f`.
+    #[inline]
+    pub(super) fn read_value<R>(&self, allowance: &mut Allowance, f: impl FnOnce(&[u8]) -> R) -> Result<R, LogError> {
+        allowance.spend(ENTRY_FUEL + u64::from(self.live.location.len));
+        self.read(|payload| f(KeyValueRef::of_payload(payload).value))
+    }
+
+    pub(super) fn key(&self) -> Result<Vec<u8>, LogError> {
+        self.entry
+            .map_or_else(|| self.read(|payload| key_of_payload(payload).to_vec()), |entry| Ok(entry.key().to_vec()))
     }
 
     /// Passes the encoded `KeyValue` to `f` as two slices.
     #[inline]
     fn with_slices<R>(&self, shape: Shape, f: impl FnOnce(&[u8], &[u8]) -> R) -> Result<R, LogError> {
-        let encoded = |key: &[u8]| {
-            let kv = self.indexed(key);
+        let encoded = |kv: KeyValueRef<'_>| {
             let mut out = BytesMut::with_capacity(kv.encoded_len());
             kv.encode(&mut out);
             out
@@ -101,8 +113,10 @@ impl Pair<'_> {
                 let (head, tail) = around_value(payload);
                 f(head, tail)
             }),
-            (Shape::Indexed, Some(entry)) => Ok(f(&encoded(&entry.key().to_vec()), &[])),
-            (Shape::Indexed, None) => self.read(|payload| f(&encoded(key_of_payload(payload)), &[])),
+            (Shape::Indexed, Some(entry)) => Ok(f(&encoded(self.indexed(&entry.key().to_vec())), &[])),
+            (Shape::Indexed, None) => self.read(|payload| {
+                f(&encoded(KeyValueRef { value: &[], lease: 0, ..KeyValueRef::of_payload(payload) }), &[])
+            }),
         }
     }
 

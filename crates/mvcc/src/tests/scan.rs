@@ -17,9 +17,11 @@ fn disturb(store: &mut Store, random: &mut Rng, compaction_percent: u64) {
             if random.chance(20) {
                 txn.delete_range(&key(random), &[], &mut |_, _| {});
             } else {
-                // Long values share more than the prefix that a sort compares first.
-                let mut value = vec![b'v'; [0, 1, 7, 9, 200][random.below(5) as usize]];
-                value.extend((0..random.below(3)).map(|_| random.below(3) as u8));
+                // The values share prefixes of many lengths, and some are prefixes of others.
+                let mut value = Vec::new();
+                for _ in 0..random.below(4) {
+                    value.extend(vec![random.below(2) as u8; [1, 6, 7, 8, 100][random.below(5) as usize]]);
+                }
                 txn.put(&key(random), &value, random.below(2) as i64);
             }
         }
@@ -58,7 +60,7 @@ fn random_query<'a>(random: &mut Rng, key: &'a [u8], end: &'a [u8], view: &View)
 #[test]
 fn a_scan_equals_the_buffered_range() {
     let (mut followed, mut detached) = (0, 0);
-    for seed in 0..8 {
+    for seed in 0..30 {
         let random = &mut Rng::new(seed);
         let store = &mut empty_store(4 << 10);
         (0..100).for_each(|_| disturb(store, random, 0));

@@ -25,7 +25,7 @@ pub(crate) struct Producer {
 enum Source {
     Comparing(Box<SlowTxn>),
     Outlined(Outline),
-    Measuring(Encoder),
+    Measuring(Box<Encoder>),
     Stream(Box<RangeStream>),
 }
 
@@ -126,12 +126,12 @@ impl Producer {
                 Source::Outlined(outline) => {
                     // A sort must not start before it has its memory.
                     let desired = *sort_bytes.insert(outline.sort_bytes(view));
-                    (Source::Measuring(Encoder::new(outline)), desired > allowance.sort_bytes)
+                    (Source::Measuring(Box::new(Encoder::new(outline))), desired > allowance.sort_bytes)
                 }
                 Source::Measuring(mut message) => match message.measure(view, allowance).map_err(MvccError::Log)? {
                     Some(_) => {
                         message.prepend(self.header.clone());
-                        break message;
+                        break *message;
                     }
                     None => (Source::Measuring(message), true),
                 },

@@ -16,8 +16,8 @@ pub(super) struct RangeStream {
     sent: i64,
     chunk_keys: i64,
     chunk_bytes: usize,
-    /// Number of keys in the whole range, which is counted with the first chunk.
-    count: Option<i64>,
+    /// Number of keys in the whole range.
+    count: i64,
 }
 
 impl RangeStream {
@@ -25,7 +25,7 @@ impl RangeStream {
         let limit = if limit == 0 { i64::MAX } else { limit };
         let chunk = selection.with_limit(FIRST_CHUNK_KEYS.min(limit));
         let measure = Measure::new(&chunk);
-        RangeStream { chunk, measure, limit, sent: 0, chunk_keys: FIRST_CHUNK_KEYS, chunk_bytes, count: None }
+        RangeStream { chunk, measure, limit, sent: 0, chunk_keys: FIRST_CHUNK_KEYS, chunk_bytes, count: 0 }
     }
 
     /// Continues to measure the next chunk. Returns its `RangeStreamResponse` and whether it is the last, which alone
@@ -37,16 +37,20 @@ impl RangeStream {
         header: &Bytes,
     ) -> Result<Option<(Encoder, bool)>, MvccError> {
         let Some(measured) = self.measure.step(view, allowance)? else { return Ok(None) };
-        let count = *self.count.get_or_insert_with(|| self.chunk.count(view, allowance));
         let sent_before = self.sent;
         self.sent += measured.kvs as i64;
-        let totals = RangeTotals { count, kvs: measured.kvs, more: measured.next_key.is_some() };
-        let next_key = measured.next_key.filter(|_| self.sent != self.limit);
+        // As in etcd, a chunk continues after the last key of the previous one, even if that chunk was sorted.
+        let next_key = (measured.more && self.sent != self.limit).then(|| [&measured.last_key[..], &[0]].concat());
         let is_last = next_key.is_none();
+        // Counting takes longer the more writes have followed, so the chunks in between derive it from the first.
+        if sent_before == 0 || is_last {
+            self.count = sent_before + self.chunk.count(view, allowance);
+        }
+        let totals = RangeTotals { count: self.count, kvs: measured.kvs, more: measured.more };
         let mut tail = BytesMut::new();
         let mut message = if let Some(next_key) = next_key {
             // etcd sizes the next chunk by its response for the remaining range, including the totals.
-            RangeTotals { count: count - sent_before, ..totals }.encode(&mut tail);
+            RangeTotals { count: self.count - sent_before, ..totals }.encode(&mut tail);
             self.chunk_keys = adjust(self.chunk_keys, measured.bytes as usize + tail.len(), self.chunk_bytes);
             let next = self.chunk.starting_at(next_key).with_limit(self.chunk_keys.min(self.limit - self.sent));
             self.measure = Measure::new(&next);

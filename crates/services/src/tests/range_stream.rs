@@ -72,3 +72,21 @@ fn a_stalled_range_stream_ends_when_its_revision_is_compacted() {
     harness.frontend.tick(2_000);
     assert_eq!(harness.frontend.response(call).status, Some(Error::Compacted.into()));
 }
+
+/// A sort target without a sort order is accepted, and sorts each chunk separately.
+#[test]
+fn a_range_stream_with_a_sort_target_ends() {
+    let mut harness = Harness::new();
+    for n in 0..50 {
+        let _: PutResponse = harness.ok(PUT, &PutRequest { key: format!("{n:03}").into(), ..Default::default() });
+    }
+    let request = RangeRequest { key: "0".into(), range_end: "\0".into(), sort_target: 3, ..Default::default() };
+    let call = harness.frontend.call(RANGE_STREAM, &request);
+    for _ in 0..20 {
+        harness.frontend.turn(&mut harness.node.settle());
+    }
+    assert_eq!(harness.frontend.response(call).status, Some(ok()));
+    let chunks = harness.frontend.take_messages(call).into_iter().map(RangeStreamResponse::decode);
+    let kvs = chunks.flat_map(|chunk| chunk.expect("a chunk").range_response).flat_map(|range| range.kvs);
+    assert!(kvs.map(|kv| kv.mod_revision).eq(2..52));
+}
