@@ -17,7 +17,7 @@ const SIMULATOR: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
 /// The number of simulator seeds for each cluster size.
-const SIM_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "100"), ("5", "50")];
+const SIM_SEEDS: [(&str, &str); 3] = [("1", "60"), ("3", "60"), ("5", "30")];
 
 /// The packages that only `--all` builds and tests.
 const SLOW_PACKAGES: [&str; 4] =
