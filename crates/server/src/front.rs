@@ -280,7 +280,7 @@ impl Frontend {
             }
             let code = if expired { code::DEADLINE_EXCEEDED } else { code::CANCELED };
             if expired {
-                call.abort(deadline_passed());
+                call.expire(deadline_passed());
             }
             self.handled(&mut call, &Status { code, message: String::new() }, Instant::now());
             inner.push(Inbound::Cancel { call: id });

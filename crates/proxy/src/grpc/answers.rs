@@ -20,6 +20,8 @@ use tokio::time::timeout;
 use super::admission::Admission;
 use super::message::{Body, framed, head, status};
 
+/// How long a client gets to notice its own deadline. grpc-go reports trailers in mid-message as an unexpected EOF.
+const DEADLINE_GRACE: Duration = Duration::from_millis(500);
 /// The most data that is queued at once: one HTTP/2 frame of the default size.
 pub(super) const PIECE_BYTES: usize = 16 << 10;
 /// The data queued per stream. It is small, because it stays in memory until the client reads it or disconnects.
@@ -53,8 +55,13 @@ where
     let serving = serve(Arc::clone(&answers));
     tokio::spawn(async move {
         tokio::select! {
-            // Sending fails only if the client has disconnected.
-            end = serving => drop(answers.queue.send((Frame::trailers(status(&end)), None))),
+            end = serving => {
+                if end.as_ref().is_err_and(|status| matches!(status.code, Code::DeadlineExceeded | Code::Canceled)) {
+                    let _ = timeout(DEADLINE_GRACE, answers.queue.closed()).await;
+                }
+                // Sending fails only if the client has disconnected.
+                drop(answers.queue.send((Frame::trailers(status(&end)), None)));
+            }
             () = answers.queue.closed() => {}
         }
         if answers.is_evicted.load(Ordering::Relaxed) {

@@ -248,6 +248,17 @@ impl Call {
         self.finish(status);
     }
 
+    /// Ends a call whose deadline has passed. A message that is cut short is followed by a reset instead of `status`,
+    /// because grpc-go reports trailers there as an unexpected EOF, and a reset as its own deadline.
+    pub(crate) fn expire(&mut self, status: Status) {
+        match &mut self.sink {
+            Sink::Http2 { stream: Some(stream), .. } if self.is_mid_message || !self.queue.is_empty() => {
+                stream.send_reset(Reason::CANCEL);
+            }
+            _ => self.abort(status),
+        }
+    }
+
     /// Sends queued output as flow control allows. Returns `Ready` once the queue is empty.
     pub(crate) fn poll_queue(&mut self, cx: &mut Context<'_>) -> Poll<Sent> {
         let Sink::Http2 { stream: Some(stream), .. } = &mut self.sink else { return Poll::Ready(Sent::Open) };

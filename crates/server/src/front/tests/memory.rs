@@ -132,3 +132,19 @@ fn unread_last_parts_block_further_calls() {
     });
     server.frontends.stop(Duration::from_secs(5));
 }
+
+#[test]
+fn a_deadline_in_mid_message_resets_the_stream() {
+    let server = start(1);
+    client(async {
+        // The window is too small for the first part, so the message never completes.
+        let (mut sender, connection) = connect_with_window(server.address, 1).await;
+        let (response, mut stream) = call(&mut sender, "/etcdserverpb.KV/DeleteRange", &[("grpc-timeout", "500m")]);
+        stream.send_data(framed(b""), true).expect("open");
+        let reset = std::future::poll_fn(|cx| stream.poll_reset(cx)).await;
+        assert_eq!(reset.expect("a reset"), Reason::CANCEL);
+        drop(response);
+        connection.abort();
+    });
+    server.frontends.stop(Duration::from_secs(5));
+}
