@@ -460,7 +460,7 @@ impl Inner {
             record.on_response(&[body]);
         }
         if is_first && open.method.kind == Kind::Unary {
-            // The outcome no longer depends on whether or how fast the client reads.
+            // The request has been executed, whether or not the client reads the response.
             frontend.executed(open, &Status { code: 0, message: String::new() }, Instant::now());
         }
         let sent = open.send_part(data, is_last);

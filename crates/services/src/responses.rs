@@ -1,8 +1,8 @@
 //! Sends large responses in parts, as their clients read them.
 //!
 //! A background job produces one part of one response, and the next part is produced only after the connection has
-//! taken it. A response therefore holds about one part of memory, however large it is. Clients take turns, so each gets
-//! an equal share of the jobs, however many responses it has.
+//! taken it. A response therefore holds about one part of memory, however large it is. Clients take turns, so one
+//! client's backlog of responses cannot starve another client.
 
 mod producer;
 mod range_stream;
