@@ -1,9 +1,9 @@
-//! Converts a snapshot into the state of a new cluster.
+//! Converts a snapshot into the state of a new cluster, or of the etcd cluster that wrote it.
 
 use std::fmt;
 
 use cetera_state::auth::AuthStore;
-use cetera_state::import::{Facts, ImportError, StateImport};
+use cetera_state::import::{Facts, ImportError, Position, StateImport};
 use cetera_state::member::Member;
 use cetera_state::{State, StateLimits};
 use cetera_storage::revision::Revision;
@@ -24,6 +24,33 @@ pub fn read<S: ReadAt>(
     members: Vec<Member>,
     bump: u64,
 ) -> Result<State, Error> {
+    let (import, facts) = load(log, snapshot, Tables { members, ..tables }, bump)?;
+    Ok(import.finish(facts, StateLimits::default())?)
+}
+
+/// Reads the state in `database` into the empty revision log `log`, so that the log of the etcd cluster that wrote it
+/// can continue after entry `index` of `term`. The members and removed members are those in `tables`.
+///
+/// # Errors
+/// The database is corrupt or inconsistent.
+pub fn resume<S: ReadAt>(
+    log: RevLog,
+    database: &Database<S>,
+    tables: Tables,
+    (index, term): (u64, u64),
+    limits: StateLimits,
+) -> Result<State, Error> {
+    let removed = tables.removed.iter().map(|removed| removed.0).collect();
+    let (import, facts) = load(log, database, tables, 0)?;
+    Ok(import.resume(facts, Position { applied_index: index, applied_term: term, removed }, limits)?)
+}
+
+fn load<S: ReadAt>(
+    log: RevLog,
+    snapshot: &Database<S>,
+    tables: Tables,
+    bump: u64,
+) -> Result<(StateImport, Facts), Error> {
     let mut import = StateImport::new(log, tables.leases)?;
     let (mut records, mut last) = (Records::new(snapshot)?, tables.meta.compacted().unwrap_or(0));
     while let Some(record) = records.next()? {
@@ -41,7 +68,7 @@ pub fn read<S: ReadAt>(
     let auth = AuthStore::import(tables.auth.enabled, tables.auth.revision, tables.users, tables.roles)
         .map_err(|error| Error::Snapshot(error.to_string()))?;
     let facts = Facts {
-        members,
+        members: tables.members,
         auth,
         alarms: tables.alarms,
         cluster_version: tables.cluster.version,
@@ -49,7 +76,7 @@ pub fn read<S: ReadAt>(
         finished_compact: tables.meta.finished_compact,
         scheduled_compact,
     };
-    Ok(import.finish(facts, StateLimits::default())?)
+    Ok((import, facts))
 }
 
 #[derive(Debug)]

@@ -12,6 +12,8 @@
 //! - A member without an ID (a joiner or a late initial member) adopts the ID of the first compatible member that
 //!   contacts it.
 //!
+//! A log that etcd started has the fixed history [`History::ETCD`], because etcd members send none.
+//!
 //! `--force-new-cluster` keeps the ID and starts a new branch, which is a different history.
 //!
 //! Invariants:
@@ -51,6 +53,9 @@ impl History {
     /// The history of a member that runs an older release, which sends none.
     pub const LEGACY: History = History { origin: 0, id: 1, branch: 0 };
 
+    /// The history of every cluster that etcd started. It stays the same when the migration is finalized.
+    pub const ETCD: History = History { origin: 0, id: u64::MAX, branch: 0 };
+
     /// Returns the history of the member that sent a message with this stamp.
     pub fn of(stamp: Option<&HistoryStamp>) -> History {
         stamp.map_or(Self::LEGACY, |stamp| History { origin: stamp.origin, id: stamp.id, branch: stamp.branch })
@@ -58,7 +63,7 @@ impl History {
 
     /// Returns this history with a new ID derived from `random`.
     pub(crate) fn decided(self, random: u64) -> History {
-        History { id: random.max(Self::LEGACY.id + 1), ..self }
+        History { id: random.clamp(Self::LEGACY.id + 1, Self::ETCD.id - 1), ..self }
     }
 
     /// Returns the history that `--force-new-cluster` branches from this one.
@@ -74,6 +79,11 @@ impl History {
     /// Returns whether an older release bootstrapped the cluster. All such clusters have the same ID.
     pub fn is_legacy(self) -> bool {
         self.id == Self::LEGACY.id
+    }
+
+    /// Returns whether etcd bootstrapped the cluster. All such clusters have the same ID.
+    pub fn is_from_etcd(self) -> bool {
+        self.id == Self::ETCD.id
     }
 
     /// Returns whether the log starts from a restored snapshot.
@@ -97,7 +107,10 @@ impl History {
         let cannot_verify = |one: History, other: History| {
             one.is_restored() && !one.is_decided() && other.is_legacy() && !other.has_known_origin()
         };
-        if self.origin != other.origin && self.has_known_origin() && other.has_known_origin() {
+        let replaces_etcd = |one: History, other: History| one.is_restored() && other.is_from_etcd();
+        if replaces_etcd(self, other) || replaces_etcd(other, self) {
+            Some(Conflict::Origin)
+        } else if self.origin != other.origin && self.has_known_origin() && other.has_known_origin() {
             Some(Conflict::Origin)
         } else if cannot_verify(self, other) || cannot_verify(other, self) {
             Some(Conflict::OlderRelease)
@@ -202,6 +215,9 @@ mod tests {
             (RESTORED, upgraded(RESTORED), None),
             (upgraded(RESTORED), History::LEGACY, None),
             (upgraded(RESTORED), upgraded(History { origin: REPLAYED_ORIGIN, ..JOINER }), None),
+            (JOINER, History::ETCD, None),
+            (RESTORED, History::ETCD, Some(Conflict::Origin)),
+            (FRESH.decided(u64::MAX), History::ETCD, Some(Conflict::Id)),
             (FRESH, RESTORED, Some(Conflict::Origin)),
             (RESTORED, History { origin: 0xdef, ..JOINER }, Some(Conflict::Origin)),
             (upgraded(FRESH), upgraded(RESTORED), Some(Conflict::Origin)),

@@ -67,6 +67,8 @@ pub struct Published {
     pub cluster_version: Arc<str>,
     /// The level of Cetera-specific features that all members support.
     pub feature_level: u64,
+    /// Whether the cluster came from etcd and may still have etcd members. See [`cetera_state::State::is_migrating`].
+    pub migrating: bool,
     /// The target version of a downgrade in progress (M-8).
     pub downgrade_target: Option<Arc<str>>,
     /// Whether the write-ahead log has failed. Nothing is acknowledged until the member restarts, but reads continue.

@@ -246,6 +246,9 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let history_file = HistoryFile::new(vfs.clone(), data_dir.member_dir());
     let found = identity::Found { member_id: metadata.node_id, log: &reader, hard_state, checkpoint };
     let mut history = found.identify(&history_file, &applied_state, start.nonce)?;
+    if history.is_from_etcd() {
+        applied_state.begin_migration();
+    }
     let mut forced = None;
     if start.force_new_cluster && !first_start {
         let undecided = read_after(&reader, restored.max(hard_state.commit))?;

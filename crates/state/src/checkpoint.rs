@@ -80,6 +80,9 @@ struct Meta {
     /// Older releases ignore these and write none.
     #[prost(message, repeated, tag = "14")]
     epochs: Vec<Epoch>,
+    /// It is part of the hash, so older releases reject a checkpoint in which it is set.
+    #[prost(bool, tag = "15")]
+    migrating: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -148,6 +151,7 @@ impl State {
             leases: self.leases.len() as u64,
             hash: self.hash().sum,
             epochs: self.epochs.0.clone(),
+            migrating: self.is_migrating(),
         };
         Ok(StateCheckpoint { store, leases: self.leases.snapshot(), auth: self.auth_view(), meta })
     }
@@ -276,6 +280,7 @@ impl StateRestore {
             cluster: None,
             downgrade: DowngradeInfo { enabled: meta.downgrade_enabled, target_version: meta.downgrade_target },
             feature_level: 0,
+            migrating: meta.migrating,
         };
         versions.raise_feature_level(meta.feature_level, limits.known_feature_level).map_err(RestoreError::Fatal)?;
         if !meta.cluster_version.is_empty() {

@@ -23,6 +23,7 @@ pub(crate) enum Kind {
     Request = 14,
     Outline = 15,
     Origin = 16,
+    Migrating = 17,
 }
 
 const MULTIPLY: u64 = 0x9e37_79b9_7f4a_7c15;

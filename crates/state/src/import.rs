@@ -1,5 +1,6 @@
-//! Builds a state from data in another format, which is the inverse of [`crate::StateExport`]. The result is the state
-//! of a new cluster whose members have applied only their bootstrap entries.
+//! Builds a state from data in another format, which is the inverse of [`crate::StateExport`]. The result is either
+//! the state of a new cluster whose members have applied only their bootstrap entries, or that of an etcd cluster that
+//! continues with its own log.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -46,7 +47,6 @@ impl std::error::Error for ImportError {}
 /// The parts of a state other than records and leases.
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// Members of the new cluster, all of which are voters.
     pub members: Vec<Member>,
     pub auth: AuthStore,
     pub alarms: Vec<AlarmMember>,
@@ -57,6 +57,15 @@ pub struct Facts {
     pub finished_compact: Option<i64>,
     /// Revision of the last requested compaction.
     pub scheduled_compact: Option<i64>,
+}
+
+/// The point in an etcd cluster's log at which its data was saved.
+#[derive(Clone, Debug, Default)]
+pub struct Position {
+    pub applied_index: u64,
+    pub applied_term: u64,
+    /// IDs of the members that had been removed by then.
+    pub removed: BTreeSet<u64>,
 }
 
 pub struct StateImport {
@@ -92,22 +101,37 @@ impl StateImport {
     pub fn finish(self, facts: Facts, limits: StateLimits) -> Result<State, ImportError> {
         // Auth data requires the feature level, because older releases would stop at the first login.
         let feature_level = if facts.auth.is_pristine() { 0 } else { AUTH_FEATURE_LEVEL };
-        let mut versions = Versions { cluster: None, downgrade: facts.downgrade, feature_level };
+        let position = Position { applied_index: facts.members.len() as u64, applied_term: 1, ..Position::default() };
+        self.build(facts, position, Versions { feature_level, ..Versions::default() }, limits)
+    }
+
+    /// Returns the state of an etcd cluster at `position`, which is migrating (see [`State::is_migrating`]).
+    pub fn resume(self, facts: Facts, position: Position, limits: StateLimits) -> Result<State, ImportError> {
+        self.build(facts, position, Versions { migrating: true, ..Versions::default() }, limits)
+    }
+
+    fn build(
+        self,
+        facts: Facts,
+        position: Position,
+        mut versions: Versions,
+        limits: StateLimits,
+    ) -> Result<State, ImportError> {
+        versions.downgrade = facts.downgrade;
         if let Some(cluster) = facts.cluster_version {
             versions.set_cluster(cluster, limits.server_version).map_err(ImportError::Fatal)?;
         }
-        let voters: Vec<u64> = facts.members.iter().map(|member| member.id).collect();
-        let applied_index = voters.len() as u64;
-        let conf_state = ConfState { voters, ..ConfState::default() };
+        let ids = |is_learner| facts.members.iter().filter(|it| it.is_learner == is_learner).map(|it| it.id).collect();
+        let conf_state = ConfState { voters: ids(false), learners: ids(true), ..ConfState::default() };
         Ok(State {
             store: self.store.finish(facts.finished_compact, facts.scheduled_compact),
             leases: self.leases,
-            members: Membership::restore(facts.members, BTreeSet::new(), &conf_state),
+            members: Membership::restore(facts.members, position.removed, &conf_state),
             alarms: Alarms::from_list(&facts.alarms),
             versions,
             auth: Arc::new(facts.auth),
-            applied_index,
-            applied_term: 1,
+            applied_index: position.applied_index,
+            applied_term: position.applied_term,
             epochs: Epochs::default(),
             limits,
         })

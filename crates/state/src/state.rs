@@ -155,6 +155,17 @@ impl State {
         self.versions.feature_level()
     }
 
+    /// Returns whether the cluster came from etcd and its migration has not been finalized. It may then have etcd
+    /// members, so apply follows etcd exactly, and members propose only entries that etcd can apply.
+    pub fn is_migrating(&self) -> bool {
+        self.versions.migrating
+    }
+
+    /// Records that the log was started by etcd. Has no effect once the migration has been finalized.
+    pub fn begin_migration(&mut self) {
+        self.versions.migrating = self.versions.feature_level == 0;
+    }
+
     /// Returns a snapshot of users and roles for readers. Publish it together with [`State::view`], so that a read is
     /// authorized against the same state that serves it.
     pub fn auth_view(&self) -> Arc<AuthStore> {
@@ -215,6 +226,9 @@ impl State {
         let downgrade = self.versions.downgrade();
         add(Kind::Downgrade, &[u64::from(downgrade.enabled)], downgrade.target_version.as_bytes());
         add(Kind::FeatureLevel, &[self.versions.feature_level()], b"");
+        if self.is_migrating() {
+            add(Kind::Migrating, &[], b"");
+        }
         sum
     }
 

@@ -10,6 +10,8 @@ pub struct Versions {
     pub(crate) cluster: Option<Version>,
     pub(crate) downgrade: DowngradeInfo,
     pub(crate) feature_level: u64,
+    /// See [`crate::State::is_migrating`]. Implies feature level 0.
+    pub(crate) migrating: bool,
 }
 
 impl Versions {
@@ -41,12 +43,14 @@ impl Versions {
             DowngradeInfo { enabled, target_version: if enabled { target.to_owned() } else { String::new() } };
     }
 
-    /// Raises the feature level, ignoring a lower one. It is fatal if `level` exceeds `known`.
+    /// Raises the feature level, ignoring a lower one. Any level above 0 ends a migration. It is fatal if `level`
+    /// exceeds `known`.
     pub(crate) fn raise_feature_level(&mut self, level: u64, known: u64) -> Result<(), Fatal> {
         if level > known {
             return Err(Fatal::FeatureLevel { level, known });
         }
         self.feature_level = self.feature_level.max(level);
+        self.migrating &= self.feature_level == 0;
         Ok(())
     }
 }

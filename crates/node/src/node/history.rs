@@ -11,7 +11,13 @@ use crate::limits;
 impl Node {
     /// Returns whether this member may act on a message or a snapshot with this stamp.
     pub(super) fn admits(&mut self, from: u64, stamp: Option<&HistoryStamp>) -> bool {
-        self.peers.admit(from, stamp, &self.state, self.now_ms) == Admission::Accept
+        let admission = self.peers.admit(from, stamp, &self.state, self.now_ms);
+        // A joiner has just learned that etcd wrote the log that it will replay.
+        if self.peers.history().is_from_etcd() && !self.state.is_migrating() && self.state.feature_level() == 0 {
+            self.state.begin_migration();
+            self.dirty = true;
+        }
+        admission == Admission::Accept
     }
 
     /// Sends a message. A member of another history gets an empty message in place of each state report, and nothing else.

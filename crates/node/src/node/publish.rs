@@ -85,6 +85,7 @@ pub(super) fn published_state(
         alarms: state.alarms(),
         cluster_version: state.cluster_version().map_or_else(|| "".into(), |version| version.to_string().into()),
         feature_level: state.feature_level(),
+        migrating: state.is_migrating(),
         downgrade_target: Some(state.versions().downgrade())
             .filter(|downgrade| downgrade.enabled)
             .map(|downgrade| downgrade.target_version.as_str().into()),

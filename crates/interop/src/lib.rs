@@ -1,0 +1,6 @@
+//! Reads etcd's data directories and speaks its peer protocol, so that an etcd cluster can migrate one member at a time.
+//!
+//! Members use this crate only to convert a directory and to communicate with etcd members. Traffic between Cetera
+//! members never passes through it.
+
+#![forbid(unsafe_code)]
