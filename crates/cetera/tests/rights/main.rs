@@ -151,10 +151,10 @@ async fn every_call_by_everybody() {
     stage.end();
 }
 
-/// signed tokens say for which revision of users and roles they are.
+/// a signed token is valid for one auth revision. Tests start in alphabetical order, so this slow one comes first.
 #[tokio::test]
 #[ignore = "slow: run ./scripts/test --all"]
-async fn signed_tokens_grow_old() {
+async fn an_auth_change_invalidates_signed_tokens() {
     let keys = tempfile::tempdir().expect("a scratch directory");
     let key = keys.path().join("secret");
     std::fs::write(&key, "the same for both").expect("written");
