@@ -4,3 +4,5 @@
 //! members never passes through it.
 
 #![forbid(unsafe_code)]
+
+pub mod support;
