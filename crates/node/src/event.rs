@@ -80,6 +80,13 @@ pub enum LeaseAccess {
     List,
 }
 
+/// The program that a member runs. It changes when the member's binary is swapped during a migration.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Implementation {
+    Etcd,
+    Cetera,
+}
+
 #[derive(Debug)]
 pub enum Event {
     /// Writes to propose. Rejected once [`crate::limits::WAITING_BYTES_MAX`] bytes are pending.
@@ -114,6 +121,9 @@ pub enum Event {
     PeerUnreachable(u64),
     /// A connection to or from the given member was rejected because it belongs to another history.
     PeerForeign(u64),
+    /// A connection showed which program the given member runs. Sent before the first message from that member, and
+    /// again whenever the program changes.
+    PeerImplementation(u64, Implementation),
     /// A received snapshot is verified and ready to install.
     Snapshot(Box<PreparedSnapshot>),
     /// A snapshot transfer ended. The node retries a failed transfer itself.

@@ -47,7 +47,7 @@ use cetera_state::State;
 use self::publish::{NodeStatus, published_state};
 use crate::checkpoints::Checkpoints;
 use crate::compaction::Compaction;
-use crate::event::{Effects, Event, Fatal};
+use crate::event::{Effects, Event, Fatal, Implementation};
 use crate::evidence::Quarantine;
 use crate::failover::Failover;
 use crate::health::Health;
@@ -91,6 +91,7 @@ pub struct Node {
     /// confirmed, because a deposed leader would lose them.
     leadership_unconfirmed: bool,
     last_contact_ms: BTreeMap<u64, u64>,
+    implementations: BTreeMap<u64, Implementation>,
     transfers: Transfers,
     /// A pending `MsgTimeoutNow`, with which the leader transfers leadership to this member.
     pending_timeout_now: Option<raftpb::Message>,
@@ -186,6 +187,7 @@ impl Node {
             leader_since_ms: now_ms,
             leadership_unconfirmed: false,
             last_contact_ms: BTreeMap::new(),
+            implementations: BTreeMap::new(),
             transfers: Transfers::default(),
             pending_timeout_now: None,
             failover: Failover::new(nonce ^ member_id),
@@ -236,6 +238,15 @@ impl Node {
     /// Returns whether there is no other voter or learner, in which case the shell may sync the log on the node thread.
     pub fn is_alone(&self) -> bool {
         self.group.is_alone()
+    }
+
+    /// Returns the program that `member` ran when it was last connected, or `None` if it has not been connected since
+    /// this member started.
+    pub fn implementation(&self, member: u64) -> Option<Implementation> {
+        match member == self.config.member_id {
+            true => Some(Implementation::Cetera),
+            false => self.implementations.get(&member).copied(),
+        }
     }
 
     /// Sets whether the disk is nearly full. If so, the store collects garbage that it would otherwise leave.

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cetera_node::event::Implementation;
+
 use super::kind::Kind;
 
 #[derive(Debug, Default)]
@@ -27,6 +29,7 @@ struct Peer {
     /// The number of inbound connections, and when it last rose from zero.
     accepted: usize,
     accepted_ms: u64,
+    implementation: Option<Implementation>,
 }
 
 impl Facts {
@@ -35,6 +38,15 @@ impl Facts {
         self.removed = true;
         self.removed_by.insert(peer);
         self.let_go |= self.removed_by.intersection(voters).count() > voters.len() / 2;
+    }
+
+    /// Records the program that `peer` runs.
+    pub(super) fn identified(&mut self, peer: u64, implementation: Implementation) {
+        self.peers.entry(peer).or_default().implementation = Some(implementation);
+    }
+
+    pub(super) fn implementation(&self, peer: u64) -> Option<Implementation> {
+        self.peers.get(&peer)?.implementation
     }
 
     pub(super) fn dialled(&mut self, peer: u64, kind: Kind, now_ms: u64) {

@@ -47,6 +47,7 @@ use std::time::Duration;
 use cetera_config::Url;
 use cetera_net::socket::Listener;
 use cetera_node::event::Event;
+pub use cetera_node::event::Implementation;
 use cetera_node::published::Published;
 use cetera_node::snapshot::{SnapshotReceiver, SnapshotSend};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
@@ -208,6 +209,12 @@ impl PeersHandle {
     /// Returns since when ([`cetera_net::clock::now_ms`]) `member` has been connected in both directions, if it is.
     pub fn connected_since_ms(&self, member: u64) -> Option<u64> {
         lock(&self.0.facts).connected_since_ms(member)
+    }
+
+    /// Returns the program that the peer `member` ran when it was last connected, or `None` if it has not been
+    /// connected since this member started.
+    pub fn implementation(&self, member: u64) -> Option<Implementation> {
+        lock(&self.0.facts).implementation(member)
     }
 
     /// Returns whether this member's log or a peer reports that it was permanently removed.

@@ -19,7 +19,7 @@ use cetera_config::Url;
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::socket::Stream;
-use cetera_node::event::Event;
+use cetera_node::event::{Event, Implementation};
 use cetera_node::history::History;
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::{self, MessageType};
@@ -395,6 +395,19 @@ impl Net {
         }
     }
 
+    /// See [`PeersHandle::implementation`].
+    pub(super) fn implementation(&self, peer: u64) -> Option<Implementation> {
+        self.shared.implementation(peer)
+    }
+
+    /// Records the program that a connection showed `peer` to run, and tells the node of a change.
+    pub(super) fn identified(&self, peer: u64, implementation: Implementation) {
+        if self.implementation(peer) != Some(implementation) {
+            lock(&self.shared.0.facts).identified(peer, implementation);
+            self.node.send(Event::PeerImplementation(peer, implementation));
+        }
+    }
+
     /// Registers an inbound connection and closes the previous one of its kind.
     pub(super) fn accepted(&self, from: u64, kind: Kind) -> (u64, Rc<Notify>) {
         let number = self.next_incoming.replace(self.next_incoming.get() + 1);
@@ -406,6 +419,7 @@ impl Net {
         if kind == Kind::Snapshot {
             return (number, close);
         }
+        self.identified(from, Implementation::Cetera);
         lock(&self.shared.0.facts).accepted(from, clock::now_ms());
         self.tell_active(from);
         if let Some(peer) = self.peers.borrow().get(&from) {
@@ -435,6 +449,7 @@ impl Net {
     }
 
     pub(super) fn dialled(&self, peer: u64, kind: Kind) {
+        self.identified(peer, Implementation::Cetera);
         lock(&self.shared.0.facts).dialled(peer, kind, clock::now_ms());
         self.tell_active(peer);
         log::info!(

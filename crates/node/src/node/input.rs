@@ -49,6 +49,9 @@ impl Node {
             }
             Event::PeerUnreachable(member) => self.group.report_unreachable(member),
             Event::PeerForeign(member) => self.peers.reject(member, Conflict::Reported, self.now_ms),
+            Event::PeerImplementation(member, implementation) => {
+                self.implementations.insert(member, implementation);
+            }
             Event::Snapshot(snapshot) => {
                 let (from, stamp) = (snapshot.message().from, snapshot.history());
                 if self.mode == Mode::Running
