@@ -322,5 +322,7 @@ fn decodes(method: MethodId, bytes: &Bytes) -> Result<(), prost::DecodeError> {
         History => ceterapb::HistoryResponse,
         Numbers => ceterapb::NumbersResponse,
         Folders => ceterapb::FoldersResponse,
+        MigrationStatus => ceterapb::MigrationStatusResponse,
+        MigrationFinalize => ceterapb::MigrationFinalizeResponse,
     }
 }

@@ -211,6 +211,133 @@ pub struct Change {
     #[prost(int64, tag = "5")]
     pub revision: i64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MigrationStatusRequest {
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MigrationStatusResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    /// Whether the cluster came from etcd and has not been finalized.
+    #[prost(bool, tag = "2")]
+    pub migrating: bool,
+    /// Sorted by ID.
+    #[prost(message, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<MigrationMember>,
+    /// The reasons for which Finalize would be refused, each with its remedy.
+    #[prost(string, repeated, tag = "4")]
+    pub blockers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MigrationMember {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Empty if the member has never started.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "migration_member::Implementation", tag = "3")]
+    pub implementation: i32,
+    /// The release of etcd or Cetera. Empty if the member is unreachable.
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub is_leader: bool,
+    #[prost(bool, tag = "6")]
+    pub is_learner: bool,
+    /// Whether the member responded at one of its peer URLs.
+    #[prost(bool, tag = "7")]
+    pub reachable: bool,
+    /// The member's revision, or 0 if it is unknown. For an etcd member, this is the revision at the last comparison.
+    #[prost(int64, tag = "8")]
+    pub revision: i64,
+    /// The number of revisions by which the member is behind. Only meaningful with `revision`.
+    #[prost(int64, tag = "9")]
+    pub lag: i64,
+    /// An etcd member is compared with the responding member, and a Cetera member with all other members.
+    #[prost(enumeration = "migration_member::Agreement", tag = "10")]
+    pub agreement: i32,
+    /// The revision at which the member last agreed, or 0.
+    #[prost(int64, tag = "11")]
+    pub agreed_revision: i64,
+    #[prost(bool, tag = "12")]
+    pub fenced: bool,
+    /// Why the member is fenced or differs.
+    #[prost(string, tag = "13")]
+    pub problem: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `MigrationMember`.
+pub mod migration_member {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Implementation {
+        /// The member has not responded, so it may be an etcd member.
+        Unknown = 0,
+        Etcd = 1,
+        Cetera = 2,
+    }
+    impl Implementation {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "UNKNOWN",
+                Self::Etcd => "ETCD",
+                Self::Cetera => "CETERA",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNKNOWN" => Some(Self::Unknown),
+                "ETCD" => Some(Self::Etcd),
+                "CETERA" => Some(Self::Cetera),
+                _ => None,
+            }
+        }
+    }
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Agreement {
+        NotCompared = 0,
+        Agrees = 1,
+        Differs = 2,
+    }
+    impl Agreement {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::NotCompared => "NOT_COMPARED",
+                Self::Agrees => "AGREES",
+                Self::Differs => "DIFFERS",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "NOT_COMPARED" => Some(Self::NotCompared),
+                "AGREES" => Some(Self::Agrees),
+                "DIFFERS" => Some(Self::Differs),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MigrationFinalizeRequest {
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MigrationFinalizeResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    /// False if the cluster was not migrating, in which case nothing changed.
+    #[prost(bool, tag = "2")]
+    pub was_migrating: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PeerMessage {
     #[prost(uint64, tag = "1")]

@@ -148,6 +148,10 @@ methods! {
         Numbers "Numbers" Unary,
         Folders "Folders" Unary,
     }
+    Migration "ceterapb.Migration" {
+        MigrationStatus "Status" Unary,
+        MigrationFinalize "Finalize" Unary,
+    }
 }
 
 impl MethodId {

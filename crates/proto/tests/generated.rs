@@ -12,6 +12,7 @@ const FILES: &[&str] = &[
     "proto/health.proto",
     "proto/leasepb.proto",
     "proto/membershippb.proto",
+    "proto/migration.proto",
     "proto/mvccpb.proto",
     "proto/peer.proto",
     "proto/raft_internal.proto",

@@ -32,6 +32,13 @@ pub enum WorkKind {
     Password,
 }
 
+/// An RPC of the Migration service.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum MigrationCall {
+    Status,
+    Finalize,
+}
+
 /// Gives the services access to the node, clocks and background threads. Metrics and log lines use the same interface;
 /// the default implementations discard them.
 pub trait NodeAccess {
@@ -76,6 +83,11 @@ pub trait NodeAccess {
     /// [`Mail::Work`](crate::transport::Mail::Work), and is an error if a running member lacks the level or no quorum
     /// confirms it.
     fn check_feature_level(&self, ticket: Ticket, _level: u64) {
+        self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
+    }
+    /// Serves an RPC of the Migration service. The result arrives as [`Mail::Work`](crate::transport::Mail::Work) with
+    /// a response that has no header.
+    fn serve_migration(&self, ticket: Ticket, _call: MigrationCall) {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotCapable.into())));
     }
 

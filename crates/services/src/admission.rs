@@ -74,6 +74,9 @@ impl Admission {
 
 /// Checks that this member can serve the method in its current state (G-9, G-10).
 pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> Result<(), Error> {
+    if method.id == MethodId::MigrationStatus && !cx.is_removed {
+        return Ok(());
+    }
     // An isolated member may never learn a cluster version, and its status says why.
     let explains = cx.published.history.isolated && method.id == MethodId::Status;
     if cx.published.cluster_version.is_empty() && !explains {

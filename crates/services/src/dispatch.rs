@@ -23,6 +23,7 @@ use crate::kv::Kv;
 use crate::lease::{self, Lease};
 use crate::lock::Lock;
 use crate::maintenance::Maintenance;
+use crate::migration::Migration;
 use crate::permissions::required_permission;
 use crate::service::Service;
 use crate::settings::Settings;
@@ -50,6 +51,7 @@ pub struct RpcServices<N> {
     election: Election,
     health: Health,
     browse: Browse,
+    migration: Migration,
 }
 
 impl Held {
@@ -73,6 +75,7 @@ macro_rules! with {
             ServiceId::Lock => with!(@ &mut $all.lock, $service => $do),
             ServiceId::Election => with!(@ &mut $all.election, $service => $do),
             ServiceId::Browse => with!(@ &mut $all.browse, $service => $do),
+            ServiceId::Migration => with!(@ &mut $all.migration, $service => $do),
         }
     };
     (@ $place:expr, $service:ident => $do:expr) => {{
@@ -97,6 +100,7 @@ impl<N: NodeAccess> RpcServices<N> {
             election: Election::default(),
             health: Health,
             browse: Browse::default(),
+            migration: Migration,
         }
     }
 

@@ -33,6 +33,7 @@ mod logins;
 mod maintenance;
 mod membership;
 pub mod memory;
+mod migration;
 mod permissions;
 mod propose;
 mod responses;
@@ -47,7 +48,7 @@ mod wait_queue;
 pub mod watch;
 mod work;
 
-pub use self::access::{NodeAccess, Work, WorkKind};
+pub use self::access::{MigrationCall, NodeAccess, Work, WorkKind};
 pub use self::counts::{ClientCalls, Counts, WatchCounts};
 pub use self::dispatch::RpcServices;
 pub use self::ids::RequestIds;

@@ -32,6 +32,7 @@ pub(crate) fn required_permission(method: &Method) -> Option<Requirement<'static
         | M::Snapshot
         | M::MoveLeader
         | M::Downgrade
+        | M::MigrationFinalize
         | M::AuthEnable
         | M::AuthDisable
         | M::UserAdd
@@ -55,6 +56,8 @@ pub(crate) fn required_permission(method: &Method) -> Option<Requirement<'static
         M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Leader | M::Observe | M::Resign => None,
         // Checked on the prefix or the key.
         M::Children | M::Folders | M::Search | M::History => None,
+        // Depends on whether the cluster is migrating.
+        M::MigrationStatus => None,
         // Open to all clients.
         M::Authenticate | M::HealthCheck | M::HealthList | M::HealthWatch => None,
     }

@@ -34,7 +34,7 @@ fn weight(method: &Method) -> usize {
     match method.service_id {
         ServiceId::Kv | ServiceId::Watch | ServiceId::Browse => 16,
         ServiceId::Lease | ServiceId::Lock | ServiceId::Election => 4,
-        ServiceId::Cluster | ServiceId::Maintenance | ServiceId::Auth | ServiceId::Health => 1,
+        ServiceId::Cluster | ServiceId::Maintenance | ServiceId::Auth | ServiceId::Health | ServiceId::Migration => 1,
     }
 }
 

@@ -143,7 +143,7 @@ async fn every_call_by_everybody() {
     for row in &rows {
         stage.play(row, row.callers).await;
     }
-    for method in METHODS.iter().filter(|method| method.service_id != table::OURS) {
+    for method in METHODS.iter().filter(|method| !table::OURS.contains(&method.service_id)) {
         // A learner that never starts is never promoted.
         let is_done = stage.done.contains(method.path) || method.id == MethodId::MemberPromote;
         assert!(is_done, "{method} was done for nobody, so that its cells show little");

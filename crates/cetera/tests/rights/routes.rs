@@ -78,6 +78,9 @@ fn access(method: MethodId, groups: &[Group]) -> Access {
         M::Authenticate | M::HealthCheck | M::HealthList | M::HealthWatch => Access::Public,
         M::AuthStatus => Access::NoBadToken,
         M::LeaseGrant | M::MemberList | M::Status | M::Alarm | M::Numbers => Access::Login,
+        // It is public while the cluster is migrating.
+        M::MigrationStatus => Access::Login,
+        M::MigrationFinalize => Access::Root,
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Txn | M::Watch => Access::Keys,
         M::LeaseRevoke | M::LeaseKeepAlive | M::LeaseTimeToLive => Access::Keys,
         M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Leader | M::Observe | M::Resign => Access::Keys,

@@ -12,8 +12,8 @@ use prost::Message;
 
 use crate::cast::{ALL, Caller};
 
-/// The service whose calls the table does not have: it is none of etcd's.
-pub(crate) const OURS: ServiceId = ServiceId::Browse;
+/// The services that etcd does not have, and that the table therefore omits.
+pub(crate) const OURS: [ServiceId; 2] = [ServiceId::Browse, ServiceId::Migration];
 
 /// Ids that are known when the servers run.
 #[derive(Copy, Clone, Debug)]

@@ -312,6 +312,7 @@ fn is_audited(method: MethodId) -> bool {
         | M::Snapshot
         | M::MoveLeader
         | M::Downgrade
+        | M::MigrationFinalize
         | M::AuthEnable
         | M::AuthDisable
         | M::Authenticate
@@ -332,7 +333,7 @@ fn is_audited(method: MethodId) -> bool {
         // Renewing a lease does not count as a change.
         M::LeaseKeepAlive | M::LeaseTimeToLive | M::LeaseLeases => false,
         M::Range | M::RangeStream | M::Watch | M::Leader | M::Observe => false,
-        M::MemberList | M::Status | M::Hash | M::HashKv | M::AuthStatus => false,
+        M::MemberList | M::Status | M::Hash | M::HashKv | M::AuthStatus | M::MigrationStatus => false,
         M::UserGet | M::UserList | M::RoleGet | M::RoleList => false,
         M::HealthCheck | M::HealthList | M::HealthWatch => false,
         M::Children | M::Folders | M::Search | M::History | M::Numbers => false,
