@@ -5,4 +5,6 @@
 
 #![forbid(unsafe_code)]
 
+pub mod leases;
+pub mod snapshot;
 pub mod support;

@@ -14,6 +14,7 @@ use cetera_proto::ceterapb::SnapshotFile;
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
 use cetera_raft::log::FETCH_BYTES_MAX;
+use cetera_state::StateExport;
 use cetera_state::checkpoint::StateCheckpoint;
 use cetera_storage::checkpoint::{self, CheckpointWriter};
 use cetera_storage::datadir;
@@ -100,6 +101,8 @@ pub struct NewSnapshot {
     pub(crate) metadata: raftpb::SnapshotMetadata,
     /// Open revision log segments with their IDs, in manifest order.
     pub(crate) segments: Vec<(u32, Arc<dyn File>)>,
+    /// The same state for etcd members, if the cluster is migrating.
+    pub(crate) export: Option<Box<StateExport>>,
 }
 
 impl fmt::Debug for Job {
@@ -344,5 +347,5 @@ fn files_of(
         assert_eq!(info.id, id, "the open segments must match the manifest");
         files.push((SnapshotFile { segment: Some(id), bytes: info.bytes }, file));
     }
-    Ok(SnapshotFiles { id: new.id, metadata: new.metadata, files })
+    Ok(SnapshotFiles { id: new.id, metadata: new.metadata, files, export: new.export })
 }

@@ -27,7 +27,7 @@ use cetera_state::LeaseEffect;
 use cetera_state::lease::LeaseTable;
 
 use self::forward::Forwarder;
-pub(crate) use self::forward::decode_request;
+pub(crate) use self::forward::{decode_request, reports_missing};
 use self::lessor::{Lessor, Renewed};
 use self::records::Records;
 use crate::event::{LeaseQuery, Rejection, Reply, Ticket};
@@ -257,6 +257,32 @@ impl Leases {
 
     pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = (Ticket, LeaseRequest, u64)> + use<> {
         self.forwarder.take()
+    }
+
+    /// Stops forwarding request `number`, and returns it with its deadline.
+    pub(crate) fn withdraw(&mut self, number: u64) -> Option<(Ticket, LeaseRequest, u64)> {
+        self.forwarder.withdraw(number)
+    }
+
+    /// Responds from a lease table that a confirmation round showed to be current. A request for a lease that exists is
+    /// forwarded again, because only the leader knows its deadline.
+    pub(crate) fn serve_from_table(
+        &mut self,
+        ticket: Ticket,
+        request: LeaseRequest,
+        deadline_ms: u64,
+        table: &LeaseTable,
+        replies: &mut Replies,
+    ) {
+        let reply = match request {
+            LeaseRequest::Query(LeaseQuery::Leases) => Reply::Leases(table.iter().map(|(id, _)| id).collect()),
+            LeaseRequest::Renew(lease) if table.get(lease).is_none() => Reply::Renewed { ttl: 0 },
+            LeaseRequest::Query(LeaseQuery::TimeToLive { lease, .. }) if table.get(lease).is_none() => {
+                Reply::TimeToLive { ttl: -1, granted: 0, keys: Vec::new() }
+            }
+            _ => return self.forwarder.push(ticket, request, deadline_ms),
+        };
+        replies.push((ticket, reply));
     }
 
     pub(crate) fn reject_forwarded(&mut self, rejection: Rejection, replies: &mut Replies) {

@@ -22,6 +22,9 @@ pub(crate) enum Waiting {
     /// A lease request. The round confirms leadership after its arrival, and ensures that any grant acknowledged by
     /// another member is applied here.
     Lease(Requester, LeaseRequest),
+    /// A lease request that the leader could not settle, with its deadline. The round ensures that the local lease table
+    /// is current.
+    LeaseTable(Ticket, LeaseRequest, u64),
     /// This member's own leadership check after a pause.
     Leadership,
 }
@@ -114,7 +117,7 @@ impl Reads {
                     taken.push((*deadline, *requester, *request));
                     false
                 }
-                Waiting::Read(_) | Waiting::Leadership => true,
+                Waiting::Read(_) | Waiting::LeaseTable(..) | Waiting::Leadership => true,
             });
         };
         for (_, waiting) in &mut self.confirmed {

@@ -89,6 +89,8 @@ pub struct Start {
     /// Checkpointed write-ahead log bytes that may be retained for lagging members. If `None`, a fraction of the log's
     /// size limit is used.
     pub laggard_log_bytes: Option<u64>,
+    /// Overrides `laggard_log_bytes` for inactive members.
+    pub silent_log_bytes: Option<u64>,
     /// Limits on the entries kept in memory for lagging members.
     pub keep: Keep,
     /// Write-ahead log sizes. A fraction of `max_bytes` limits retention for lagging members, unless
@@ -116,6 +118,7 @@ impl Default for Start {
             long_deletions: limits::LONG_DELETIONS,
             nospace_clear_below: None,
             laggard_log_bytes: None,
+            silent_log_bytes: None,
             keep: Keep::default(),
             wal: WalOptions::default(),
             log: RevLogOptions::default(),
@@ -333,7 +336,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let next_log = remove_leftovers(vfs.as_ref(), &data_dir, checkpoint)?;
     let snapshots = SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, next_log);
     let kept = |share| start.laggard_log_bytes.unwrap_or(start.wal.max_bytes / share);
-    let (silent_bytes, following_bytes) = (kept(limits::SILENT_LOG_SHARE), kept(limits::FOLLOWING_LOG_SHARE));
+    let silent_bytes = start.silent_log_bytes.unwrap_or_else(|| kept(limits::SILENT_LOG_SHARE));
+    let following_bytes = kept(limits::FOLLOWING_LOG_SHARE);
     let disk = Disk { wal: reader, history, history_file, log, trust, replayed_bytes, silent_bytes, following_bytes };
     let node =
         Node::new(config, group, applied_state, hard_state, disk, start.now_ms).map_err(|Fatal(text)| state(text))?;

@@ -23,12 +23,18 @@
 //! background thread. [`crate::Event::Snapshot`] then delivers it to the node. If the group accepts it, a single rename
 //! installs it, because the checkpoint's file name identifies its log directory.
 //!
+//! # etcd members
+//!
+//! etcd's snapshot is a single database file. While the cluster is migrating, a [`SnapshotSend`] also holds the exported
+//! state, from which the shell generates that file. [`SnapshotImport`] converts one that it receives.
+//!
 //! # Invariants
 //!
 //! - A crash at any point leaves either the old state or the new one.
 //! - Neither side holds more of a snapshot in memory than one chunk and the restored state.
 //! - A rejected, abandoned or superseded snapshot removes its files, and startup removes any that remain.
 
+mod import;
 mod incoming;
 mod outgoing;
 mod prepare;
@@ -39,6 +45,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub use import::SnapshotImport;
 pub(crate) use incoming::IncomingSnapshots;
 pub(crate) use outgoing::OutgoingSnapshots;
 pub use prepare::{PreparedSnapshot, ReceivedSnapshot};

@@ -107,7 +107,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     let dir: PathBuf = std::path::absolute(&config.data_dir).map_err(|error| error.to_string())?;
     let unix_ms = clock::unix_ms();
     let nonce = Rng::new(unix_ms ^ (u64::from(std::process::id()) << 48)).next_u64();
-    let start = Start {
+    let mut start = Start {
         limits: StateLimits { max_learners: config.max_learners, ..StateLimits::default() },
         force_new_cluster: config.force_new_cluster,
         tick_ms: config.heartbeat_ms,
@@ -122,6 +122,10 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
         ..Start::default()
     };
+    if let Some(entries) = test_override("CETERA_TEST_CATCH_UP_ENTRIES") {
+        // An inactive member then needs a snapshot as soon as it misses a checkpoint.
+        (start.keep.entries, start.silent_log_bytes) = (entries as usize, Some(0));
+    }
     wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
     let text = |error: recovery::StartError| error.to_string();
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {

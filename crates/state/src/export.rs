@@ -59,8 +59,12 @@ impl StateExport {
     /// The remaining TTL is left out. Unless lease checkpointing is enabled, etcd never clears that field, and renews
     /// the lease for the remaining TTL while it reports the full one.
     pub fn leases(&self) -> impl Iterator<Item = leasepb::Lease> {
-        let stored = |(id, lease): (i64, &crate::lease::Lease)| leasepb::Lease { id, ttl: lease.ttl, remaining_ttl: 0 };
-        self.leases.iter().map(stored)
+        self.replicated_leases().map(|lease| leasepb::Lease { remaining_ttl: 0, ..lease })
+    }
+
+    /// Returns all leases with their remaining TTLs, as another member of the same cluster must store them.
+    pub fn replicated_leases(&self) -> impl Iterator<Item = leasepb::Lease> {
+        self.leases.iter().map(|(id, lease)| leasepb::Lease { id, ttl: lease.ttl, remaining_ttl: lease.remaining_ttl })
     }
 }
 

@@ -153,13 +153,28 @@ impl CheckpointWriter {
     /// # Errors
     /// The checkpoint may or may not survive a crash, so the caller must not rely on it.
     pub fn finish(mut self) -> Result<PathBuf, CheckpointError> {
-        let chunks = self.chunks;
-        self.chunk(END, &chunks.to_le_bytes())?;
-        let from = self.unfinished();
-        self.file.sync_data().map_err(io_error(&from))?;
+        let from = self.end_and_sync()?;
         let published = rename(self.vfs.as_ref(), &self.dir, &from, &self.name);
         self.finished = published.is_ok();
         published
+    }
+
+    /// Syncs the checkpoint and returns its temporary path, for [`publish`]. Startup removes it until then.
+    ///
+    /// # Errors
+    /// The write or the fsync failed.
+    pub fn finish_unpublished(mut self) -> Result<PathBuf, CheckpointError> {
+        let path = self.end_and_sync()?;
+        self.finished = true;
+        Ok(path)
+    }
+
+    fn end_and_sync(&mut self) -> Result<PathBuf, CheckpointError> {
+        let chunks = self.chunks;
+        self.chunk(END, &chunks.to_le_bytes())?;
+        let path = self.unfinished();
+        self.file.sync_data().map_err(io_error(&path))?;
+        Ok(path)
     }
 
     fn unfinished(&self) -> PathBuf {

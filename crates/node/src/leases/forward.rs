@@ -58,7 +58,7 @@ impl Forwarder {
     }
 
     /// Takes the requests that have timed out. Deadlines increase with request numbers, except for requests that were
-    /// requeued when this member lost leadership.
+    /// requeued.
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<Ticket> {
         if self.waiting.values().next().is_none_or(|first| first.deadline_ms > now_ms) {
             return Vec::new();
@@ -128,9 +128,13 @@ impl Forwarder {
         if !fits {
             return None;
         }
+        self.withdraw(number).map(|(ticket, ..)| ticket)
+    }
+
+    pub(super) fn withdraw(&mut self, number: u64) -> Option<(Ticket, LeaseRequest, u64)> {
         let pending = self.waiting.remove(&number)?;
         self.due.remove(&(pending.due_ms, number));
-        Some(pending.ticket)
+        Some((pending.ticket, pending.request, pending.deadline_ms))
     }
 
     fn schedule(&mut self, number: u64, due_ms: u64) {
@@ -153,6 +157,12 @@ pub(super) fn encode_reply(number: u64, reply: Reply) -> Option<LeaseReply> {
         _ => lease_reply::Reply::NotPrimary(true),
     };
     Some(LeaseReply { number, reply: Some(reply) })
+}
+
+/// Returns whether `response` says that the lease does not exist.
+pub(crate) fn reports_missing(response: &LeaseReply) -> bool {
+    use lease_reply::Reply::{Renewed, Time};
+    matches!(response.reply, Some(Renewed(0) | Time(LeaseTime { ttl: -1, granted: 0, .. })))
 }
 
 pub(crate) fn decode_request(question: Question) -> LeaseRequest {

@@ -6,7 +6,7 @@ use cetera_proto::raftpb;
 use cetera_storage::revision::Revision;
 
 use super::{Mode, Node};
-use crate::event::{Effects, Fatal};
+use crate::event::{Effects, Fatal, Implementation};
 use crate::job::{FetchEntries, Job, NewSnapshot};
 use crate::snapshot::SnapshotFiles;
 
@@ -74,7 +74,9 @@ impl Node {
     /// snapshot.
     pub(super) fn new_snapshot(&mut self, metadata: raftpb::SnapshotMetadata) -> Option<NewSnapshot> {
         let id = self.outgoing.next_id()?;
-        Some(NewSnapshot { id, metadata, segments: self.state.store().log().files() })
+        // If the revision log failed, the next publish stops the member.
+        let export = if self.state.is_migrating() { self.state.export().ok().map(Box::new) } else { None };
+        Some(NewSnapshot { id, metadata, segments: self.state.store().log().files(), export })
     }
 
     pub(super) fn send_snapshot(&mut self, message: raftpb::Message, effects: &mut Effects) {
@@ -100,6 +102,10 @@ impl Node {
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, ok: bool) {
         if self.outgoing.sent(to, id, ok, self.now_ms) {
             self.group.report_snapshot(to, false);
+        } else if ok && self.implementation(to) == Some(Implementation::Etcd) && self.outgoing.finish(to, id) {
+            // etcd closes its connections when it installs a snapshot, which can lose the acknowledgement, and its
+            // heartbeat responses carry no commit index. The group therefore probes it, as etcd's leader does.
+            self.group.report_snapshot(to, true);
         }
     }
 

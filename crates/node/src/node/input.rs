@@ -152,9 +152,7 @@ impl Node {
                 self.group.step(message);
             }
             Some(Body::LeaseAsk(batch)) if is_member => self.on_forwarded_leases(from, batch, effects),
-            Some(Body::LeaseAnswer(response)) if is_member => {
-                self.leases.on_response(response, self.now_ms, &mut effects.replies)
-            }
+            Some(Body::LeaseAnswer(response)) if is_member => self.on_lease_response(response, effects),
             Some(Body::StateReport(mut report)) if is_member => {
                 // Members that lack the restored data agree with each other, and must not outvote the ones that have it.
                 if !self.peers.trusts_state_of(History::of(history.as_ref())) {
@@ -226,7 +224,9 @@ impl Node {
 
     fn reject(&mut self, waiting: Waiting, rejection: Rejection, effects: &mut Effects) {
         match waiting {
-            Waiting::Read(ticket) => reject_all([ticket], rejection, &mut effects.replies),
+            Waiting::Read(ticket) | Waiting::LeaseTable(ticket, ..) => {
+                reject_all([ticket], rejection, &mut effects.replies)
+            }
             Waiting::Leadership => self.leadership_unconfirmed = false,
             Waiting::Lease(requester, _) => self.leases.reject(requester, rejection, &mut effects.replies),
         }

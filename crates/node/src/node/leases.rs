@@ -1,13 +1,15 @@
 //! Routes lease requests to the leader, and proposes lease revocations and remaining-TTL records.
 
 use cetera_plant::{Bug, is_planted};
-use cetera_proto::ceterapb::{LeaseAsk, LeaseQuestion as WireRequest, peer_message::Body};
+use cetera_proto::ceterapb::{
+    LeaseAnswer, LeaseAsk, LeaseQuestion as WireRequest, lease_question::Question, peer_message::Body,
+};
 use cetera_proto::etcdserverpb as pb;
 use cetera_state::auth::{Identity, Requirement};
 
 use super::{Mode, Node};
-use crate::event::{Effects, LeaseAccess, LeaseCheck, Rejection, Reply, Ticket};
-use crate::leases::decode_request;
+use crate::event::{Effects, Implementation, LeaseAccess, LeaseCheck, Rejection, Reply, Ticket};
+use crate::leases::{decode_request, reports_missing};
 use crate::plants;
 use crate::read::{LeaseRequest, Requester, Waiting};
 use crate::replies::Replies;
@@ -51,6 +53,23 @@ impl Node {
         }
     }
 
+    pub(super) fn on_lease_response(&mut self, mut response: LeaseAnswer, effects: &mut Effects) {
+        // etcd reports a lease as missing without confirming its leadership, or before it has applied the grant.
+        if self.state.is_migrating() {
+            for missing in response.replies.extract_if(.., |reply| reports_missing(reply)) {
+                self.consult_lease_table(missing.number, effects);
+            }
+        }
+        self.leases.on_response(response, self.now_ms, &mut effects.replies);
+    }
+
+    /// Serves forwarded request `number` from the local lease table after a confirmation round.
+    fn consult_lease_table(&mut self, number: u64, effects: &mut Effects) {
+        if let Some((ticket, request, deadline_ms)) = self.leases.withdraw(number) {
+            self.enqueue(Waiting::LeaseTable(ticket, request, deadline_ms), effects);
+        }
+    }
+
     /// Forwards due requests to the leader, or queues them locally if this member now leads. Then sends the responses
     /// to other members' requests.
     pub(super) fn exchange_leases(&mut self, effects: &mut Effects) {
@@ -67,7 +86,14 @@ impl Node {
             if self.leases.set_leader(term, leader) && is_planted(Bug::RenewalAnsweredByFollower) {
                 plants::acknowledge_renewals(&mut self.leases, self.state.leases(), &mut effects.replies);
             }
-            while let Some(batch) = self.leases.next_forward_batch(self.now_ms) {
+            while let Some(mut batch) = self.leases.next_forward_batch(self.now_ms) {
+                // etcd has no request for the list: each member uses its own table (L-10).
+                if self.implementation(leader) == Some(Implementation::Etcd) {
+                    for listing in batch.questions.extract_if(.., |it| matches!(it.question, Some(Question::Leases(_))))
+                    {
+                        self.consult_lease_table(listing.number, effects);
+                    }
+                }
                 self.send(leader, Body::LeaseAsk(batch), effects);
             }
         }

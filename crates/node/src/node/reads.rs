@@ -24,6 +24,10 @@ impl Node {
         for waiting in self.reads.ready(self.state.applied_index()) {
             match waiting {
                 Waiting::Read(ticket) => effects.replies.push((ticket, Reply::Read)),
+                Waiting::LeaseTable(ticket, request, deadline_ms) => {
+                    let table = self.state.leases();
+                    self.leases.serve_from_table(ticket, request, deadline_ms, table, &mut effects.replies);
+                }
                 Waiting::Leadership => self.leadership_unconfirmed = false,
                 Waiting::Lease(requester, LeaseRequest::Renew(lease)) => {
                     self.leases.renew(requester, lease, leads, self.now_ms, &mut effects.replies);

@@ -267,6 +267,16 @@ impl OutgoingSnapshots {
         !ok
     }
 
+    /// Completes transfer `id` without waiting for the receiver to install it. Returns whether it was in progress.
+    pub(crate) fn finish(&mut self, to: u64, id: u64) -> bool {
+        let is_current = self.sending.get(&to).is_some_and(|sending| sending.id == id && !sending.replaces);
+        if is_current {
+            self.sending.remove(&to);
+            self.failed.remove(&to);
+        }
+        is_current
+    }
+
     /// Fails the transfer to a member whose process has exited, losing what it had received. Returns whether there was
     /// one, which must be reported to the group.
     pub(crate) fn receiver_gone(&mut self, member: u64, now_ms: u64) -> bool {

@@ -23,14 +23,14 @@ pub struct ReceivedSnapshot {
 
 /// A verified snapshot and its restored state. Dropping it removes its files.
 pub struct PreparedSnapshot {
-    place: Place,
-    message: raftpb::Message,
-    resync: bool,
-    history: Option<HistoryStamp>,
+    pub(super) place: Place,
+    pub(super) message: raftpb::Message,
+    pub(super) resync: bool,
+    pub(super) history: Option<HistoryStamp>,
     /// Applied index of the checkpoint. The state may have advanced beyond it.
-    index: u64,
-    state: State,
-    leftovers: Leftovers,
+    pub(super) index: u64,
+    pub(super) state: State,
+    pub(super) leftovers: Leftovers,
 }
 
 impl fmt::Debug for ReceivedSnapshot {
@@ -45,7 +45,7 @@ impl fmt::Debug for PreparedSnapshot {
     }
 }
 
-fn corrupt(error: impl fmt::Display) -> SnapshotError {
+pub(super) fn corrupt(error: impl fmt::Display) -> SnapshotError {
     SnapshotError::Corrupt(error.to_string())
 }
 

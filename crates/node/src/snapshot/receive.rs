@@ -12,7 +12,7 @@ use cetera_storage::vfs::{File, Vfs};
 
 use super::prepare::ReceivedSnapshot;
 use super::send::skip_ended;
-use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, io_error};
+use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, SnapshotImport, io_error};
 
 /// Receives one snapshot at a time. A new snapshot replaces the one in progress.
 pub struct SnapshotReceiver {
@@ -21,6 +21,8 @@ pub struct SnapshotReceiver {
     in_progress: Option<Sink>,
     /// The last completed snapshot, until it is dropped or installed.
     done: Option<(u64, Weak<()>)>,
+    /// The last import, until it is dropped or installed.
+    import: Weak<()>,
 }
 
 #[derive(Clone)]
@@ -61,7 +63,29 @@ impl SnapshotReceiver {
         next_log: u32,
     ) -> Self {
         let (member, checkpoints) = (dir.member_dir().to_owned(), dir.checkpoint_dir());
-        Self { place: Place { vfs, member, checkpoints, options, limits }, next_log, in_progress: None, done: None }
+        let place = Place { vfs, member, checkpoints, options, limits };
+        Self { place, next_log, in_progress: None, done: None, import: Weak::new() }
+    }
+
+    /// Starts to receive a snapshot in another format. Returns `None` while [`Self::is_importing`].
+    ///
+    /// # Errors
+    /// Its files cannot be created.
+    pub fn begin_import(&mut self) -> Result<Option<SnapshotImport>, SnapshotError> {
+        if self.is_importing() {
+            return Ok(None);
+        }
+        self.in_progress = None;
+        let log = self.next_log;
+        self.next_log += 1;
+        let import = SnapshotImport::begin(&self.place, log)?;
+        self.import = Arc::downgrade(&import.leftovers().alive);
+        Ok(Some(import))
+    }
+
+    /// Returns whether the last import has been neither installed nor dropped.
+    pub fn is_importing(&self) -> bool {
+        self.import.strong_count() > 0
     }
 
     /// Starts or resumes a snapshot, and returns the position of the first chunk needed. Returns the end position if
@@ -119,9 +143,7 @@ impl SnapshotReceiver {
             return Err(SnapshotError::OutOfOrder);
         }
         let Sink { header, message, leftovers, .. } = sink;
-        for dir in [&leftovers.log_dir, &self.place.member, &self.place.checkpoints] {
-            self.place.vfs.sync_dir(dir).map_err(io_error(dir))?;
-        }
+        leftovers.sync_names(&self.place)?;
         self.done = Some((id, Arc::downgrade(&leftovers.alive)));
         Ok(Some(ReceivedSnapshot { place: self.place.clone(), message, header, leftovers }))
     }
@@ -169,11 +191,7 @@ impl Sink {
             let error = std::io::ErrorKind::StorageFull.into();
             return Err(SnapshotError::Io { path: place.member.clone(), error });
         }
-        let log_dir = place.member.join(cetera_storage::datadir::log_name(log));
-        let checkpoint = place.checkpoints.join(format!("snapshot-{log:08x}.tmp"));
-        let leftovers =
-            Leftovers { vfs: place.vfs.clone(), log, log_dir, checkpoint, kept: false, alive: Arc::default() };
-        place.vfs.create_dir_all(&leftovers.log_dir).map_err(io_error(&leftovers.log_dir))?;
+        let leftovers = Leftovers::create(place, log)?;
         Ok(Self { header, message, at: SnapshotPosition::default(), file: None, leftovers })
     }
 
@@ -209,6 +227,21 @@ impl Sink {
 }
 
 impl Leftovers {
+    /// Creates the directory for revision log `log`.
+    pub(super) fn create(place: &Place, log: u32) -> Result<Self, SnapshotError> {
+        let log_dir = place.member.join(cetera_storage::datadir::log_name(log));
+        let checkpoint = place.checkpoints.join(format!("snapshot-{log:08x}.tmp"));
+        let leftovers = Self { vfs: place.vfs.clone(), log, log_dir, checkpoint, kept: false, alive: Arc::default() };
+        place.vfs.create_dir_all(&leftovers.log_dir).map_err(io_error(&leftovers.log_dir))?;
+        Ok(leftovers)
+    }
+
+    /// Makes the names of the files durable.
+    pub(super) fn sync_names(&self, place: &Place) -> Result<(), SnapshotError> {
+        let dirs = [&self.log_dir, &place.member, &place.checkpoints];
+        dirs.into_iter().try_for_each(|dir| self.vfs.sync_dir(dir).map_err(io_error(dir)))
+    }
+
     fn remove(&self) {
         // Best effort: the next startup removes anything that remains.
         let _ = self.vfs.remove(&self.checkpoint);

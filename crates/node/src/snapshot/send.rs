@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use cetera_proto::ceterapb::{HistoryStamp, SnapshotChunk, SnapshotFile, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
+use cetera_state::StateExport;
 use cetera_storage::vfs::File;
 
 use super::CHUNK_BYTES_MAX;
@@ -20,6 +21,8 @@ pub struct SnapshotFiles {
     pub(crate) metadata: raftpb::SnapshotMetadata,
     /// The checkpoint followed by the segments, each with the length to send.
     pub(crate) files: Vec<(SnapshotFile, Arc<dyn File>)>,
+    /// The same state for etcd members, if the cluster is migrating.
+    pub(crate) export: Option<Box<StateExport>>,
 }
 
 impl fmt::Debug for SnapshotFiles {
@@ -56,6 +59,12 @@ impl SnapshotSend {
             resync: self.resync,
             history: Some(self.history),
         }
+    }
+
+    /// Returns the `MsgSnap` and the state to send to an etcd member. Returns `None` if the cluster is not migrating,
+    /// or if this is a repair, which etcd would take for an ordinary snapshot.
+    pub fn export(&self) -> Option<(&raftpb::Message, &StateExport)> {
+        self.files.export.as_deref().filter(|_| !self.resync).map(|export| (&self.message, export))
     }
 
     pub fn bytes(&self) -> u64 {
