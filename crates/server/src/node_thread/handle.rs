@@ -19,6 +19,7 @@
 //! - The state that contains a write is published before that write's reply or watch event is posted.
 //! - A frontend that subscribes to changes misses none; see [`NodeHandle::subscribe_changes`].
 
+use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, TryLockError, mpsc};
@@ -30,7 +31,7 @@ use cetera_node::{Fatal, Published};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::budget::Budget;
 use cetera_services::{Logins, Work};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use super::lock;
 use super::process::Process;
@@ -74,10 +75,10 @@ struct Shared {
     budget: Arc<Budget>,
 }
 
-/// Threads blocked in [`NodeHandle::request`] or [`NodeHandle::run_job_blocking`].
+/// Callers other than frontends that wait for mail, by slot.
 #[derive(Default)]
 struct BlockingRequests {
-    waiting: Vec<(u64, mpsc::Sender<Mail>)>,
+    waiting: HashMap<u64, Box<dyn FnOnce(Mail) + Send>>,
     ended: bool,
 }
 
@@ -212,6 +213,17 @@ impl NodeHandle {
         }
     }
 
+    /// Like [`NodeHandle::request`], but does not block the thread.
+    pub async fn request_async(&self, make_event: impl FnOnce(Ticket) -> Event, timeout: Duration) -> Option<Reply> {
+        let (sender, receiver) = oneshot::channel();
+        let waiter = self.add_waiter(move |mail| drop(sender.send(mail)))?;
+        self.send(make_event(waiter.ticket));
+        match tokio::time::timeout(timeout, receiver).await.ok()?.ok()? {
+            Mail::Reply(_, reply) => Some(reply),
+            Mail::Work(..) | Mail::Events(_) => None,
+        }
+    }
+
     /// Like [`NodeHandle::run_job`], but blocks for the result.
     pub fn run_job_blocking(&self, kind: WorkKind, work: Work, timeout: Duration) -> Option<Result<JobOutput, Status>> {
         match self.await_mail(|ticket| self.run_job(kind, ticket, work), timeout)? {
@@ -221,19 +233,21 @@ impl NodeHandle {
     }
 
     fn await_mail(&self, submit: impl FnOnce(Ticket), timeout: Duration) -> Option<Mail> {
-        let slot = self.0.next_slot.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = mpsc::channel();
-        {
-            let mut blocking = lock(&self.0.blocking);
-            if blocking.ended {
-                return None;
-            }
-            blocking.waiting.push((slot, sender));
+        let waiter = self.add_waiter(move |mail| drop(sender.send(mail)))?;
+        submit(waiter.ticket);
+        receiver.recv_timeout(timeout).ok()
+    }
+
+    /// Registers `deliver` for the mail of a new ticket. Returns `None` if the node has stopped.
+    fn add_waiter(&self, deliver: impl FnOnce(Mail) + Send + 'static) -> Option<Waiter<'_>> {
+        let slot = self.0.next_slot.fetch_add(1, Ordering::Relaxed);
+        let mut blocking = lock(&self.0.blocking);
+        if blocking.ended {
+            return None;
         }
-        submit(Ticket { frontend: INTERNAL_FRONTEND, slot });
-        let mail = receiver.recv_timeout(timeout).ok();
-        lock(&self.0.blocking).waiting.retain(|(waiting, _)| *waiting != slot);
-        mail
+        blocking.waiting.insert(slot, Box::new(deliver));
+        Some(Waiter { node: self, ticket: Ticket { frontend: INTERNAL_FRONTEND, slot } })
     }
 
     /// Returns since when `member` has been connected in both directions, on the [`crate::clock::now_ms`] clock.
@@ -422,10 +436,9 @@ impl NodeHandle {
         let mut by_front: Vec<Vec<Mail>> = mailboxes.iter().map(|_| Vec::new()).collect();
         for (ticket, mail) in mail {
             if ticket.frontend == INTERNAL_FRONTEND {
-                let blocking = lock(&self.0.blocking);
-                if let Some((_, sender)) = blocking.waiting.iter().find(|(slot, _)| *slot == ticket.slot) {
-                    // The requester may have timed out.
-                    let _ = sender.send(mail);
+                // The requester may have timed out.
+                if let Some(deliver) = lock(&self.0.blocking).waiting.remove(&ticket.slot) {
+                    deliver(mail);
                 }
             } else if let Some(at) = mailboxes.iter().position(|(frontend, _)| *frontend == ticket.frontend) {
                 by_front[at].push(mail);
@@ -436,6 +449,18 @@ impl NodeHandle {
                 mailbox.post(&mut mail);
             }
         }
+    }
+}
+
+/// Unregisters a caller when it stops waiting.
+struct Waiter<'a> {
+    node: &'a NodeHandle,
+    ticket: Ticket,
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        lock(&self.node.0.blocking).waiting.remove(&self.ticket.slot);
     }
 }
 
