@@ -6,5 +6,6 @@
 #![forbid(unsafe_code)]
 
 pub mod leases;
+pub mod rafthttp;
 pub mod snapshot;
 pub mod support;

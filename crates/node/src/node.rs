@@ -65,6 +65,7 @@ use crate::transfers::Transfers;
 
 pub(crate) use self::config::Disk;
 pub use self::config::NodeConfig;
+pub use self::stall::BUSY_CONTEXT;
 pub use crate::health::Trust;
 
 pub struct Node {

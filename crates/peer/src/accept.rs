@@ -5,34 +5,35 @@
 //! Invariant: members of different histories never vote for, replicate to or repair each other. This module keeps them
 //! from becoming peers; the node checks the messages of existing peers.
 
+pub(crate) mod etcd;
+
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd as _;
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_config::VERSION;
+use cetera_interop::rafthttp::{OutletBody, PIPELINE_PATH, STREAM_PREFIX};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::open_files;
 use cetera_net::socket::{Either, Listener, Socket, Stream};
 use cetera_net::timeout::within;
-use cetera_node::event::Event;
+use cetera_node::event::{Event, Implementation};
 use cetera_node::history::History;
 use http::header::{ALLOW, CONNECTION, HeaderMap, HeaderName, HeaderValue, UPGRADE};
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt as _, Either as Body, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::task::spawn_local;
 
 use super::dial::{HISTORY_HEADER, KIND_HEADER, MIN_CLUSTER_VERSION, PATH, PROTOCOL};
@@ -43,10 +44,13 @@ use super::net::link::End;
 use super::net::snapshot;
 use super::one_way::OneWay;
 use super::outdated;
+use super::race::race;
 use super::receive::receive;
 
 /// The paths that the transport serves itself.
-pub const TRANSPORT_PATHS: [&str; 2] = [PATH, "/raft/probing"];
+pub const TRANSPORT_PATHS: [&str; 4] = [PATH, PROBING_PATH, PIPELINE_PATH, STREAM_PREFIX];
+const PROBING_PATH: &str = "/raft/probing";
+const INCOMPATIBLE_VERSION: (StatusCode, &str) = (StatusCode::PRECONDITION_FAILED, "incompatible version\n");
 /// etcd's response to a caller that is not a member.
 const SENDER_NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "error sender not found\n");
 /// Further connections wait in the listener's backlog.
@@ -120,14 +124,20 @@ async fn begin(socket: Socket, secure: bool, net: Rc<Net>) {
 /// `ip` is the remote address, if the peer may be dialed there.
 async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, ip: Option<IpAddr>, net: Rc<Net>) {
     let upgrade: Rc<Cell<Option<Upgrade>>> = Rc::default();
+    let hang_up = Arc::new(Notify::new());
     let service = service_fn(|request| {
-        let (net, upgrade) = (Rc::clone(&net), Rc::clone(&upgrade));
-        async move { Ok::<_, Infallible>(respond(request, ip, net, &upgrade).await) }
+        let (net, upgrade, hang_up) = (Rc::clone(&net), Rc::clone(&upgrade), Arc::clone(&hang_up));
+        async move { Ok::<_, Infallible>(respond(request, ip, net, &upgrade, hang_up).await) }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     // Errors need no handling: hyper has responded to a malformed request, or the connection is gone.
-    if builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await.is_ok()
+    let served = async { builder.serve_connection(TokioIo::new(stream), service).with_upgrades().await.is_ok() };
+    let hung_up = async {
+        hang_up.notified().await;
+        false
+    };
+    if race(served, hung_up).await
         && let Some(upgrade) = upgrade.take()
     {
         upgrade.run(net).await;
@@ -147,29 +157,27 @@ impl Upgrade {
     async fn run(self, net: Rc<Net>) {
         let Ok(stream) = self.stream.await else { return };
         let (from, kind) = (self.from, self.kind);
+        net.identified(from, Implementation::Cetera);
         let (number, close) = net.accepted(from, kind);
-        let end = {
-            let mut receiving = pin!(async {
-                if kind == Kind::Snapshot {
-                    return snapshot::receive(TokioIo::new(stream), from, &net).await;
-                }
-                let receive = async |lacks_auth: &Cell<bool>| match stream.downcast::<TokioIo<TcpStream>>() {
-                    Ok(parts) => receive(OneWay::from(parts), from, lacks_auth, &net).await,
-                    // TLS or a Unix socket.
-                    Err(stream) => receive(TokioIo::new(stream), from, lacks_auth, &net).await,
-                };
-                match self.is_older {
-                    true => outdated::guarded(&net, from, receive).await,
-                    false => receive(&Cell::new(false)).await,
-                }
-            });
-            let mut closed = pin!(close.notified());
-            poll_fn(|cx| match receiving.as_mut().poll(cx) {
-                Poll::Pending => closed.as_mut().poll(cx).map(|()| End::Superseded),
-                ready => ready,
-            })
-            .await
+        let receiving = async {
+            if kind == Kind::Snapshot {
+                return snapshot::receive(TokioIo::new(stream), from, &net).await;
+            }
+            let receive = async |lacks_auth: &Cell<bool>| match stream.downcast::<TokioIo<TcpStream>>() {
+                Ok(parts) => receive(OneWay::from(parts), from, lacks_auth, &net).await,
+                // TLS or a Unix socket.
+                Err(stream) => receive(TokioIo::new(stream), from, lacks_auth, &net).await,
+            };
+            match self.is_older {
+                true => outdated::guarded(&net, from, receive).await,
+                false => receive(&Cell::new(false)).await,
+            }
         };
+        let superseded = async {
+            close.notified().await;
+            End::Superseded
+        };
+        let end = race(receiving, superseded).await;
         net.accepted_ended(from, kind, number, &end);
         if kind == Kind::Snapshot && !matches!(end, End::Closed) {
             snapshot::forget(Arc::clone(&net.options.snapshots)).await;
@@ -182,12 +190,22 @@ async fn respond(
     ip: Option<IpAddr>,
     net: Rc<Net>,
     upgrade: &Cell<Option<Upgrade>>,
-) -> Response<Full<Bytes>> {
+    hang_up: Arc<Notify>,
+) -> Response<Body<Full<Bytes>, OutletBody>> {
     let cluster_id = format!("{:x}", net.options.cluster_id);
+    let mut stream = None;
     let mut response = match request.uri().path() {
-        path if !TRANSPORT_PATHS.contains(&path) => handled(request, &net).await,
         PATH => introduced(request, ip, &net, upgrade),
-        _ => json(probe()),
+        PROBING_PATH => json(probe()),
+        PIPELINE_PATH => etcd::pipeline(request, ip, &net).await.unwrap_or_else(|rejection| *rejection),
+        path if path.starts_with(STREAM_PREFIX) => match etcd::stream(&request, ip, &net, hang_up) {
+            Ok(body) => {
+                stream = Some(body);
+                Response::default()
+            }
+            Err(rejection) => *rejection,
+        },
+        _ => handled(request, &net).await,
     };
     let headers = response.headers_mut();
     headers.insert(HeaderName::from_static("x-server-version"), HeaderValue::from_static(VERSION));
@@ -196,7 +214,7 @@ async fn respond(
             headers.insert(HeaderName::from_static(name), value);
         }
     }
-    response.map(Full::new)
+    response.map(|body| stream.map_or(Body::Left(Full::new(body)), Body::Right))
 }
 
 /// Returns the body of a probe response (P-7).
@@ -253,13 +271,30 @@ fn introduced(
     response
 }
 
+/// Returns a header's value, which is empty if the header is missing.
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("")
+}
+
 /// Validates an upgrade request and returns the sender and connection kind.
 fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64, Kind), (StatusCode, &'static str)> {
-    let value = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("");
-    let from = u64::from_str_radix(value("x-server-from"), 16);
+    let from = check_cluster(headers, net)?;
+    let is_for_me = header(headers, "x-raft-to") == format!("{:x}", net.options.member_id);
+    let history = History::parse(header(headers, HISTORY_HEADER)).unwrap_or(History::LEGACY);
+    check_sender(headers, from, history, is_for_me, ip, net)?;
+    let speaks = header(headers, "upgrade").eq_ignore_ascii_case(PROTOCOL);
+    match headers.get(KIND_HEADER).and_then(|kind| Kind::parse(kind.as_bytes())) {
+        Some(kind) if speaks => Ok((from, kind)),
+        _ => Err((StatusCode::NOT_FOUND, "invalid path\n")),
+    }
+}
+
+/// Checks that a request comes from this cluster, and returns the sender.
+fn check_cluster(headers: &HeaderMap, net: &Net) -> Result<u64, (StatusCode, &'static str)> {
+    let value = |name| header(headers, name);
     if !versions_fit(value("x-server-version"), value("x-min-cluster-version")) {
         log::warning!("failed to check version compatibility", "remote-peer-server-from" = value("x-server-from"));
-        return Err((StatusCode::PRECONDITION_FAILED, "incompatible version\n"));
+        return Err(INCOMPATIBLE_VERSION);
     }
     if value("x-etcd-cluster-id") != format!("{:x}", net.options.cluster_id) {
         log::warning!(
@@ -273,15 +308,25 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
     if !net.takes_peers() {
         return Err((StatusCode::SERVICE_UNAVAILABLE, "not yet\n"));
     }
-    let Ok(from) = from else { return Err((StatusCode::NOT_FOUND, "invalid from\n")) };
+    u64::from_str_radix(value("x-server-from"), 16).map_err(|_| (StatusCode::NOT_FOUND, "invalid from\n"))
+}
+
+/// Checks that the sender, which belongs to `history`, is a peer.
+fn check_sender(
+    headers: &HeaderMap,
+    from: u64,
+    history: History,
+    is_for_me: bool,
+    ip: Option<IpAddr>,
+    net: &Rc<Net>,
+) -> Result<(), (StatusCode, &'static str)> {
+    let value = |name| header(headers, name);
     let (removed, is_peer) = net.knows(from);
-    let is_for_me = value("x-raft-to") == format!("{:x}", net.options.member_id);
     if is_for_me && !is_peer && !removed {
         net.called_by_stranger();
     }
     // The node checks the history of each peer's messages. Any other caller from another history must not become
     // a peer, or be told of a removal that does not apply to it.
-    let history = History::parse(value(HISTORY_HEADER)).unwrap_or(History::LEGACY);
     let is_refused = if removed { !is_for_me || !history.accepts_removal_by(net.history()) } else { !is_peer };
     if let Some(conflict) = net.history().conflict_with(history).filter(|_| is_refused) {
         log::warning!(
@@ -315,11 +360,7 @@ fn check(headers: &HeaderMap, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<(u64,
         return Err((StatusCode::PRECONDITION_FAILED, "to field mismatch\n"));
     }
     net.heard_urls(from, &urls, ip);
-    let speaks = value("upgrade").eq_ignore_ascii_case(PROTOCOL);
-    match headers.get(KIND_HEADER).and_then(|kind| Kind::parse(kind.as_bytes())) {
-        Some(kind) if speaks => Ok((from, kind)),
-        _ => Err((StatusCode::NOT_FOUND, "invalid path\n")),
-    }
+    Ok(())
 }
 
 /// Returns whether each side meets the other's minimum version (etcd's `checkVersionCompatibility`).

@@ -25,7 +25,7 @@ pub(super) const PROTOCOL: &str = "cetera-peer/1";
 /// Carries the connection's [`Kind`].
 pub(super) const KIND_HEADER: &str = "x-cetera-stream";
 /// The sender's history, in requests and responses. Older releases send none.
-pub(super) const HISTORY_HEADER: &str = "x-cetera-history";
+pub(super) const HISTORY_HEADER: &str = cetera_interop::rafthttp::CETERA_HEADER;
 /// The oldest supported peer version (etcd's `MinClusterVersion`).
 pub(super) const MIN_CLUSTER_VERSION: &str = "3.0.0";
 const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
@@ -58,6 +58,8 @@ pub(super) enum DialError {
     Foreign,
     /// The peer belongs to the cluster with this ID.
     OtherCluster(u64),
+    /// The peer does not serve the native protocol. It may be etcd.
+    NotCetera,
     /// The peer responded with this status instead of upgrading.
     Rejected(u16, String),
     Failed(io::Error),
@@ -84,6 +86,7 @@ impl std::fmt::Display for DialError {
             }
             Self::Foreign => f.write_str("the peer belongs to a different cluster history, or runs an older release"),
             Self::OtherCluster(_) => f.write_str(CLUSTER_ID_MISMATCH),
+            Self::NotCetera => f.write_str("HTTP status 404: the peer is not a Cetera member"),
             Self::Rejected(code, text) => write!(f, "HTTP status {code}: {text}"),
             Self::Failed(error) => error.fmt(f),
         }
@@ -129,6 +132,8 @@ async fn dial(url: &Url, addresses: &[SocketAddr], hello: &Hello, history: Histo
             Err(DialError::Removed { by_force: history.conflict_with(theirs).is_some() })
         }
         Some(409 | 410) => Err(DialError::Foreign),
+        // Every release of Cetera names its cluster in every response.
+        Some(404) if cluster_id.is_none() => Err(DialError::NotCetera),
         Some(code) => {
             Err(DialError::Rejected(code, String::from_utf8_lossy(&body).lines().next().unwrap_or("").to_owned()))
         }

@@ -1,5 +1,7 @@
 //! Defines the kinds of connection between two members.
 
+use cetera_interop::rafthttp::StreamKind;
+
 /// What a connection carries.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Kind {
@@ -22,6 +24,11 @@ impl Kind {
             Kind::Other => "other",
             Kind::Snapshot => "snapshot",
         }
+    }
+
+    /// Returns the stream that takes the place of this link if the peer is etcd.
+    pub(crate) fn etcd_stream(self) -> StreamKind {
+        if self == Kind::Append { StreamKind::Append } else { StreamKind::Message }
     }
 
     pub(crate) fn parse(name: &[u8]) -> Option<Kind> {

@@ -9,6 +9,9 @@
 //! full, messages are dropped, the peer is reported unreachable, and Raft retransmits. The transport makes no consensus
 //! decisions.
 //!
+//! During a migration, a link whose peer turns out to be etcd translates its queue to etcd's protocol
+//! ([`cetera_interop::rafthttp`]). Every dial tries the native protocol first.
+//!
 //! # Invariants
 //!
 //! - Messages of one kind to one peer arrive in the order the node produced them, or not at all.
@@ -31,6 +34,7 @@ mod one_way;
 mod outdated;
 mod probe;
 mod queue;
+mod race;
 mod receive;
 pub mod remote;
 mod stream;

@@ -4,6 +4,7 @@
 //! fit in its queue are dropped.
 
 pub(crate) mod link;
+mod migration;
 pub(crate) mod snapshot;
 
 use std::cell::{Cell, RefCell};
@@ -47,6 +48,8 @@ const PARTING: Duration = Duration::from_secs(1);
 const PARTING_LOOKS: Duration = Duration::from_millis(5);
 /// The limit on members known only from their inbound connections.
 const REMOTES_MAX: usize = 64;
+/// The limit on pipeline messages that are read at once. An etcd member posts up to four at a time.
+const PIPELINE_REQUESTS_MAX: usize = 32;
 
 /// Every Nth inquiry round uses the [`LONG_ROUND`] timeout.
 const LONG_ROUND_EVERY: u32 = 4;
@@ -70,6 +73,8 @@ pub(super) struct Net {
     pub(super) node: Arc<dyn PeerNode>,
     pub(super) http: Arc<dyn PeerHttp>,
     pub(super) http_places: Arc<Semaphore>,
+    pub(super) pipeline_places: Semaphore,
+    refusals: migration::Refusals,
     pub(super) acceptor: Option<Acceptor>,
     roster: RefCell<Roster>,
     /// Members that are not in the log yet.
@@ -132,6 +137,8 @@ impl Net {
             node,
             http,
             http_places: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            pipeline_places: Semaphore::new(PIPELINE_REQUESTS_MAX),
+            refusals: migration::Refusals::default(),
             acceptor,
             roster: RefCell::new(roster),
             peers: RefCell::default(),
@@ -419,7 +426,6 @@ impl Net {
         if kind == Kind::Snapshot {
             return (number, close);
         }
-        self.identified(from, Implementation::Cetera);
         lock(&self.shared.0.facts).accepted(from, clock::now_ms());
         self.tell_active(from);
         if let Some(peer) = self.peers.borrow().get(&from) {
@@ -449,7 +455,6 @@ impl Net {
     }
 
     pub(super) fn dialled(&self, peer: u64, kind: Kind) {
-        self.identified(peer, Implementation::Cetera);
         lock(&self.shared.0.facts).dialled(peer, kind, clock::now_ms());
         self.tell_active(peer);
         log::info!(

@@ -21,7 +21,7 @@ use crate::limits;
 
 /// Marks a repeated heartbeat response. It matches no read context, so older releases treat it as a plain response.
 /// Its `index` is the last entry that the sender is applying.
-const BUSY: &[u8] = b"busy";
+pub const BUSY_CONTEXT: &[u8] = b"busy";
 
 /// Returns the longest time that applying this many changes can reasonably take, in milliseconds.
 fn stall_ms_max(changes: u64) -> u64 {
@@ -41,7 +41,7 @@ impl Node {
         self.busy_members.expect_apply(first, for_ms, self.now_ms);
         let (kind, context, index) = match self.leads() {
             true => (MessageType::MsgHeartbeat, Bytes::new(), 0),
-            false => (MessageType::MsgHeartbeatResp, Bytes::from_static(BUSY), last),
+            false => (MessageType::MsgHeartbeatResp, Bytes::from_static(BUSY_CONTEXT), last),
         };
         let base = raftpb::Message {
             r#type: kind as i32,
@@ -62,7 +62,7 @@ impl Node {
     /// Stops the lease clock for the last two ticks if `message` says that its sender is in a long apply. Such messages
     /// come once per tick.
     pub(super) fn note_busy_member(&mut self, message: &raftpb::Message) {
-        if message.r#type() != MessageType::MsgHeartbeatResp || message.context != BUSY {
+        if message.r#type() != MessageType::MsgHeartbeatResp || message.context != BUSY_CONTEXT {
             return;
         }
         let is_voter = self.state.membership().get(message.from).is_some_and(|member| !member.is_learner);

@@ -5,6 +5,9 @@
 //! Invariant: a frame is written at most once, so a proposal leaves this member at most once. Frames in flight are lost
 //! when a connection closes.
 
+mod etcd;
+mod etcd_sender;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, IoSlice};
@@ -16,9 +19,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cetera_config::Url;
+use cetera_interop::rafthttp::Outlet;
 use cetera_log as log;
 use cetera_net::socket::Stream;
-use cetera_node::event::Event;
+use cetera_node::event::{Event, Implementation};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep};
@@ -45,11 +49,22 @@ pub(crate) struct Link {
     connected: Cell<bool>,
     overflowed: Cell<bool>,
     hurry: Notify,
+    /// A stream that an etcd member has just requested.
+    outlet: Cell<Option<Outlet>>,
+    attached: Notify,
 }
 
 impl Link {
     pub(crate) fn new(queue: Arc<Queue>) -> Link {
-        Link { queue, connected: Cell::default(), overflowed: Cell::default(), hurry: Notify::new() }
+        let (connected, overflowed, hurry, outlet, attached) = Default::default();
+        Link { queue, connected, overflowed, hurry, outlet, attached }
+    }
+
+    /// Offers a stream to the peer, which is etcd. It replaces any earlier one.
+    pub(crate) fn attach(&self, outlet: Outlet) {
+        self.outlet.set(Some(outlet));
+        self.attached.notify_one();
+        self.hurry();
     }
 
     /// Records a dropped message, which makes later ones useless to the peer. The node is notified only once the queue
@@ -81,10 +96,10 @@ impl Link {
 struct Connected<'a>(&'a Link);
 
 impl<'a> Connected<'a> {
-    fn begin(link: &'a Link, stream: &Stream) -> Self {
+    /// Without a second descriptor in `socket`, all writes go through the writer.
+    fn begin(link: &'a Link, socket: Option<std::net::TcpStream>) -> Self {
         link.connected.set(true);
-        // Without a second descriptor, all writes go through the writer.
-        link.queue.connect(second_handle(stream));
+        link.queue.connect(socket);
         Connected(link)
     }
 }
@@ -110,24 +125,20 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
             let urls = urls.borrow();
             urls.get(at % urls.len().max(1)).cloned()
         };
-        let dialled = match &url {
-            Some(url) => dial::in_time(url, &hello, net.history()).await,
+        let served = match &url {
+            Some(url) => match dial::in_time(url, &hello, net.history()).await {
+                Ok(stream) => Ok(serve(&link, stream, &hello, &net).await),
+                Err(DialError::NotCetera) => etcd::run(&link, url, &hello, &net).await,
+                Err(error) => Err(error),
+            },
             None => Err(DialError::Failed(io::Error::new(io::ErrorKind::NotFound, "the peer has no known URL"))),
         };
         backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
         let mut pause = backoff;
-        match dialled {
-            Ok(stream) => {
-                let since = Instant::now();
-                net.dialled(peer, kind);
+        match served {
+            Ok(lasted) => {
                 told.clear();
-                let connected = Connected::begin(&link, &stream);
-                let tell = || net.tell(Event::PeerUnreachable(peer));
-                let end =
-                    Writer::new(&link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell).await;
-                drop(connected);
-                net.dialled_ended(peer, kind, &end);
-                if since.elapsed() >= SETTLED {
+                if lasted >= SETTLED {
                     // Redial immediately: the peer may already have restarted.
                     backoff = Duration::ZERO;
                     continue;
@@ -145,6 +156,7 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
                         error,
                         DialError::Removed { .. }
                             | DialError::Foreign
+                            | DialError::NotCetera
                             | DialError::OtherCluster(_)
                             | DialError::Rejected(..)
                     )
@@ -157,6 +169,19 @@ pub(crate) async fn run(link: Rc<Link>, urls: Rc<RefCell<Vec<Url>>>, hello: Hell
             backoff = Duration::ZERO;
         }
     }
+}
+
+/// Writes to a native connection until it ends, and returns how long it lasted.
+async fn serve(link: &Link, stream: Stream, hello: &Hello, net: &Net) -> Duration {
+    let (peer, kind, since) = (hello.to, hello.kind, Instant::now());
+    net.identified(peer, Implementation::Cetera);
+    net.dialled(peer, kind);
+    let connected = Connected::begin(link, second_handle(&stream));
+    let tell = || net.tell(Event::PeerUnreachable(peer));
+    let end = Writer::new(link, stream, net.options.read_timeout / 3, net.options.write_timeout, &tell).await;
+    drop(connected);
+    net.dialled_ended(peer, kind, &end);
+    since.elapsed()
 }
 
 fn log_failure(hello: &Hello, error: &DialError) {

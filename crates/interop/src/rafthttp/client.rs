@@ -1,0 +1,177 @@
+//! Sends requests to an etcd member: asks for its version, opens streams and posts to its pipeline.
+//!
+//! A request is never repeated, so a proposal leaves this member at most once. The caller sets the timeouts.
+
+use std::error::Error as _;
+use std::io;
+
+use bytes::Bytes;
+use cetera_node::history::History;
+use cetera_proto::raftpb::Message;
+use cetera_state::version::Version;
+use http::header::{CONTENT_TYPE, HOST};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use prost::Message as _;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::AbortHandle;
+
+use super::{CETERA_HEADER, PIPELINE_PATH, SENDER_REMOVED, StreamKind};
+
+/// Responses other than streams are a line of text or a small JSON object.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
+
+/// The identity that this member presents in its requests.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub from: u64,
+    pub to: u64,
+    pub cluster_id: u64,
+    /// This member's peer URLs, separated by commas.
+    pub peer_urls: String,
+    pub version: &'static str,
+    pub min_cluster_version: &'static str,
+    /// etcd ignores it, and it tells a Cetera member to refuse the request.
+    pub history: History,
+}
+
+/// The reason that a request failed.
+#[derive(Debug)]
+pub enum Refusal {
+    /// This member was removed from the cluster.
+    Removed,
+    /// The peer has not applied this member's addition. It accepts only pipeline messages until then.
+    NotKnown,
+    /// The peer belongs to the cluster with this ID.
+    OtherCluster(u64),
+    Status(u16, String),
+    Failed(io::Error),
+}
+
+impl From<hyper::Error> for Refusal {
+    fn from(error: hyper::Error) -> Self {
+        Refusal::Failed(io_error(error))
+    }
+}
+
+/// An HTTP/1.1 connection to an etcd member. Dropping it closes the socket.
+pub struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    driver: AbortHandle,
+    authority: String,
+    caller: Caller,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+impl Connection {
+    pub async fn new<T>(io: T, authority: String, caller: Caller) -> Result<Connection, Refusal>
+    where
+        T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let (sender, driver) = handshake(TokioIo::new(io)).await?;
+        Ok(Connection { sender, driver: tokio::spawn(driver).abort_handle(), authority, caller })
+    }
+
+    /// Returns whether the peer has closed the connection, as etcd does after a few idle seconds.
+    pub fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    /// Returns the peer's release, or `None` if the peer is not etcd.
+    pub async fn version(&mut self) -> Result<Option<Version>, Refusal> {
+        let response = self.request(Method::GET, "/version", Bytes::new()).await?;
+        if response.status() != StatusCode::OK || response.headers().contains_key(CETERA_HEADER) {
+            return Ok(None);
+        }
+        let json: Option<serde_json::Value> = serde_json::from_slice(&body(response).await?).ok();
+        Ok(json.and_then(|json| Version::parse(json.get("etcdserver")?.as_str()?)))
+    }
+
+    /// Opens a stream on which the peer sends messages to this member. The connection must outlive it.
+    pub async fn open(&mut self, kind: StreamKind) -> Result<Inlet, Refusal> {
+        let response = self.request(Method::GET, &kind.path(self.caller.from), Bytes::new()).await?;
+        match response.status() {
+            StatusCode::OK => Ok(Inlet(response.into_body())),
+            _ => Err(refusal(response).await),
+        }
+    }
+
+    /// Posts a message to the pipeline, and returns its size.
+    pub async fn post(&mut self, message: &Message) -> Result<usize, Refusal> {
+        let response = self.request(Method::POST, PIPELINE_PATH, message.encode_to_vec().into()).await?;
+        match response.status() {
+            StatusCode::NO_CONTENT => Ok(message.encoded_len()),
+            _ => Err(refusal(response).await),
+        }
+    }
+
+    async fn request(&mut self, method: Method, path: &str, body: Bytes) -> Result<Response<Incoming>, Refusal> {
+        let caller = &self.caller;
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(HOST, &self.authority)
+            .header(CONTENT_TYPE, "application/protobuf")
+            .header("x-server-from", format!("{:x}", caller.from))
+            .header("x-server-version", caller.version)
+            .header("x-min-cluster-version", caller.min_cluster_version)
+            .header("x-etcd-cluster-id", format!("{:x}", caller.cluster_id))
+            .header("x-raft-to", format!("{:x}", caller.to))
+            .header("x-peerurls", &caller.peer_urls)
+            .header(CETERA_HEADER, caller.history.to_string())
+            .body(Full::new(body))
+            .map_err(|error| Refusal::Failed(io::Error::other(error)))?;
+        self.sender.ready().await?;
+        let response = self.sender.send_request(request).await?;
+        let header = response.headers().get("x-etcd-cluster-id");
+        match header.and_then(|id| u64::from_str_radix(id.to_str().ok()?, 16).ok()) {
+            Some(other) if other != self.caller.cluster_id => Err(Refusal::OtherCluster(other)),
+            _ => Ok(response),
+        }
+    }
+}
+
+/// The reading end of a stream.
+pub struct Inlet(Incoming);
+
+impl Inlet {
+    /// Returns the next bytes of the stream, or `None` at its end.
+    pub async fn read(&mut self) -> io::Result<Option<Bytes>> {
+        let frame = self.0.frame().await.transpose().map_err(io_error)?;
+        Ok(frame.and_then(|frame| frame.into_data().ok()))
+    }
+}
+
+async fn body(response: Response<Incoming>) -> Result<Bytes, Refusal> {
+    let collected = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+    collected.map(|body| body.to_bytes()).map_err(|error| Refusal::Failed(io::Error::other(error)))
+}
+
+async fn refusal(response: Response<Incoming>) -> Refusal {
+    let status = response.status();
+    let body = body(response).await.unwrap_or_default();
+    let text = String::from_utf8_lossy(&body).lines().next().unwrap_or_default().to_owned();
+    match status {
+        StatusCode::GONE => Refusal::Removed,
+        // etcd also responds with 403 to a message for another member.
+        StatusCode::FORBIDDEN if text.contains(SENDER_REMOVED) => Refusal::Removed,
+        StatusCode::NOT_FOUND if text == "error sender not found" => Refusal::NotKnown,
+        _ => Refusal::Status(status.as_u16(), text),
+    }
+}
+
+/// Keeps the kind of the underlying error, which tells a timeout from a reset.
+fn io_error(error: hyper::Error) -> io::Error {
+    match error.source().and_then(|source| source.downcast_ref::<io::Error>()) {
+        Some(source) => io::Error::new(source.kind(), source.to_string()),
+        None => io::Error::other(error),
+    }
+}

@@ -1,0 +1,130 @@
+//! Decides whether this member exchanges messages with etcd members.
+//!
+//! Invariant: etcd members check no history, so a member speaks their protocol only if its own log came from etcd and
+//! the migration is not finalized, or if it has no data yet.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use cetera_interop::rafthttp::{self, Outlet};
+use cetera_interop::support::check_peer;
+use cetera_log as log;
+use cetera_node::history::History;
+use cetera_proto::raftpb;
+use cetera_state::version::Version;
+
+use super::Net;
+use crate::kind::Kind;
+
+/// How often the refusal of one member is logged. etcd retries ten times per second.
+const LOG_EVERY: Duration = Duration::from_secs(30);
+/// The most members whose refusal is logged in that time.
+const LOGGED_MAX: usize = 64;
+
+/// When each etcd member's refusal was last logged.
+#[derive(Default)]
+pub(super) struct Refusals(RefCell<BTreeMap<u64, Instant>>);
+
+impl Refusals {
+    fn is_due(&self, peer: u64) -> bool {
+        let mut logged = self.0.borrow_mut();
+        logged.retain(|_, at| at.elapsed() < LOG_EVERY);
+        !logged.contains_key(&peer) && logged.len() < LOGGED_MAX && logged.insert(peer, Instant::now()).is_none()
+    }
+}
+
+/// Returns why a member refuses all etcd members, and the remedy.
+fn objection(history: History, migrating: bool) -> Option<(&'static str, &'static str)> {
+    const REPLACE: &str = "Remove that member with member remove, add it again, and start Cetera on an empty data \
+                           directory. To return to etcd, restore a snapshot";
+    if history.is_restored() {
+        Some((
+            "this member was restored from a snapshot, and etcd members cannot be part of its cluster",
+            "Stop that member, and start Cetera there on a restore of the same snapshot",
+        ))
+    } else if migrating || !history.is_decided() {
+        None
+    } else if history.is_from_etcd() {
+        Some(("the migration from etcd was finalized, so etcd members can no longer join this cluster", REPLACE))
+    } else {
+        Some(("this cluster was bootstrapped by Cetera, so etcd members cannot join it", REPLACE))
+    }
+}
+
+impl Net {
+    pub(crate) fn speaks_etcd(&self) -> bool {
+        let published = self.node.published();
+        objection(published.history.history, published.migrating).is_none()
+    }
+
+    /// Checks that this member may exchange messages with `peer`, which runs this release of etcd.
+    ///
+    /// # Errors
+    /// Returns the reason for the refusal, and logs it with the remedy.
+    pub(crate) fn admit_etcd(&self, peer: u64, version: Version) -> Result<(), String> {
+        let published = self.node.published();
+        let (reason, remedy) = match (objection(published.history.history, published.migrating), check_peer(version)) {
+            (Some((reason, remedy)), _) => (reason.to_owned(), remedy.to_owned()),
+            (None, Err(unsupported)) => (unsupported.to_string(), unsupported.remedy()),
+            (None, Ok(())) => return Ok(()),
+        };
+        if self.refusals.is_due(peer) {
+            log::error!(
+                "refused to communicate with an etcd member",
+                "remote-peer-id" = log::Hex(peer),
+                "remote-peer-version" = log::Shown(version),
+                "reason" = reason,
+                "remedy" = remedy
+            );
+        }
+        Err(reason)
+    }
+
+    /// Hands a stream that the etcd member `peer` requested to the link of that kind.
+    pub(crate) fn attach(&self, peer: u64, kind: Kind, outlet: Outlet) {
+        if let Some(peer) = self.peers.borrow().get(&peer) {
+            peer.links[kind as usize].attach(outlet);
+        }
+    }
+
+    /// Delivers messages from the etcd member `peer`, and waits until the node can accept more.
+    pub(crate) async fn deliver_from_etcd(&self, peer: u64, messages: Vec<raftpb::Message>, bytes: usize) {
+        let history = self.history();
+        let messages: Vec<_> = messages.into_iter().filter_map(|it| rafthttp::inbound(it, peer, history)).collect();
+        if !messages.is_empty() {
+            self.deliver(messages, bytes).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetera_state::EMPTY_ORIGIN;
+
+    use super::*;
+
+    #[test]
+    fn only_migrating_and_empty_members_speak_to_etcd() {
+        let history = |origin, id| History { origin, id, branch: 0 };
+        for (history, migrating, speaks) in [
+            (History::ETCD, true, true),
+            (history(0, 0), false, true),
+            (history(EMPTY_ORIGIN, 0), false, true),
+            (History::ETCD, false, false),
+            (History::LEGACY, false, false),
+            (history(EMPTY_ORIGIN, 7), false, false),
+            (history(0xabc, 0), false, false),
+            (history(0xabc, 7), false, false),
+        ] {
+            assert_eq!(objection(history, migrating).is_none(), speaks, "{history}");
+        }
+    }
+
+    #[test]
+    fn refusals_are_logged_once_per_member() {
+        let refusals = Refusals::default();
+        assert_eq!([1, 2, 1, 2].map(|peer| refusals.is_due(peer)), [true, true, false, false]);
+        assert_eq!((3..1_000).filter(|peer| refusals.is_due(*peer)).count(), LOGGED_MAX - 2);
+    }
+}
