@@ -1,4 +1,4 @@
-//! Parses and formats text as Go's standard library does, so that flags, errors and JSON match etcd's.
+//! Parses, formats and sorts as Go's standard library does, so that flags, errors and JSON match etcd's.
 //!
 //! This crate has no dependencies and performs no I/O.
 
@@ -8,8 +8,10 @@ mod duration;
 mod json;
 mod number;
 mod quote;
+mod sort;
 
 pub use duration::{format_duration, parse_duration, parse_unsigned_duration};
 pub use json::{JsonStyle, json_string, write_json_string};
 pub use number::{parse_bool, parse_flag_int, parse_flag_uint, parse_int, parse_uint};
 pub use quote::{quote, quote_with, scan_quoted};
+pub use sort::sort;

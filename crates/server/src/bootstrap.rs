@@ -108,7 +108,11 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     let unix_ms = clock::unix_ms();
     let nonce = Rng::new(unix_ms ^ (u64::from(std::process::id()) << 48)).next_u64();
     let mut start = Start {
-        limits: StateLimits { max_learners: config.max_learners, ..StateLimits::default() },
+        limits: StateLimits {
+            max_learners: config.max_learners,
+            lease_ttl_min: cetera_state::lease::lease_ttl_min(config.heartbeat_ms, config.election_ms),
+            ..StateLimits::default()
+        },
         force_new_cluster: config.force_new_cluster,
         tick_ms: config.heartbeat_ms,
         election_ms: config.election_ms,

@@ -1,7 +1,8 @@
 //! Decides the cluster version and feature level (V-1 to V-5).
 //!
 //! The leader polls all members and proposes changes, and every member logs them. Once the cluster has reached this
-//! server's version, polling stops unless a downgrade or a higher feature level is requested.
+//! server's version, polling stops unless a downgrade or a higher feature level is requested. While the cluster
+//! is migrating from etcd, both stay as they are.
 
 mod decide;
 mod support;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use cetera_node::published::Published;
 use cetera_proto::{etcdserverpb as pb, membershippb};
-use cetera_services::storage_version;
+use cetera_services::{CLUSTER_VERSION_MIN, storage_version};
 use cetera_state::member::Member;
 use cetera_state::version::{KNOWN_FEATURE_LEVEL, Version};
 
@@ -109,7 +110,12 @@ impl Monitor {
         if cluster.is_none() && published.members.len() == 1 {
             return;
         }
-        let raise = published.feature_level < self.wanted;
+        // etcd members of the cluster's version must be able to return until the migration is finalized.
+        if published.migrating && cluster > Some(CLUSTER_VERSION_MIN) {
+            return;
+        }
+        let wanted = if published.migrating { 0 } else { self.wanted };
+        let raise = published.feature_level < wanted;
         if cluster == Some(own) && downgrade.is_none() && !raise {
             return;
         }
@@ -130,7 +136,7 @@ impl Monitor {
                 "cluster-version" = log::Shown(invalid.from),
             ),
         }
-        if let Some(level) = decide::feature_level(published.feature_level, self.wanted, &levels) {
+        if let Some(level) = decide::feature_level(published.feature_level, wanted, &levels) {
             let request = pb::FeatureLevelSetRequest { level };
             let result = self
                 .proposer

@@ -2,7 +2,8 @@
 //!
 //! Queries are served from the local state after a read confirmation. Changes go through the Raft log, with passwords
 //! hashed beforehand. An older release would stop at such an entry, so the first change checks that the running
-//! members support auth and raises the feature level in the log. Later changes skip that check.
+//! members support auth and raises the feature level in the log. Later changes skip that check, and so does a
+//! migrating cluster: all its members support auth, and raising the level would finalize it.
 
 mod log_in;
 
@@ -115,7 +116,7 @@ fn serve_query<N: NodeAccess>(cx: &mut Context<N>, AuthCall { call, body }: Auth
 
 /// Proposes a change, once the feature level allows it.
 fn change<N: NodeAccess>(cx: &mut Context<N>, pending: AuthCall) -> Progress {
-    if cx.published.feature_level < AUTH_FEATURE_LEVEL {
+    if cx.published.feature_level < AUTH_FEATURE_LEVEL && !cx.published.migrating {
         // The read waits for a leader, and ensures that the check uses the current member list.
         cx.confirm(pending.call.id, Wait::FeatureCheck(Box::new(pending)));
         return Ok(());

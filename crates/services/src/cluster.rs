@@ -169,9 +169,18 @@ fn add<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progres
 /// Handles MemberRemove (C-4).
 fn remove<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
     let pb::MemberRemoveRequest { id } = decode(body)?;
-    cx.with_cluster_view(|cluster| cluster.may_remove(id)).inspect_err(|error| rejected(cx, "remove", *error))?;
+    may_remove(cx, id).inspect_err(|error| rejected(cx, "remove", *error))?;
     let change = entry(cx, ConfChangeType::ConfChangeRemoveNode, id, Vec::new());
     submit(cx, call, ChangeKind::Remove, change)
+}
+
+fn may_remove<N: NodeAccess>(cx: &Context<N>, id: u64) -> Result<(), Error> {
+    let voters = cx.published.members.iter().filter(|member| !member.is_learner);
+    // Apply rejects the removal of the last voter, but etcd members would panic.
+    if cx.published.migrating && voters.map(|voter| voter.id).eq([id]) {
+        return Err(Error::MemberNotEnoughStarted);
+    }
+    cx.with_cluster_view(|cluster| cluster.may_remove(id))
 }
 
 /// Handles MemberUpdate (C-5). etcd validates these URLs only in its client, and its server panics on invalid ones.
@@ -225,7 +234,7 @@ fn can_retry<N: NodeAccess>(cx: &Context<N>, pending: &PendingChange) -> Result<
     let id = pending.change.node_id;
     match &pending.kind {
         ChangeKind::Add(added) => cx.with_cluster_view(|cluster| cluster.may_add(added.is_learner)),
-        ChangeKind::Remove => cx.with_cluster_view(|cluster| cluster.may_remove(id)),
+        ChangeKind::Remove => may_remove(cx, id),
         ChangeKind::Promote => may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id),
         ChangeKind::Update => Ok(()),
     }

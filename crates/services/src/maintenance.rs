@@ -51,6 +51,11 @@ impl<N: NodeAccess> Service<N> for Maintenance {
                 if !(is_get && cx.is_nameless(&call.caller)) {
                     cx.check(&call.caller, if is_get { Requirement::Login } else { Requirement::Root })?;
                 }
+                if cx.published.migrating && AlarmAction::try_from(request.action).is_err() {
+                    // Such an entry has no effect, and etcd is not prepared for it.
+                    cx.respond_message(call.id, &cetera_proto::etcdserverpb::AlarmResponse::default());
+                    return Ok(());
+                }
                 cx.propose(&call, raft_request::ALARM, &body)
             }
             MethodId::Status => {

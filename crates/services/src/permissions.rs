@@ -105,7 +105,17 @@ impl<N: NodeAccess> Context<N> {
 
     /// Returns whether the caller's token was issued by an entry that this member has not applied yet.
     pub(crate) fn is_behind_token(&self, caller: &Caller) -> bool {
-        self.published.auth.is_enabled()
-            && caller.token().and_then(tokens::assigned_at).is_some_and(|index| index > self.published.applied_index)
+        let published = &self.published;
+        let Some(token) = caller.token().filter(|_| published.auth.is_enabled()) else { return false };
+        match tokens::assigned_at(token) {
+            // etcd's tokens end in the index of the preceding entry.
+            Some(index) if published.migrating => index >= published.applied_index,
+            Some(index) => index > published.applied_index,
+            // While migrating, the auth revision of a signed token is checked before a write is proposed.
+            None => {
+                published.migrating
+                    && self.identify(caller).is_ok_and(|user| user.auth_revision > Some(published.auth.revision()))
+            }
+        }
     }
 }

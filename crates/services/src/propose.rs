@@ -1,8 +1,10 @@
 //! Turns writes into Raft proposals: identifies the user, assigns a request ID, and checks the size limit and the
 //! quota.
 //!
-//! The client's message is embedded without re-encoding. Invariant: the payload of a log entry is etcd's
-//! `InternalRaftRequest`, byte for byte.
+//! The client's message is embedded without re-encoding, unless the cluster is migrating. Invariant: the payload of a
+//! log entry is etcd's `InternalRaftRequest`, byte for byte.
+
+mod migrating;
 
 use bytes::{BufMut, Bytes};
 use cetera_node::event::Proposal;
@@ -61,13 +63,20 @@ impl<N: NodeAccess> Context<N> {
         retries_left: u32,
     ) -> Progress {
         let id = self.settings.ids.next_id();
-        let request = self.wrap(id, user, field, message);
+        let auth = &self.published.auth;
+        let identity = user.map_or(Identity::ANONYMOUS, |user| user.identity(auth));
+        let prepared =
+            self.published.migrating.then(|| migrating::prepare(auth, identity, field, message)).transpose()?;
+        let request = self.wrap(id, identity, field, prepared.as_deref().unwrap_or(message));
         if request.len() > self.settings.max_request_bytes {
             return Err(Error::RequestTooLarge.into());
         }
         let retry = caller.has_credentials().then(|| {
             let start = varint_len(message_key(field)) + varint_len(message.len() as u64);
-            let message = request.slice(start..start + message.len());
+            let message = match prepared {
+                Some(_) => Bytes::copy_from_slice(message),
+                None => request.slice(start..start + message.len()),
+            };
             Box::new(RetryState { caller: caller.clone(), field, message, retries_left })
         });
         self.outbox.proposals.push(Proposal { ticket: self.ticket(call), id, request });
@@ -77,8 +86,7 @@ impl<N: NodeAccess> Context<N> {
 
     /// Encodes `InternalRaftRequest { <field>: message, header: { id, username, auth_revision } }` without decoding the
     /// message.
-    fn wrap(&mut self, id: u64, user: Option<&User>, field: u32, message: &[u8]) -> Bytes {
-        let identity = user.map_or(Identity::ANONYMOUS, |user| user.identity(&self.published.auth));
+    fn wrap(&mut self, id: u64, identity: Identity<'_>, field: u32, message: &[u8]) -> Bytes {
         let out = &mut self.proposals_arena;
         let header_len = 1 + varint_len(id) + name_len(identity.user) + int_field_len(identity.revision);
         out.reserve(message.len() + header_len + 16);

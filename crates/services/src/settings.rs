@@ -46,8 +46,6 @@ impl Settings {
     /// Returns the minimum lease TTL in seconds (L-2). Shorter TTLs are raised to it, because a lease must survive a
     /// failover.
     pub(crate) fn lease_ttl_min(&self) -> i64 {
-        // Computed in heartbeats, as in etcd (`NewServer`).
-        let ticks = self.election_ms / self.heartbeat_ms * 3 / 2;
-        (ticks * self.heartbeat_ms).div_ceil(1_000) as i64
+        cetera_state::lease::lease_ttl_min(self.heartbeat_ms, self.election_ms)
     }
 }

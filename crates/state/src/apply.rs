@@ -7,6 +7,7 @@
 //! - Each entry is applied exactly once, in log order.
 //! - Apply is total and deterministic. A rejection is an [`ApplyError`], which is the same on all members. Any other
 //!   failure is [`Fatal`] and stops the node.
+//! - While the cluster is migrating, every entry changes the state exactly as it does in etcd ([`Rules`]).
 //! - Apply sees alarms but never a quota, so members with different quotas reach the same state.
 
 use bytes::{Bytes, BytesMut};
@@ -22,10 +23,11 @@ use crate::error::{ApplyError, Failure, Fatal, split};
 use crate::kv::{OpResult, WriteContext, compact, delete, put, range, txn};
 use crate::member::{Member, MemberChange, Rejection};
 use crate::quota;
-use crate::request::{Request, decode};
+use crate::request::{self, Entry, Request};
 use crate::response::{Body, Deferred};
 use crate::state::State;
 use crate::version::Version;
+use crate::versions::Rules;
 use crate::wire;
 
 #[must_use]
@@ -110,7 +112,7 @@ impl State {
     ) -> Result<Outcome, Fatal> {
         self.advance(index, term);
         self.epochs.mark(request);
-        let entry = decode(index, request)?;
+        let entry = self.decode(index, request)?;
         let needs_response = is_awaited(entry.request_id);
         let mut side_effects = SideEffects::default();
         let (caller, op) = (Identity::from(&entry.header), entry.request.op());
@@ -125,7 +127,7 @@ impl State {
     /// See [`State::apply`].
     pub fn apply_conf_change(&mut self, index: u64, term: u64, change: &ConfChange) -> Result<ConfOutcome, Fatal> {
         self.advance(index, term);
-        let result = match self.members.apply(change, self.limits.max_learners) {
+        let result = match self.members.apply(change, self.limits.max_learners, self.versions.rules()) {
             Ok(done) => Ok(done),
             Err(Rejection::Rejected(error)) => Err(error),
             Err(Rejection::Malformed(what)) => return Err(Fatal::Malformed { index, what }),
@@ -138,9 +140,14 @@ impl State {
     /// a leader checks the proposals that it receives from peers before appending them.
     pub fn takes(&self, entry: &raftpb::Entry) -> bool {
         match entry.r#type() {
-            EntryType::EntryNormal => entry.data.is_empty() || decode(entry.index, &entry.data).is_ok(),
+            EntryType::EntryNormal => entry.data.is_empty() || self.decode(entry.index, &entry.data).is_ok(),
             EntryType::EntryConfChange => ConfChange::decode(entry.data.clone()).is_ok_and(|change| {
-                !matches!(self.members.clone().apply(&change, self.limits.max_learners), Err(Rejection::Malformed(_)))
+                match self.members.clone().apply(&change, self.limits.max_learners, self.versions.rules()) {
+                    Err(Rejection::Malformed(_)) => false,
+                    // etcd members panic when the last voter is removed (C-4).
+                    Err(Rejection::Rejected(ApplyError::MemberNotEnoughStarted)) => !self.is_migrating(),
+                    _ => true,
+                }
             }),
             EntryType::EntryConfChangeV2 => false,
         }
@@ -165,6 +172,10 @@ impl State {
         }
     }
 
+    fn decode(&self, index: u64, data: &Bytes) -> Result<Entry, Fatal> {
+        if self.versions.from_etcd { request::etcd::decode(index, data) } else { request::decode(index, data) }
+    }
+
     fn advance(&mut self, index: u64, term: u64) {
         assert_eq!(index, self.applied_index + 1, "entries must be applied in order, once each");
         assert!(term >= self.applied_term, "entry {index} of term {term} after term {}", self.applied_term);
@@ -185,8 +196,12 @@ impl State {
         side_effects: &mut SideEffects,
     ) -> Result<Applied, Failure> {
         self.check_alarms(&request)?;
+        let rules = self.versions.rules();
         if self.auth.is_enabled() {
-            self.auth.check_request(caller, &request, &self.leases)?;
+            match rules {
+                Rules::Native => self.auth.check_request(caller, &request, &self.leases)?,
+                Rules::Etcd => self.auth.check_as_etcd(caller, &request, &self.leases, self.versions.cluster())?,
+            }
         }
         match request {
             Request::Range(_) if !needs_response => Ok(self.done()),
@@ -208,6 +223,9 @@ impl State {
             }
             Request::Compaction(request) => {
                 side_effects.compaction_hash = compact::apply(&mut self.store, request.revision)?;
+                if rules == Rules::Etcd {
+                    self.boundaries.record(&mut self.store)?;
+                }
                 Ok(self.done())
             }
             Request::LeaseGrant(request) => self.lease_grant(&request),
@@ -231,13 +249,13 @@ impl State {
                 self.versions.set_downgrade(request.enabled, &request.ver);
                 Ok(self.done())
             }
-            Request::DowngradeVersionTest => Ok(self.done()),
+            Request::NoOp(_) => Ok(self.done()),
             Request::FeatureLevelSet(request) => {
                 self.versions.raise_feature_level(request.level, self.limits.known_feature_level)?;
                 Ok(self.done())
             }
             Request::Auth(request) => {
-                let (body, token_effect) = request.apply(&mut self.auth, caller, index)?;
+                let (body, token_effect) = request.apply(&mut self.auth, caller, index, rules)?;
                 side_effects.token_effect = token_effect;
                 Ok(Applied { body: body.into(), ..self.done() })
             }
@@ -282,7 +300,9 @@ impl State {
         const TTL: u32 = 3;
 
         let LeaseGrantRequest { id, ttl, .. } = *request;
-        self.leases.grant(id, ttl)?;
+        let is_migrating = self.is_migrating();
+        let ttl = if is_migrating { ttl.max(self.limits.lease_ttl_min) } else { ttl };
+        self.leases.grant(id, ttl, is_migrating)?;
         let mut body = BytesMut::new();
         wire::int_field(&mut body, ID, id);
         wire::int_field(&mut body, TTL, ttl);

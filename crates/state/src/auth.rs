@@ -12,6 +12,7 @@ mod change;
 mod check;
 mod error;
 mod intervals;
+mod inverted;
 pub mod jwt;
 mod read;
 mod record;

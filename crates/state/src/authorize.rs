@@ -4,6 +4,7 @@
 //! Everything that a request could touch is checked before any lookup, including all comparisons and both branches of a
 //! transaction and of its nested transactions.
 
+use cetera_proto::authpb::permission::Type::{self, Read, Write};
 use cetera_proto::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op,
 };
@@ -11,6 +12,7 @@ use cetera_proto::etcdserverpb::{
 use crate::auth::{AuthError, AuthStore, Identity, Requirement, SortedKeys};
 use crate::lease::{LeaseTable, NO_LEASE};
 use crate::request::Request;
+use crate::version::Version;
 
 impl AuthStore {
     /// Checks that `identity` may perform the request in a log entry. Call this only while auth is enabled.
@@ -40,9 +42,41 @@ impl AuthStore {
             | Request::ClusterVersionSet(_)
             | Request::ClusterMemberAttrSet(_)
             | Request::DowngradeInfoSet(_)
-            | Request::DowngradeVersionTest
+            | Request::NoOp(_)
             | Request::FeatureLevelSet(_) => Ok(()),
         }
+    }
+
+    /// Like [`AuthStore::check_request`], but reaches the same decision as etcd at version `cluster`. While migrating,
+    /// the services make the remaining checks before they propose a request.
+    pub(crate) fn check_as_etcd(
+        &self,
+        identity: Identity<'_>,
+        request: &Request,
+        leases: &LeaseTable,
+        cluster: Option<Version>,
+    ) -> Result<(), AuthError> {
+        // etcd accepts a newer auth revision.
+        let identity = Identity { revision: identity.revision.min(self.revision()), ..identity };
+        match request {
+            // etcd's automatic compactions name no user.
+            Request::Compaction(_) | Request::LeaseGrant(_) => return Ok(()),
+            Request::LeaseRevoke(request) => {
+                let has_keys = leases.get(request.id).is_some_and(|lease| lease.key_count() > 0);
+                let is_open = !has_keys || self.check(identity, Requirement::Root).is_ok();
+                return if is_open { Ok(()) } else { self.check_lease(identity, request.id, leases) };
+            }
+            _ => self.check_request(identity, request, leases)?,
+        }
+        let denies =
+            |access, key: &[u8], end: &[u8]| self.etcd_denies_inverted(identity.user, access, (key, end), cluster);
+        let is_denied = match request {
+            Request::Range(request) => denies(Read, &request.key, &request.range_end),
+            Request::DeleteRange(request) => any_delete_range(request, &denies),
+            Request::Txn(request) => any_txn_range(request, &denies),
+            _ => false,
+        };
+        if is_denied { Err(AuthError::PermissionDenied) } else { Ok(()) }
     }
 
     /// Requires READ on the range.
@@ -102,4 +136,20 @@ impl AuthStore {
             None => Ok(()),
         }
     }
+}
+
+/// Returns whether `holds` is true for any access, key and range end in a transaction.
+fn any_txn_range(request: &TxnRequest, holds: &impl Fn(Type, &[u8], &[u8]) -> bool) -> bool {
+    request.compare.iter().any(|compare| holds(Read, &compare.key, &compare.range_end))
+        || request.success.iter().chain(&request.failure).any(|op| match &op.request {
+            Some(Op::RequestRange(request)) => holds(Read, &request.key, &request.range_end),
+            Some(Op::RequestDeleteRange(request)) => any_delete_range(request, holds),
+            Some(Op::RequestTxn(request)) => any_txn_range(request, holds),
+            Some(Op::RequestPut(_)) | None => false,
+        })
+}
+
+fn any_delete_range(request: &DeleteRangeRequest, holds: &impl Fn(Type, &[u8], &[u8]) -> bool) -> bool {
+    let DeleteRangeRequest { key, range_end, prev_kv } = request;
+    holds(Write, key, range_end) || (*prev_kv && holds(Read, key, range_end))
 }

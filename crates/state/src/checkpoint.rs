@@ -26,6 +26,7 @@ use prost::bytes::{Buf, Bytes};
 
 use crate::alarm::Alarms;
 use crate::auth::{AuthStore, read_records, write_records};
+use crate::boundary::{Boundaries, Boundary};
 use crate::epochs::Epochs;
 use crate::error::Fatal;
 use crate::lease::{LeaseSnapshot, LeaseTable};
@@ -83,6 +84,10 @@ struct Meta {
     /// It is part of the hash, so older releases reject a checkpoint in which it is set.
     #[prost(bool, tag = "15")]
     migrating: bool,
+    #[prost(bool, tag = "16")]
+    from_etcd: bool,
+    #[prost(message, repeated, tag = "17")]
+    boundaries: Vec<Boundary>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -98,6 +103,8 @@ struct LeaseRecord {
     /// Whether this continues the lease of the previous record.
     #[prost(bool, tag = "5")]
     continued: bool,
+    #[prost(bool, tag = "6")]
+    from_etcd: bool,
 }
 
 #[derive(Debug)]
@@ -152,6 +159,8 @@ impl State {
             hash: self.hash().sum,
             epochs: self.epochs.0.clone(),
             migrating: self.is_migrating(),
+            from_etcd: self.versions.from_etcd,
+            boundaries: self.boundaries.0.clone(),
         };
         Ok(StateCheckpoint { store, leases: self.leases.snapshot(), auth: self.auth_view(), meta })
     }
@@ -190,8 +199,8 @@ impl StateCheckpoint {
 fn write_leases(leases: &LeaseSnapshot, sink: &mut dyn FnMut(&[u8]) -> std::io::Result<()>) -> std::io::Result<()> {
     let mut out = Vec::new();
     for (id, lease) in leases.iter() {
-        let mut record =
-            LeaseRecord { id, ttl: lease.ttl, remaining_ttl: lease.remaining_ttl, keys: Vec::new(), continued: false };
+        let (ttl, remaining_ttl, from_etcd) = (lease.ttl, lease.remaining_ttl, lease.from_etcd);
+        let mut record = LeaseRecord { id, ttl, remaining_ttl, keys: Vec::new(), continued: false, from_etcd };
         let mut key_bytes = 0;
         for key in lease.keys().take(if is_planted(Bug::LeaseKeysForgotten) { 0 } else { usize::MAX }) {
             record.keys.push(Bytes::copy_from_slice(key));
@@ -281,6 +290,7 @@ impl StateRestore {
             downgrade: DowngradeInfo { enabled: meta.downgrade_enabled, target_version: meta.downgrade_target },
             feature_level: 0,
             migrating: meta.migrating,
+            from_etcd: meta.from_etcd,
         };
         versions.raise_feature_level(meta.feature_level, limits.known_feature_level).map_err(RestoreError::Fatal)?;
         if !meta.cluster_version.is_empty() {
@@ -298,6 +308,7 @@ impl StateRestore {
             applied_index: meta.applied_index,
             applied_term: meta.applied_term,
             epochs: Epochs(meta.epochs),
+            boundaries: Boundaries(meta.boundaries),
             limits,
         };
         if state.hash().sum != meta.hash && !is_planted(Bug::LeaseKeysForgotten) {
@@ -316,7 +327,7 @@ fn read_leases(data: Vec<u8>, leases: &mut LeaseTable) -> Result<(), RestoreErro
             return Err(BAD);
         }
         if !record.continued {
-            leases.insert(record.id, record.ttl, record.remaining_ttl);
+            leases.insert(record.id, record.ttl, record.remaining_ttl, record.from_etcd);
         }
         for key in record.keys {
             if leases.lease_of(&key) != crate::lease::NO_LEASE {

@@ -14,6 +14,7 @@ use cetera_storage::revlog::{Record, RevLog};
 
 use crate::alarm::Alarms;
 use crate::auth::AuthStore;
+use crate::boundary::Boundaries;
 use crate::epochs::Epochs;
 use crate::error::Fatal;
 use crate::lease::{LeaseTable, NO_LEASE};
@@ -81,7 +82,7 @@ impl StateImport {
             if id == NO_LEASE || table.get(id).is_some() {
                 return Err(ImportError::Lease(id));
             }
-            table.insert(id, ttl, remaining_ttl);
+            table.insert(id, ttl, remaining_ttl, false);
         }
         Ok(Self { store: StoreImport::new(log), leases: table })
     }
@@ -106,8 +107,20 @@ impl StateImport {
     }
 
     /// Returns the state of an etcd cluster at `position`, which is migrating (see [`State::is_migrating`]).
-    pub fn resume(self, facts: Facts, position: Position, limits: StateLimits) -> Result<State, ImportError> {
-        self.build(facts, position, Versions { migrating: true, ..Versions::default() }, limits)
+    ///
+    /// A compaction that etcd had begun is finished first. The state hash must reflect a finished compaction, and etcd
+    /// may have deleted any number of the records.
+    pub fn resume(mut self, mut facts: Facts, position: Position, limits: StateLimits) -> Result<State, ImportError> {
+        self.leases.inherit(limits.lease_ttl_min);
+        if !facts.downgrade.enabled {
+            facts.downgrade = DowngradeInfo::default();
+        }
+        let versions = Versions { migrating: true, from_etcd: true, ..Versions::default() };
+        let mut state = self.build(facts, position, versions, limits)?;
+        let log_error = |error| ImportError::Store(cetera_mvcc::ImportError::Log(error));
+        while state.store.compaction_step(usize::MAX).map_err(log_error)? {}
+        state.boundaries.record(&mut state.store).map_err(log_error)?;
+        Ok(state)
     }
 
     fn build(
@@ -133,6 +146,7 @@ impl StateImport {
             applied_index: position.applied_index,
             applied_term: position.applied_term,
             epochs: Epochs::default(),
+            boundaries: Boundaries::default(),
             limits,
         })
     }

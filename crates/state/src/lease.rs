@@ -20,6 +20,9 @@ pub const NO_LEASE: i64 = 0;
 /// The maximum TTL in seconds (L-3; etcd `MaxLeaseTTL`).
 pub const TTL_MAX_SECONDS: i64 = 9_000_000_000;
 
+/// The highest minimum TTL that etcd's flags allow, in seconds: its election timeout is at most 50 s.
+const TTL_MIN_MAX_SECONDS: i64 = 75;
+
 /// Number of copy-on-write shards.
 const SHARDS: usize = 256;
 
@@ -29,12 +32,26 @@ const WALK_SHARE: usize = 8;
 type Key = Arc<[u8]>;
 type Shard = BTreeMap<i64, Lease>;
 
+/// Returns the minimum TTL in seconds (L-2), which lets a lease survive a failover.
+pub fn lease_ttl_min(heartbeat_ms: u64, election_ms: u64) -> i64 {
+    // Computed in heartbeats, as in etcd (`NewServer`).
+    let ticks = election_ms / heartbeat_ms * 3 / 2;
+    (ticks * heartbeat_ms).div_ceil(1_000) as i64
+}
+
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Lease {
     /// The granted TTL in seconds.
     pub ttl: i64,
     /// The remaining TTL in seconds as last recorded in the log. 0 means that the full `ttl` remains (L-13, L-15).
     pub remaining_ttl: i64,
+    /// Whether the lease was granted before a migration was finalized. Healthy members may then disagree on parts of it,
+    /// which the state hash leaves out for as long as the lease exists:
+    ///
+    /// - A short TTL, which each member raises to its own minimum.
+    /// - The remaining TTL, which etcd 3.5 does not store and snapshots may omit.
+    /// - The attached keys. If a key outlived an earlier lease with this ID, etcd attaches it only when it restarts.
+    pub(crate) from_etcd: bool,
     keys: Arc<Keys>,
 }
 
@@ -104,9 +121,9 @@ impl LeaseTable {
         LeaseSnapshot { shards: self.shards.clone() }
     }
 
-    /// Grants a lease (L-1, L-3; etcd `lessor.Grant`). The proposer has already chosen the ID and applied the minimum
-    /// TTL (L-2).
-    pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> Result<(), ApplyError> {
+    /// Grants a lease (L-1, L-3; etcd `lessor.Grant`). The ID has already been chosen, and the TTL raised to the
+    /// minimum (L-2).
+    pub(crate) fn grant(&mut self, id: i64, ttl: i64, from_etcd: bool) -> Result<(), ApplyError> {
         if id == NO_LEASE {
             return Err(ApplyError::LeaseNotFound);
         }
@@ -116,7 +133,7 @@ impl LeaseTable {
         if self.get(id).is_some() {
             return Err(ApplyError::LeaseExist);
         }
-        self.insert(id, ttl, 0);
+        self.insert(id, ttl, 0, from_etcd);
         Ok(())
     }
 
@@ -137,7 +154,7 @@ impl LeaseTable {
             if !walks {
                 self.attached.remove(key);
             }
-            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
+            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, lease.from_etcd, key));
         }
         Some(lease)
     }
@@ -177,7 +194,8 @@ impl LeaseTable {
         };
         let lease = self.shard_mut(id).get_mut(&id).expect("an attached key's lease exists");
         Arc::make_mut(&mut lease.keys).remove(key);
-        self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, key));
+        let attachment = attachment_fingerprint(id, lease.from_etcd, key);
+        self.sum = self.sum.wrapping_sub(attachment);
     }
 
     /// Detaches the keys from `key` to `end`, using etcd's range convention. Keys without a lease cost nothing.
@@ -189,29 +207,40 @@ impl LeaseTable {
             _ => Some(end),
         };
         let bounds = (Bound::Included(Key::from(key)), end.map_or(Bound::Unbounded, |end| Bound::Excluded(end.into())));
-        let mut last = NO_LEASE;
+        let (mut last, mut from_etcd) = (NO_LEASE, false);
         for (detached, id) in self.attached.extract_if(bounds, |_, _| true) {
-            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, &detached));
             if std::mem::replace(&mut last, id) != id {
                 let shard = Arc::make_mut(&mut self.shards[shard_of(id)]);
                 let lease = shard.get_mut(&id).expect("an attached key's lease exists");
                 Arc::make_mut(&mut lease.keys).remove_range(key, end);
+                from_etcd = lease.from_etcd;
             }
+            self.sum = self.sum.wrapping_sub(attachment_fingerprint(id, from_etcd, &detached));
         }
     }
 
-    pub(crate) fn insert(&mut self, id: i64, ttl: i64, remaining_ttl: i64) {
-        let lease = Lease { ttl, remaining_ttl, keys: Arc::default() };
+    pub(crate) fn insert(&mut self, id: i64, ttl: i64, remaining_ttl: i64, from_etcd: bool) {
+        let lease = Lease { ttl, remaining_ttl, from_etcd, keys: Arc::default() };
         self.sum = self.sum.wrapping_add(lease_fingerprint(id, &lease));
         let replaced = self.shard_mut(id).insert(id, lease);
         assert!(replaced.is_none(), "lease {id:x} granted twice");
         self.len += 1;
     }
 
+    /// Marks all leases as granted by etcd, and raises their TTLs to `ttl_min`, as etcd does when it loads them.
+    pub(crate) fn inherit(&mut self, ttl_min: i64) {
+        self.sum = 0;
+        for (&id, lease) in self.shards.iter_mut().flat_map(Arc::make_mut) {
+            (lease.ttl, lease.from_etcd) = (lease.ttl.max(ttl_min), true);
+            self.sum = self.sum.wrapping_add(lease_fingerprint(id, lease));
+        }
+    }
+
     pub(crate) fn attach(&mut self, id: i64, key: Key) {
-        self.sum = self.sum.wrapping_add(attachment_fingerprint(id, &key));
         let lease = self.shard_mut(id).get_mut(&id).expect("the caller looked the lease up");
         Arc::make_mut(&mut lease.keys).insert(key.clone());
+        let attachment = attachment_fingerprint(id, lease.from_etcd, &key);
+        self.sum = self.sum.wrapping_add(attachment);
         self.attached.insert(key, id);
     }
 
@@ -227,7 +256,7 @@ impl LeaseTable {
             sum = sum.wrapping_add(lease_fingerprint(id, lease));
             for key in lease.keys() {
                 assert_eq!(self.lease_of(key), id, "the reverse index must map a key to its lease");
-                sum = sum.wrapping_add(attachment_fingerprint(id, key));
+                sum = sum.wrapping_add(attachment_fingerprint(id, lease.from_etcd, key));
                 attachments += 1;
             }
         }
@@ -263,11 +292,14 @@ fn shard_of(id: i64) -> usize {
 }
 
 fn lease_fingerprint(id: i64, lease: &Lease) -> u64 {
+    if lease.from_etcd {
+        return fingerprint(Kind::Lease, &[id as u64, lease.ttl.max(TTL_MIN_MAX_SECONDS) as u64], b"");
+    }
     fingerprint(Kind::Lease, &[id as u64, lease.ttl as u64, lease.remaining_ttl as u64], b"")
 }
 
-fn attachment_fingerprint(id: i64, key: &[u8]) -> u64 {
-    fingerprint(Kind::Attachment, &[id as u64], key)
+fn attachment_fingerprint(id: i64, from_etcd: bool, key: &[u8]) -> u64 {
+    if from_etcd { 0 } else { fingerprint(Kind::Attachment, &[id as u64], key) }
 }
 
 #[cfg(test)]
@@ -282,12 +314,12 @@ mod tests {
     #[test]
     fn grants_and_their_refusals() {
         let mut table = LeaseTable::default();
-        assert_eq!(table.grant(7, 10), Ok(()));
-        assert_eq!(table.grant(7, 10), Err(ApplyError::LeaseExist));
-        assert_eq!(table.grant(8, TTL_MAX_SECONDS + 1), Err(ApplyError::LeaseTtlTooLarge));
-        assert_eq!(table.grant(8, TTL_MAX_SECONDS), Ok(()));
-        assert_eq!(table.grant(NO_LEASE, 10), Err(ApplyError::LeaseNotFound));
-        assert_eq!(table.grant(-5, 10), Ok(()), "an explicit id may be negative");
+        assert_eq!(table.grant(7, 10, false), Ok(()));
+        assert_eq!(table.grant(7, 10, false), Err(ApplyError::LeaseExist));
+        assert_eq!(table.grant(8, TTL_MAX_SECONDS + 1, false), Err(ApplyError::LeaseTtlTooLarge));
+        assert_eq!(table.grant(8, TTL_MAX_SECONDS, false), Ok(()));
+        assert_eq!(table.grant(NO_LEASE, 10, false), Err(ApplyError::LeaseNotFound));
+        assert_eq!(table.grant(-5, 10, false), Ok(()), "an explicit id may be negative");
         assert_eq!(table.len(), 3);
         table.check_invariants();
     }
@@ -297,8 +329,8 @@ mod tests {
     fn a_key_hangs_on_one_lease() {
         let mut table = LeaseTable::default();
         table.assign(b"a", NO_LEASE, true);
-        table.grant(1, 10).unwrap();
-        table.grant(2, 10).unwrap();
+        table.grant(1, 10, false).unwrap();
+        table.grant(2, 10, false).unwrap();
         table.assign(b"b", 1, false);
         table.assign(b"a", 1, false);
         table.assign(b"a", 1, true);
@@ -318,7 +350,7 @@ mod tests {
     fn detaching_a_range_equals_detaching_its_keys() {
         let key = |number: i64| format!("{number:04}").into_bytes();
         let mut table = LeaseTable::default();
-        (1..=3).for_each(|id| table.grant(id, 10).unwrap());
+        (1..=3).for_each(|id| table.grant(id, 10, false).unwrap());
         for number in 0..2_000 {
             table.assign(&key(number), if number % 10 == 0 { 2 + number % 20 / 10 } else { 1 }, false);
         }
@@ -342,7 +374,7 @@ mod tests {
     fn a_removed_lease_lets_go_of_its_keys() {
         let mut table = LeaseTable::default();
         let empty = table.sum();
-        table.grant(1, 10).unwrap();
+        table.grant(1, 10, false).unwrap();
         table.assign(b"b", 1, true);
         table.assign(b"a", 1, true);
         let lease = table.remove(1).unwrap();
@@ -358,7 +390,7 @@ mod tests {
     #[test]
     fn remaining_time_is_recorded_and_forgotten() {
         let mut table = LeaseTable::default();
-        table.grant(1, 100).unwrap();
+        table.grant(1, 100, false).unwrap();
         let fresh = table.sum();
         assert!(table.record_remaining(1, 40));
         assert_eq!(table.get(1).unwrap().remaining_ttl, 40);
@@ -372,7 +404,7 @@ mod tests {
     fn a_snapshot_does_not_move() {
         let mut table = LeaseTable::default();
         for id in 1..1000 {
-            table.grant(id, id).unwrap();
+            table.grant(id, id, false).unwrap();
         }
         table.assign(b"k", 5, true);
         let snapshot = table.snapshot();

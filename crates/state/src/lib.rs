@@ -17,6 +17,7 @@ pub mod alarm;
 mod apply;
 pub mod auth;
 mod authorize;
+mod boundary;
 pub mod checkpoint;
 mod epochs;
 mod error;
@@ -44,6 +45,7 @@ pub use self::{
     error::{ApplyError, Fatal},
     export::StateExport,
     kv::{ReadError, SlowTxn, TxnRead, is_read_only, is_serializable, range_query, read_txn},
+    request::etcd::{EntryClass, classify, protect_ranges},
     response::{Body, Deferred, EncodeError, Encoder, Outline},
     state::{EMPTY_ORIGIN, State, StateHash, StateLimits},
 };

@@ -12,6 +12,7 @@ use cetera_proto::raftpb::{ConfChange, ConfChangeType, ConfState};
 
 use crate::error::ApplyError;
 use crate::hash::{Kind, fingerprint};
+use crate::versions::Rules;
 
 /// A member (etcd `membership.Member`).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -141,8 +142,13 @@ impl Membership {
 
     /// Validates and applies a membership entry (etcd `ValidateConfigurationChange`, `applyConfChange`). A rejected
     /// entry changes nothing and must be passed to Raft as a change of node 0. `max_learners` applies to entries that
-    /// carry no limit of their own.
-    pub(crate) fn apply(&mut self, change: &ConfChange, max_learners: usize) -> Result<MemberChange, Rejection> {
+    /// carry no limit of their own, and under etcd's rules to all entries.
+    pub(crate) fn apply(
+        &mut self,
+        change: &ConfChange,
+        max_learners: usize,
+        rules: Rules,
+    ) -> Result<MemberChange, Rejection> {
         let id = change.node_id;
         if self.removed.contains(&id) {
             return Err(ApplyError::MemberNotFound.into());
@@ -151,7 +157,7 @@ impl Membership {
             Ok(kind @ (ConfChangeType::ConfChangeAddNode | ConfChangeType::ConfChangeAddLearnerNode)) => {
                 let learner = kind == ConfChangeType::ConfChangeAddLearnerNode;
                 let Context { member, is_promote, max_learners: said } = read_context(&change.context)?;
-                let max_learners = said.unwrap_or(max_learners);
+                let max_learners = said.filter(|_| rules == Rules::Native).unwrap_or(max_learners);
                 same_id(id, member.id)?;
                 // Raft follows the entry's type and the member list follows its context, so the two must agree.
                 if learner != member.is_learner || (is_promote && learner) {

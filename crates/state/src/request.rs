@@ -1,6 +1,9 @@
 //! Decodes the `InternalRaftRequest` in a log entry (D-7). The top level is scanned directly, so an entry costs only
 //! the decoding of the one request that it contains. Keys and values share the entry's buffer.
 
+pub(crate) mod etcd;
+mod v2;
+
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DeleteRangeRequest, FeatureLevelSetRequest, InternalRaftRequest,
@@ -37,8 +40,8 @@ pub(crate) enum Request {
     ClusterVersionSet(ClusterVersionSetRequest),
     ClusterMemberAttrSet(ClusterMemberAttrSetRequest),
     DowngradeInfoSet(DowngradeInfoSetRequest),
-    /// A no-op that etcd's tests use (etcd `DowngradeVersionTest`).
-    DowngradeVersionTest,
+    /// A request without effect, such as the `DowngradeVersionTest` of etcd's tests, under its name in the metrics.
+    NoOp(&'static str),
     FeatureLevelSet(FeatureLevelSetRequest),
     Auth(AuthRequest),
 }
@@ -94,7 +97,7 @@ impl Request {
             Request::ClusterVersionSet(_) => "ClusterVersionSet",
             Request::ClusterMemberAttrSet(_) => "ClusterMemberAttrSet",
             Request::DowngradeInfoSet(_) => "DowngradeInfoSet",
-            Request::DowngradeVersionTest => "DowngradeVersionTest",
+            Request::NoOp(op) => op,
             Request::FeatureLevelSet(_) => "FeatureLevelSet",
             Request::Auth(request) => request.op(),
         }
@@ -118,7 +121,7 @@ fn decode_request(number: u32, bytes: Bytes) -> Result<Option<Request>, prost::D
             Request::ClusterMemberAttrSet(ClusterMemberAttrSetRequest::decode(bytes)?)
         }
         raft_request::DOWNGRADE_INFO_SET => Request::DowngradeInfoSet(DowngradeInfoSetRequest::decode(bytes)?),
-        raft_request::DOWNGRADE_VERSION_TEST => Request::DowngradeVersionTest,
+        raft_request::DOWNGRADE_VERSION_TEST => Request::NoOp("DowngradeVersionTest"),
         raft_request::FEATURE_LEVEL_SET => Request::FeatureLevelSet(FeatureLevelSetRequest::decode(bytes)?),
         _ => return Ok(None),
     }))
@@ -162,7 +165,7 @@ mod tests {
             cluster_version_set => Request::ClusterVersionSet(_),
             cluster_member_attr_set => Request::ClusterMemberAttrSet(_),
             downgrade_info_set => Request::DowngradeInfoSet(_),
-            downgrade_version_test => Request::DowngradeVersionTest,
+            downgrade_version_test => Request::NoOp("DowngradeVersionTest"),
             feature_level_set => Request::FeatureLevelSet(_),
         }
     }

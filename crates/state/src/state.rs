@@ -12,9 +12,10 @@ use cetera_proto::raftpb::ConfState;
 
 use crate::alarm::Alarms;
 use crate::auth::AuthStore;
+use crate::boundary::Boundaries;
 use crate::epochs::Epochs;
 use crate::hash::{Kind, fingerprint};
-use crate::lease::LeaseTable;
+use crate::lease::{LeaseTable, lease_ttl_min};
 use crate::member::{Member, Membership};
 use crate::version::{KNOWN_FEATURE_LEVEL, Version};
 use crate::versions::Versions;
@@ -28,6 +29,9 @@ pub struct StateLimits {
     /// `--max-learners` (C-3). It applies to entries written by etcd, which carry no limit, so all members of a mixed
     /// cluster must agree on it.
     pub max_learners: usize,
+    /// The minimum lease TTL in seconds (L-2). It applies while migrating, because etcd logs the TTL that the client
+    /// requested and raises it on each member.
+    pub lease_ttl_min: i64,
     /// This server's version. A newer cluster version stops the node (V-2).
     pub server_version: Version,
     /// The highest feature level this server applies. Lower than [`KNOWN_FEATURE_LEVEL`] only in tests.
@@ -43,6 +47,7 @@ impl Default for StateLimits {
     fn default() -> Self {
         Self {
             max_learners: 1,
+            lease_ttl_min: lease_ttl_min(100, 1_000),
             server_version: Version::SERVER,
             known_feature_level: KNOWN_FEATURE_LEVEL,
             inline_response_bytes: INLINE_RESPONSE_BYTES,
@@ -61,6 +66,7 @@ pub struct State {
     pub(crate) applied_index: u64,
     pub(crate) applied_term: u64,
     pub(crate) epochs: Epochs,
+    pub(crate) boundaries: Boundaries,
     pub(crate) limits: StateLimits,
 }
 
@@ -86,6 +92,7 @@ impl State {
             applied_index: 0,
             applied_term: 0,
             epochs: Epochs::default(),
+            boundaries: Boundaries::default(),
             limits,
         }
     }
@@ -161,8 +168,9 @@ impl State {
         self.versions.migrating
     }
 
-    /// Records that the log was started by etcd. Has no effect once the migration has been finalized.
+    /// Records that the log was started by etcd. It does not undo a finalization.
     pub fn begin_migration(&mut self) {
+        self.versions.from_etcd = true;
         self.versions.migrating = self.versions.feature_level == 0;
     }
 
@@ -191,6 +199,7 @@ impl State {
     /// Returns the hash of all replicated data. It costs a few fingerprints, because the large parts keep running sums.
     pub fn hash(&self) -> StateHash {
         let (store_sum, finished) = self.store.hash_sum();
+        let store_sum = store_sum.wrapping_sub(self.boundaries.sum_at(finished));
         StateHash { sum: store_sum.wrapping_add(self.members.sum()).wrapping_add(self.tables_sum()), finished }
     }
 

@@ -12,6 +12,23 @@ pub struct Versions {
     pub(crate) feature_level: u64,
     /// See [`crate::State::is_migrating`]. Implies feature level 0.
     pub(crate) migrating: bool,
+    /// Whether etcd started the log. It stays set after finalization, because an entry that only a migrating cluster
+    /// writes may still be in flight.
+    pub(crate) from_etcd: bool,
+}
+
+/// The behavior that apply follows where etcd and Cetera differ.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Rules {
+    Native,
+    Etcd,
+}
+
+impl Rules {
+    /// Returns how far the index in a simple token lies before the entry that assigns it.
+    pub(crate) fn token_lag(self) -> u64 {
+        u64::from(self == Rules::Etcd)
+    }
 }
 
 impl Versions {
@@ -27,6 +44,10 @@ impl Versions {
     /// Returns the feature level that all members support.
     pub fn feature_level(&self) -> u64 {
         self.feature_level
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        if self.migrating { Rules::Etcd } else { Rules::Native }
     }
 
     /// Sets the cluster version. It is fatal if this server is older (V-2; etcd `MustDetectDowngrade`).

@@ -65,6 +65,23 @@ impl Store {
         self.compaction.finished
     }
 
+    /// Returns the part of the record sum that the tombstones at main revision `revision` make up. The revision must
+    /// not be below the watermark.
+    pub fn tombstone_sum(&mut self, revision: i64) -> Result<u64, LogError> {
+        self.log.flush()?;
+        let mut sum = 0u64;
+        self.log.reader().scan(Revision::new(revision, 0), &mut |_, record| {
+            if record.revision.main > revision {
+                return ControlFlow::Break(());
+            }
+            if record.tombstone {
+                sum = sum.wrapping_add(record_hash(record.revision, true, record.payload));
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(sum)
+    }
+
     /// Runs one slice of the pass, visiting or dropping about `max_records` records, or fewer if they are large.
     /// Returns whether work remains. The pass can be resumed after an error.
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {

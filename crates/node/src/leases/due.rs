@@ -67,6 +67,12 @@ impl Leases {
         self.records.take_due(self.lessor.unrecorded(now_ms, limits::RECORDS_PER_STEP_MAX), unapplied)
     }
 
+    /// Suspends the recording of remaining TTLs while the cluster is migrating. By default, etcd never clears a record, so
+    /// an etcd leader would renew the lease for the recorded time only, while it reports the full TTL.
+    pub(crate) fn set_migrating(&mut self, is_migrating: bool, now_ms: u64) {
+        self.lessor.suspend_recording(is_migrating, now_ms);
+    }
+
     /// Records that the result of [`Leases::take_unrecorded`] was proposed.
     ///
     /// If the proposal is dropped instead, its leases still count as recorded, so the next renewal clears a record that

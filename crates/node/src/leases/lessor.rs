@@ -97,6 +97,8 @@ pub(super) struct Lessor {
     wheel: BTreeMap<u64, Vec<i64>>,
     /// Leases that may be due for recording, by slot number (milliseconds / `RECORD_SLOT_MS`).
     record_wheel: BTreeMap<u64, Vec<i64>>,
+    /// Whether recording is suspended. Existing records are still honored and cleared.
+    is_recording_suspended: bool,
     /// The extension that every lease got when this member became leader.
     extend_ms: u64,
     /// Nothing expires before this time. Set after a pause, so that delayed renewals are processed first.
@@ -280,7 +282,7 @@ impl Lessor {
                 break;
             }
             let (number, mut leases) = slot.remove_entry();
-            while let Some(lease) = leases.pop() {
+            while let Some(lease) = leases.pop().filter(|_| !self.is_recording_suspended) {
                 let Some(timing) = self.leases.get_mut(&lease).filter(|timing| timing.record_slot == number) else {
                     continue;
                 };
@@ -299,6 +301,17 @@ impl Lessor {
             }
         }
         due
+    }
+
+    /// Suspends or resumes the recording of remaining TTLs.
+    pub(super) fn suspend_recording(&mut self, is_suspended: bool, now_ms: u64) {
+        if std::mem::replace(&mut self.is_recording_suspended, is_suspended) && !is_suspended {
+            self.record_wheel.clear();
+            self.leases.values_mut().for_each(|timing| timing.record_slot = 0);
+            for lease in self.by_expiry() {
+                self.schedule_record(lease, self.clock(now_ms));
+            }
+        }
     }
 
     /// Returns whether a remaining TTL is recorded for the lease, or about to be.

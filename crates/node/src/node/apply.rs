@@ -23,6 +23,7 @@ impl Node {
             self.apply_entry(entry, effects)?;
         }
         self.group.applied(self.state.applied_index());
+        self.leases.set_migrating(self.state.is_migrating(), self.now_ms);
         self.peers.decide_from_log(&self.state);
         Ok(())
     }

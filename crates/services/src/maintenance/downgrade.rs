@@ -56,14 +56,19 @@ pub(super) fn serve<N: NodeAccess>(cx: &mut Context<N>, request: Downgrade) -> P
 }
 
 /// Checks that the target is exactly one minor version below the cluster version and that no downgrade is in progress.
-fn check<N: NodeAccess>(cx: &Context<N>, target: Version) -> Result<(), Error> {
+fn check<N: NodeAccess>(cx: &Context<N>, target: Version) -> Progress {
+    if cx.published.migrating {
+        let message =
+            "cannot downgrade while migrating from etcd; finalize the migration or replace all Cetera members";
+        return Err(other(Code::FailedPrecondition, message));
+    }
     let cluster = Version::parse(&cx.published.cluster_version).ok_or(Error::ClusterVersionUnavailable)?;
     let allowed = cluster.minor.checked_sub(1).map(|minor| Version { minor, patch: 0, ..cluster });
     if allowed != Some(target) {
-        return Err(Error::InvalidDowngradeTargetVersion);
+        return Err(Error::InvalidDowngradeTargetVersion.into());
     }
     if cx.published.downgrade_target.is_some() {
-        return Err(Error::DowngradeInProcess);
+        return Err(Error::DowngradeInProcess.into());
     }
     Ok(())
 }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use base64::Engine as _;
+use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cetera_proto::authpb::Permission;
@@ -14,8 +15,9 @@ use cetera_proto::etcdserverpb::{
     AuthRoleGrantPermissionRequest, AuthRoleRevokePermissionRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
 };
 
-use super::store::{AuthStore, User};
+use super::store::{AuthStore, Role, User};
 use super::{AuthError, ROOT};
+use crate::versions::Rules;
 
 impl AuthStore {
     /// Enables auth. Does nothing if it is already enabled.
@@ -40,7 +42,7 @@ impl AuthStore {
         was_on
     }
 
-    pub(super) fn user_add(self: &mut Arc<Self>, request: &AuthUserAddRequest) -> Result<(), AuthError> {
+    pub(super) fn user_add(self: &mut Arc<Self>, request: &AuthUserAddRequest, rules: Rules) -> Result<(), AuthError> {
         if request.name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
@@ -48,8 +50,11 @@ impl AuthStore {
             return Err(AuthError::UserAlreadyExist);
         }
         let no_password = request.options.as_ref().is_some_and(|options| options.no_password);
-        let password =
-            if no_password { Bytes::new() } else { hashed_password(&request.password, &request.hashed_password)? };
+        let password = if no_password {
+            Bytes::new()
+        } else {
+            hashed_password(&request.password, &request.hashed_password, rules)?
+        };
         self.changed().put_user(&request.name, User::new(password, no_password));
         Ok(())
     }
@@ -65,12 +70,13 @@ impl AuthStore {
     pub(super) fn user_change_password(
         self: &mut Arc<Self>,
         request: &AuthUserChangePasswordRequest,
+        rules: Rules,
     ) -> Result<(), AuthError> {
         let user = self.user(&request.name).ok_or(AuthError::UserNotFound)?;
         let mut changed = user.with_roles(user.roles.clone());
         changed.password = match user.no_password {
             true => Bytes::new(),
-            false => hashed_password(&request.password, &request.hashed_password)?,
+            false => hashed_password(&request.password, &request.hashed_password, rules)?,
         };
         self.changed().put_user(&request.name, changed);
         Ok(())
@@ -126,21 +132,19 @@ impl AuthStore {
     pub(super) fn role_grant_permission(
         self: &mut Arc<Self>,
         request: &AuthRoleGrantPermissionRequest,
+        rules: Rules,
     ) -> Result<(), AuthError> {
         let granted = request.perm.as_ref().ok_or(AuthError::PermissionNotGiven)?;
         if !is_range(&granted.key, &granted.range_end) {
             return Err(AuthError::InvalidAuthMgmt);
         }
         let mut role = self.role(&request.name).ok_or(AuthError::RoleNotFound)?.clone();
-        match role.iter_mut().find(|there| there.key == granted.key && there.range_end == granted.range_end) {
-            Some(there) => there.perm_type = granted.perm_type,
-            None => {
-                let place = role.partition_point(|there| there.key <= granted.key);
-                // Copy the keys so that they do not keep the log entry's buffer alive.
-                let key = Bytes::copy_from_slice(&granted.key);
-                let range_end = Bytes::copy_from_slice(&granted.range_end);
-                role.insert(place, Permission { perm_type: granted.perm_type, key, range_end });
-            }
+        // Copy the keys so that they do not keep the log entry's buffer alive.
+        let (key, range_end) = (Bytes::copy_from_slice(&granted.key), Bytes::copy_from_slice(&granted.range_end));
+        let granted = Permission { perm_type: granted.perm_type, key, range_end };
+        match rules {
+            Rules::Native => grant(&mut role, granted),
+            Rules::Etcd => grant_as_etcd(&mut role, granted),
         }
         self.changed().put_role(&request.name, role);
         Ok(())
@@ -174,6 +178,30 @@ impl AuthStore {
     }
 }
 
+/// Adds a permission, or replaces all that have the same range.
+fn grant(role: &mut Role, granted: Permission) {
+    let place = role.iter().position(|there| has_same_range(there, &granted));
+    let place = place.unwrap_or_else(|| role.partition_point(|there| there.key <= granted.key));
+    role.retain(|there| !has_same_range(there, &granted));
+    role.insert(place, granted);
+}
+
+/// Adds a permission, unless it replaces the first one with the same key. That makes the order of permissions with equal
+/// keys significant, so it must be the order that etcd's sort produces.
+fn grant_as_etcd(role: &mut Role, granted: Permission) {
+    let first = role.partition_point(|there| there.key < granted.key);
+    if let Some(there) = role.get_mut(first).filter(|there| has_same_range(there, &granted)) {
+        *there = granted;
+    } else {
+        role.push(granted);
+        cetera_go::sort(role, |a, b| a.key < b.key);
+    }
+}
+
+fn has_same_range(a: &Permission, b: &Permission) -> bool {
+    a.key == b.key && a.range_end == b.range_end
+}
+
 /// Returns whether a permission's key range is valid.
 fn is_range(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || range_end == [0] || key < range_end)
@@ -181,9 +209,19 @@ fn is_range(key: &[u8], range_end: &[u8]) -> bool {
 
 /// Decodes the bcrypt hash in a request. Rejects a plaintext password, as etcd logged it before 3.5, because
 /// hashing needs a random salt and the members would diverge.
-fn hashed_password(password: &str, hashed: &str) -> Result<Bytes, AuthError> {
+fn hashed_password(password: &str, hashed: &str, rules: Rules) -> Result<Bytes, AuthError> {
+    /// Go's decoder ignores trailing bits, and also line breaks.
+    const GO_BASE64: GeneralPurpose = GeneralPurpose::new(
+        &base64::alphabet::STANDARD,
+        GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
+    );
+
     if !password.is_empty() && hashed.is_empty() {
         return Err(AuthError::NoPasswordUser);
     }
-    BASE64_STANDARD.decode(hashed).map(Bytes::from).map_err(|_| AuthError::NoPasswordUser)
+    let decoded = match rules {
+        Rules::Native => BASE64_STANDARD.decode(hashed),
+        Rules::Etcd => GO_BASE64.decode(hashed.replace(['\r', '\n'], "")),
+    };
+    decoded.map(Bytes::from).map_err(|_| AuthError::NoPasswordUser)
 }

@@ -11,6 +11,7 @@ use cetera_proto::etcdserverpb::{
 use prost::Message;
 
 use super::{AuthError, AuthStore, Identity, Requirement, TokenEffect, tokens};
+use crate::versions::Rules;
 
 pub(crate) enum AuthRequest {
     Status,
@@ -91,54 +92,67 @@ impl AuthRequest {
                 .map(Self::Change))
     }
 
+    /// Returns whether the request sets a password that is not hashed.
+    pub(crate) fn has_plain_password(&self) -> bool {
+        let (password, hashed) = match self {
+            Self::Change(Change::UserAdd(add)) if !add.options.as_ref().is_some_and(|options| options.no_password) => {
+                (&add.password, &add.hashed_password)
+            }
+            Self::Change(Change::UserChangePassword(change)) => (&change.password, &change.hashed_password),
+            _ => return false,
+        };
+        !password.is_empty() && hashed.is_empty()
+    }
+
     /// Applies the request on behalf of `identity`, as the log entry at `index`.
     pub(crate) fn apply(
         &self,
         store: &mut Arc<AuthStore>,
         identity: Identity<'_>,
         index: u64,
+        rules: Rules,
     ) -> Result<Done, AuthError> {
         match self {
             Self::Status => respond(&store.status()),
-            Self::Authenticate(request) => authenticate(store, request, index),
+            Self::Authenticate(request) => authenticate(store, request, index - rules.token_lag()),
             Self::UserGet(request) => respond(&store.user_get(identity, &request.name)?),
             Self::UserList => respond(&store.user_list(identity)?),
             Self::RoleGet(request) => respond(&store.role_get(identity, &request.role)?),
             Self::RoleList => respond(&store.role_list(identity)?),
             Self::Change(change) => {
                 store.check(identity, Requirement::Root)?;
-                Ok((Vec::new(), change.apply(store)?))
+                Ok((Vec::new(), change.apply(store, rules)?))
             }
         }
     }
 }
 
 impl Change {
-    fn apply(&self, store: &mut Arc<AuthStore>) -> Result<Option<TokenEffect>, AuthError> {
+    fn apply(&self, store: &mut Arc<AuthStore>, rules: Rules) -> Result<Option<TokenEffect>, AuthError> {
         match self {
             Self::Enable => store.enable()?,
             Self::Disable => return Ok(store.disable().then_some(TokenEffect::AllRevoked)),
-            Self::UserAdd(request) => store.user_add(request)?,
+            Self::UserAdd(request) => store.user_add(request, rules)?,
             Self::UserDelete(request) => {
                 store.user_delete(&request.name)?;
                 return Ok(Some(TokenEffect::Revoked { user: request.name.clone() }));
             }
             Self::UserChangePassword(request) => {
-                store.user_change_password(request)?;
+                store.user_change_password(request, rules)?;
                 return Ok(Some(TokenEffect::Revoked { user: request.name.clone() }));
             }
             Self::UserGrantRole(request) => store.user_grant_role(&request.user, &request.role)?,
             Self::UserRevokeRole(request) => store.user_revoke_role(&request.name, &request.role)?,
             Self::RoleAdd(request) => store.role_add(&request.name)?,
             Self::RoleDelete(request) => store.role_delete(&request.role)?,
-            Self::RoleGrantPermission(request) => store.role_grant_permission(request)?,
+            Self::RoleGrantPermission(request) => store.role_grant_permission(request, rules)?,
             Self::RoleRevokePermission(request) => store.role_revoke_permission(request)?,
         }
         Ok(None)
     }
 }
 
-/// Assigns a simple token. The password was verified before the request was proposed. An empty `simple_token`
+/// Assigns a simple token that ends in `index`. The password was verified before the request was proposed. An empty `simple_token`
 /// means that the proposing member signs a token itself.
 fn authenticate(store: &AuthStore, request: &InternalAuthenticateRequest, index: u64) -> Result<Done, AuthError> {
     let credentials = store.credentials(&request.name);

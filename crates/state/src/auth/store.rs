@@ -47,7 +47,7 @@ pub(super) struct KeyPermissions {
     pub(super) write: Intervals,
 }
 
-/// The permissions of a role, sorted by key and then in the order they were granted.
+/// The permissions of a role, sorted by key. A role that etcd wrote may have several for the same range.
 pub(super) type Role = Vec<Permission>;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -159,16 +159,24 @@ impl AuthStore {
     /// changes.
     pub(super) fn key_permissions<'a>(&'a self, user: &'a User) -> &'a KeyPermissions {
         user.key_permissions.get_or_init(|| {
-            let granted = |wanted: permission::Type| {
-                let roles = user.roles.iter().filter_map(|role| self.role(role)).flatten();
-                let counts = move |granted: &&Permission| {
-                    let both = permission::Type::Readwrite as i32;
-                    granted.perm_type == wanted as i32 || granted.perm_type == both
-                };
-                Intervals::union(roles.filter(counts).map(|granted| (&granted.key, &granted.range_end)))
+            let granted = |access| {
+                // Old etcd releases stored permissions without a key, which grant nothing there.
+                let valid = self.granted(user, access).filter(|granted| !granted.key.is_empty());
+                Intervals::union(valid.map(|granted| (&granted.key, &granted.range_end)))
             };
             KeyPermissions { read: granted(permission::Type::Read), write: granted(permission::Type::Write) }
         })
+    }
+
+    /// Returns the permissions of a user's roles that include `access`, role by role.
+    pub(super) fn granted<'a>(
+        &'a self,
+        user: &'a User,
+        access: permission::Type,
+    ) -> impl Iterator<Item = &'a Permission> {
+        let includes = [access as i32, permission::Type::Readwrite as i32];
+        let all = user.roles.iter().filter_map(|role| self.role(role)).flatten();
+        all.filter(move |granted| includes.contains(&granted.perm_type))
     }
 
     /// Adds or replaces a user.

@@ -24,6 +24,9 @@ const WRITTEN_BYTES: u64 = 512 << 10;
 /// Bytes of the file per message (`snapshotSendBufferSize`).
 const MESSAGE_BYTES: usize = 32 << 10;
 
+/// The first release that records a storage version. Later releases recognize older files by its absence.
+const STORAGE_VERSION_MIN: Version = Version { major: 3, minor: 6, patch: 0 };
+
 pub(super) struct SnapshotFile {
     stage: Stage,
     /// The storage version, which every message reports.
@@ -148,7 +151,7 @@ pub fn snapshot_tables(state: &StateExport) -> Tables {
             conf_state: Some(state.conf_state.clone()),
             scheduled_compact: compacted,
             finished_compact: compacted,
-            storage_version: storage_version(state),
+            storage_version: storage_version(state).filter(|version| *version >= STORAGE_VERSION_MIN),
         },
     }
 }
