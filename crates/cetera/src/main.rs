@@ -34,6 +34,7 @@ fn main() {
         Some("util") => cetera_util::main(args.split_off(1)),
         Some("ctl") => cetera_ctl::main(args.split_off(1)),
         Some(word) if cetera_proxy::knows(word) => cetera_proxy::main(args),
+        Some("migrate") => cetera_migrate::main(args),
         Some("dev") => dev::main(args.split_off(1)),
         Some("config") => cetera_server::show_config(&args.split_off(1)),
         _ => cetera_server::main(args),

@@ -12,7 +12,8 @@ pub(super) fn help(path: &[&'static Command]) -> String {
     }
     let command = path[path.len() - 1];
     let about = if command.long.is_empty() { command.short } else { command.long };
-    format!("{}\n\n{}{OPTIONS_HINT}", about.trim_end(), usage(path))
+    let hint = if path[0].hides_persistent { OPTIONS_HINT } else { "" };
+    format!("{}\n\n{}{hint}", about.trim_end(), usage(path))
 }
 
 /// Formats the usage, which is also shown after an error.

@@ -1,10 +1,11 @@
 //! Builds a client from the global flags and provides the session that each command runs in.
 
 mod discover;
+pub mod http;
 pub(crate) mod rpc;
 mod tls;
 
-use crate::cli::{Flag, Invocation, print};
+use crate::cli::{Flag, Invocation, Values, print};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::log;
 use crate::printer::{Format, Output, Text};
@@ -21,7 +22,7 @@ pub(crate) use tls::tls;
 use tokio::runtime::{Builder, Runtime};
 
 /// The global flags (contract T-1).
-pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
+pub const GLOBAL_FLAGS: &[Flag] = &[
     Flag::texts("endpoints", "127.0.0.1:2379", "gRPC endpoints"),
     Flag::bool("debug", "enable client-side debug logging"),
     Flag::text("write-out", "simple", "set the output format (fields, json, protobuf, simple, table)").letter('w'),
@@ -79,30 +80,59 @@ pub(crate) struct Session {
     runtime: Runtime,
 }
 
+/// The connection settings from the global flags.
 #[derive(Clone)]
-pub(crate) struct Config {
-    pub(crate) dial_timeout: Duration,
-    pub(crate) command_timeout: Duration,
+pub struct Config {
+    pub dial_timeout: Duration,
+    pub command_timeout: Duration,
     keep_alive_time: Duration,
     keep_alive_timeout: Duration,
     max_send_bytes: Option<usize>,
     max_receive_bytes: Option<usize>,
-    user: Option<(String, String)>,
-    token: Option<String>,
-    pub(crate) tls: Option<Tls>,
+    pub user: Option<(String, String)>,
+    pub token: Option<String>,
+    pub tls: Option<Tls>,
     /// The start of the TLS flags' names, for error messages.
     tls_flag_prefix: &'static str,
 }
 
 impl Config {
+    /// Reads the connection flags. Also returns the endpoints from `--endpoints` or DNS discovery.
+    pub fn read(flags: &Values, runtime: &Runtime) -> Result<(Config, Vec<String>), Exit> {
+        let tls = tls::from_flags(flags)?;
+        let found = runtime.block_on(discover::endpoints(flags))?;
+        let endpoints: Vec<String> = match found.is_empty() {
+            true => flags.texts("endpoints").iter().map(|endpoint| endpoint.trim().to_string()).collect(),
+            false => found,
+        };
+        let (user, token) = credentials(flags)?;
+        let limit = |name| usize::try_from(flags.int(name)).ok().filter(|bytes| *bytes > 0);
+        let config = Config {
+            dial_timeout: flags.duration("dial-timeout"),
+            command_timeout: flags.duration("command-timeout"),
+            keep_alive_time: flags.duration("keepalive-time"),
+            keep_alive_timeout: flags.duration("keepalive-timeout"),
+            max_send_bytes: limit("max-request-bytes"),
+            max_receive_bytes: limit("max-recv-bytes"),
+            user,
+            token,
+            tls,
+            tls_flag_prefix: "--",
+        };
+        Ok((config, endpoints))
+    }
+
     /// Returns a builder whose client waits for a connection until the request times out, as clientv3 does.
     pub(crate) fn builder(&self, endpoints: impl Endpoints) -> ClientBuilder {
+        self.plain_builder(endpoints).wait_for_connection().on_failed_attempt(Arc::new(rpc::on_failed_attempt))
+    }
+
+    /// Returns a builder without clientv3's waiting and logging.
+    pub fn plain_builder(&self, endpoints: impl Endpoints) -> ClientBuilder {
         let mut builder = Client::builder(endpoints)
             .dial_timeout(self.dial_timeout)
-            .wait_for_connection()
             .timeout(self.command_timeout)
-            .keep_alive(self.keep_alive_time, self.keep_alive_timeout)
-            .on_failed_attempt(Arc::new(rpc::on_failed_attempt));
+            .keep_alive(self.keep_alive_time, self.keep_alive_timeout);
         if let Some(bytes) = self.max_send_bytes {
             builder = builder.max_send_bytes(bytes);
         }
@@ -131,27 +161,8 @@ impl Session {
         if flags.bool("debug") {
             print_environment(&flags);
         }
-        let tls = tls::from_flags(&flags)?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let found = runtime.block_on(discover::endpoints(&flags))?;
-        let endpoints: Vec<String> = match found.is_empty() {
-            true => flags.texts("endpoints").iter().map(|endpoint| endpoint.trim().to_string()).collect(),
-            false => found,
-        };
-        let (user, token) = credentials(&flags)?;
-        let limit = |name| usize::try_from(flags.int(name)).ok().filter(|bytes| *bytes > 0);
-        let config = Config {
-            dial_timeout: flags.duration("dial-timeout"),
-            command_timeout: flags.duration("command-timeout"),
-            keep_alive_time: flags.duration("keepalive-time"),
-            keep_alive_timeout: flags.duration("keepalive-timeout"),
-            max_send_bytes: limit("max-request-bytes"),
-            max_receive_bytes: limit("max-recv-bytes"),
-            user,
-            token,
-            tls,
-            tls_flag_prefix: "--",
-        };
+        let (config, endpoints) = Config::read(&flags, &runtime)?;
         let format = Format::named(flags.text("write-out"), flags.bool("hex"))
             .ok_or_else(|| Exit::new(BAD_FEATURE, "unsupported output format"))?;
         if endpoints.is_empty() {
@@ -244,11 +255,11 @@ fn variable(flag: &str) -> String {
 }
 
 /// Fills in unset flags from `ETCDCTL_*` variables, and warns about unrecognized variables.
-fn read_environment(flags: &mut crate::cli::Values) {
+pub fn read_environment(flags: &mut Values) {
     let mut known = Vec::new();
     for flag in GLOBAL_FLAGS {
         let name = variable(flag.name);
-        if flags.changed(flag.name) {
+        if flags.changed(flag.name) || flags.find(flag.name).is_none() {
             known.push(name);
         } else if let Ok(value) = std::env::var(&name)
             && !value.is_empty()
@@ -269,7 +280,7 @@ fn read_environment(flags: &mut crate::cli::Values) {
 }
 
 /// Prints the effective settings for `--debug`, with secrets masked.
-fn print_environment(flags: &crate::cli::Values) {
+fn print_environment(flags: &Values) {
     let mut names: Vec<&Flag> = GLOBAL_FLAGS.iter().collect();
     names.sort_by_key(|f| f.name);
     for flag in names {
@@ -288,7 +299,7 @@ type Credentials = (Option<(String, String)>, Option<String>);
 
 /// Reads the credentials from `--auth-jwt-token`, `--user name:password`, or `--user name` with `--password` or a
 /// prompt (contract T-7).
-fn credentials(flags: &crate::cli::Values) -> Result<Credentials, Exit> {
+fn credentials(flags: &Values) -> Result<Credentials, Exit> {
     let (user, password, token) = (flags.text("user"), flags.text("password"), flags.text("auth-jwt-token"));
     if !token.is_empty() {
         return Ok((None, Some(token.to_string())));

@@ -6,7 +6,8 @@ mod argify;
 #[doc(hidden)]
 pub mod cli;
 mod command;
-mod connect;
+#[doc(hidden)]
+pub mod connect;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod printer;

@@ -1,60 +1,16 @@
 //! Reads a member's resident memory from its `/metrics` page.
 
-use bytes::Bytes;
+use crate::connect::http;
 use cetera_etcd::Tls;
-use http_body_util::{BodyExt, Empty};
-use hyper::Request;
-use hyper::header::HOST;
-use hyper_util::rt::TokioIo;
-use std::error::Error;
-use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 const METRIC: &str = "process_resident_memory_bytes ";
-/// How long to wait for the response head, and for each chunk of the body.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// A longer body is truncated.
-const MAX_BYTES: usize = 16 << 20;
 
 /// Returns the resident memory of the member at `endpoint`, in bytes. An endpoint without a scheme uses `tls` if set.
 pub(super) async fn resident(endpoint: &str, tls: Option<&Tls>) -> Result<f64, String> {
-    let body = connect(endpoint, tls).await.map_err(|e| format!("cannot read the metrics of {endpoint}: {e}"))?;
+    let body = http::get(endpoint, tls, "/metrics")
+        .await
+        .map_err(|e| format!("cannot read the metrics of {endpoint}: {e}"))?;
     value(&String::from_utf8_lossy(&body)).ok_or_else(|| format!("{endpoint} does not report {}", METRIC.trim_end()))
-}
-
-async fn connect(endpoint: &str, tls: Option<&Tls>) -> Result<Vec<u8>, Box<dyn Error>> {
-    let (scheme, address) = endpoint.trim_end_matches('/').split_once("://").unwrap_or(("", endpoint));
-    let tls = match scheme {
-        "" => tls.cloned(),
-        "http" => None,
-        "https" => Some(tls.cloned().unwrap_or_default()),
-        _ => return Err("only http:// and https:// endpoints are supported".into()),
-    };
-    let stream = TcpStream::connect(address).await?;
-    let Some(tls) = tls else { return fetch(address, stream).await };
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    fetch(address, timeout(READ_TIMEOUT, tls.connect_raw(host, stream)).await??).await
-}
-
-async fn fetch<S>(host: &str, stream: S) -> Result<Vec<u8>, Box<dyn Error>>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    // The task ends once the sender and the response are dropped.
-    tokio::spawn(connection);
-    let request = Request::get("/metrics").header(HOST, host).body(Empty::<Bytes>::new())?;
-    let mut response = timeout(READ_TIMEOUT, sender.send_request(request)).await??;
-    let mut body = Vec::new();
-    while body.len() < MAX_BYTES
-        && let Some(frame) = timeout(READ_TIMEOUT, response.frame()).await?
-    {
-        body.extend_from_slice(&frame?.into_data().unwrap_or_default());
-    }
-    body.truncate(MAX_BYTES);
-    Ok(body)
 }
 
 fn value(metrics: &str) -> Option<f64> {

@@ -1,0 +1,105 @@
+//! Implements `cetera migrate check`, which finds what would stop a migration and changes nothing.
+
+mod flags;
+mod live;
+mod mixed;
+pub(crate) mod procedure;
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
+use cetera_cli::exit::{ERROR, Exit};
+use cetera_cli::{Command, Flag, Invocation, Values};
+use serde_json::json;
+
+use self::flags::{Flags, GIVE_FLAGS};
+use self::live::Live;
+use self::procedure::Procedure;
+use crate::findings::{Findings, Severity};
+use crate::output::{Text, count};
+use crate::session::{Session, read_flags};
+
+pub(crate) const COMMAND: Command = Command {
+    long: "Check whether a cluster, a data directory and a member's flags are ready for Cetera. Changes nothing.
+
+The cluster is checked if endpoints are given, or if nothing else is. The data directory may be in
+use by etcd. Flags after `--` are read as the server would read them, with the ETCD_* variables.
+
+Exits with 0 if there are no blockers.",
+    example: "cetera migrate check --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --user=root
+cetera migrate check /var/lib/etcd
+cetera migrate check --config-file=/etc/etcd/etcd.yml
+cetera migrate check -- --name=m1 --data-dir=/var/lib/etcd --election-timeout=2000",
+    flags: &[
+        Flag::text("data-dir", "", "etcd's data directory on this host"),
+        Flag::text("wal-dir", "", "etcd's WAL directory, if it is outside the data directory"),
+        Flag::text("config-file", "", "etcd's configuration file"),
+    ],
+    ..Command::new("check [DATA_DIR] [-- ETCD_FLAGS]", "Find the blockers of a migration; changes nothing", run)
+};
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    let (options, format) = read_flags(invocation)?;
+    let (positional, arguments) = invocation.args.split_at(invocation.dash.unwrap_or(invocation.args.len()));
+    let mut findings = Findings::default();
+    let has_flags = invocation.dash.is_some() || options.changed("config-file");
+    let given = has_flags.then(|| given_flags(&options, arguments, &mut findings)).flatten();
+    let has_directory = !positional.is_empty() || options.changed("data-dir");
+
+    let has_endpoints = options.changed("endpoints") || options.changed("discovery-srv");
+    let (live, mut members) = match has_endpoints || !(has_flags || has_directory) {
+        true => {
+            let session = Session::open(&options)?;
+            let (live, members) = session.runtime.block_on(Live::check(&session, given.as_ref(), &mut findings));
+            (Some(live), members)
+        }
+        false => {
+            let message = "The cluster's versions, health and hashes were not checked.";
+            findings.add(Severity::Unchecked, "cluster-unchecked", "", message, "Add --endpoints.");
+            if !has_flags {
+                findings.add(Severity::Unchecked, "flags-unread", "", "The flags were not checked.", GIVE_FLAGS);
+            }
+            (None, Vec::new())
+        }
+    };
+    if let Some(given) = given {
+        mixed::check_member(&given.subject, Some(&given), "", &mut findings);
+        members.push(given);
+    }
+    let procedure = live.as_ref().map(|live| live.procedure);
+    mixed::compare(&members, procedure == Some(Procedure::Rolling), &mut findings);
+
+    let mut text = Text::default();
+    live.iter().for_each(|live| live.write(&mut text));
+    findings.write(&mut text);
+    text.section("");
+    procedure.iter().for_each(|procedure| text.paragraph("Procedure: ", &procedure.description()));
+    text.paragraph("Result:    ", &verdict(&findings));
+    let json = json!({
+        "ok": !findings.is_blocked(),
+        "procedure": procedure.map(Procedure::name),
+        "cluster": live.as_ref().map(Live::json),
+        "findings": findings.json(),
+    });
+    format.print(&text, &json)?;
+    if findings.is_blocked() { Err(Exit::silent(ERROR)) } else { Ok(()) }
+}
+
+fn given_flags(options: &Values, arguments: &[Vec<u8>], findings: &mut Findings) -> Option<Flags> {
+    let mut arguments: Vec<_> = arguments.iter().cloned().map(OsString::from_vec).collect();
+    let mut subject = "given flags";
+    if options.changed("config-file") {
+        arguments.extend(["--config-file".into(), options.path("config-file").into()]);
+        subject = options.text("config-file");
+    }
+    let text = |text: OsString| text.to_string_lossy().into_owned();
+    let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+    Flags::local(subject, &arguments, environment, findings)
+}
+
+fn verdict(findings: &Findings) -> String {
+    let [blockers, warnings, unchecked] =
+        [Severity::Blocker, Severity::Warning, Severity::Unchecked].map(|severity| findings.of(severity).count());
+    let start = if blockers > 0 { format!("Not ready: {}", count(blockers, "blocker")) } else { "No blockers".into() };
+    format!("{start}, {}, {} not checked.", count(warnings, "warning"), count(unchecked, "item"))
+}

@@ -1,0 +1,218 @@
+//! Surveys a live cluster whose members may be etcd, Cetera or unreachable.
+//!
+//! The survey asks each member directly, through the API that both implementations serve. Cetera members also report
+//! on their peers, which fills the gaps: learners do not serve HashKV, and the caller may lack permission.
+
+mod hashes;
+mod health;
+mod member;
+mod probe;
+
+use std::time::Duration;
+
+use cetera_etcd::Client;
+use cetera_etcd::raw::Status;
+use cetera_proto::ceterapb::MigrationStatusResponse;
+use cetera_proto::etcdserverpb::{self as pb, MemberListRequest, MemberListResponse, StatusResponse};
+use cetera_proto::services::MethodId;
+use futures_util::future::join_all;
+
+pub(crate) use self::health::CREDENTIALS;
+pub(crate) use self::member::{Hash, Implementation, Member, Role};
+use self::probe::{Probe, status};
+use crate::session::{Session, call, is_denied};
+
+/// Under load, a healthy member trails the commit index for a few milliseconds. It gets this long to catch up.
+const SETTLE_ATTEMPTS: usize = 10;
+const SETTLE_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Default)]
+pub(crate) struct Cluster {
+    /// Sorted by name. Without a member list, these are the given endpoints.
+    pub(crate) members: Vec<Member>,
+    /// Why the member list could not be read.
+    pub(crate) unlisted: Option<Status>,
+    pub(crate) login_error: Option<Status>,
+    /// The given endpoints that are not in use: each with the reason, and whether it belongs to another cluster.
+    strays: Vec<(String, String, bool)>,
+    /// The reports of the Cetera members.
+    pub(crate) reports: Vec<MigrationStatusResponse>,
+    /// The revision at which the hashes were compared.
+    pub(crate) hash_revision: Option<i64>,
+}
+
+impl Cluster {
+    /// Discovers the members and their state, except for their hashes.
+    pub(crate) async fn survey(session: &Session) -> Cluster {
+        let mut cluster = Cluster::default();
+        let greet = async |endpoint: &String| {
+            let client = session.client(endpoint)?;
+            match status(&client).await {
+                Err(error) if !is_denied(&error) => Err(error),
+                _ => Ok(client),
+            }
+        };
+        let given = join_all(session.endpoints.iter().map(greet)).await;
+        let clients: Vec<_> = given.iter().flatten().collect();
+        let token = log_in(session, &clients).await.unwrap_or_else(|error| {
+            cluster.login_error = Some(error);
+            None
+        });
+        let list = match given.first() {
+            Some(Err(error)) if clients.is_empty() => Err(error.clone()),
+            _ => list_members(&clients, token.as_deref()).await,
+        };
+
+        // Advertised URLs come first, because a given endpoint may be a load balancer.
+        let mut targets: Vec<_> = session.endpoints.iter().cloned().zip(given).collect();
+        for url in list.iter().flat_map(|list| &list.members).flat_map(|member| &member.client_urls) {
+            let target = match targets.iter().position(|(endpoint, _)| address(endpoint) == address(url)) {
+                Some(at) if targets[at].1.is_ok() || targets[at].0 == *url => targets.remove(at),
+                _ => (url.clone(), session.client(url)),
+            };
+            targets.insert(0, target);
+        }
+        let probes = targets.into_iter().map(|(url, client)| Probe::run(session, url, client, token.as_deref()));
+        cluster.assemble(session, list, join_all(probes).await);
+        cluster.measure_lag().await;
+        cluster
+    }
+
+    fn assemble(&mut self, session: &Session, list: Result<MemberListResponse, Status>, probes: Vec<Probe>) {
+        let listed_id = list.as_ref().ok().and_then(|list| list.header.as_ref()).map(|header| header.cluster_id);
+        let cluster_id = listed_id.or_else(|| probes.iter().find_map(|probe| probe.cluster_id));
+        let is_foreign = |probe: &Probe| probe.cluster_id.is_some() && probe.cluster_id != cluster_id;
+        let own = || probes.iter().filter(|probe| !is_foreign(probe));
+        self.reports = own().filter_map(|probe| probe.report.clone()).collect();
+        let listed = match (list, self.reports.iter().find(|report| !report.members.is_empty())) {
+            (Ok(list), _) => list.members,
+            (Err(_), Some(report)) => (report.members.iter())
+                .map(|m| pb::Member { id: m.id, name: m.name.clone(), is_learner: m.is_learner, ..Default::default() })
+                .collect(),
+            (Err(error), None) => {
+                self.unlisted = Some(error);
+                let as_member = |probe: &Probe| pb::Member {
+                    id: probe.member_id.unwrap_or_default(),
+                    name: probe.endpoint.clone(),
+                    client_urls: vec![probe.endpoint.clone()],
+                    ..Default::default()
+                };
+                own().map(as_member).collect()
+            }
+        };
+        for entry in listed {
+            let probe = own().find(|probe| probe.member_id == Some(entry.id));
+            let attempt = probes.iter().find(|probe| entry.client_urls.contains(&probe.endpoint));
+            self.members.push(Member::new(&entry, probe, attempt, &self.reports));
+        }
+        self.members.sort_by(|a, b| a.name.cmp(&b.name));
+        for probe in probes.iter().filter(|probe| session.endpoints.contains(&probe.endpoint)) {
+            let is_reported =
+                |member: &Member| member.endpoint.as_deref().map(address) == Some(address(&probe.endpoint));
+            let reason = match (&probe.status, probe.member_id) {
+                _ if is_foreign(probe) => "it belongs to another cluster",
+                (Err(error), None) if !self.members.iter().any(is_reported) => &error.message,
+                _ => continue,
+            };
+            self.strays.push((probe.endpoint.clone(), reason.to_owned(), is_foreign(probe)));
+        }
+    }
+
+    /// Measures how far each member is from the highest commit index that the survey saw.
+    async fn measure_lag(&mut self) {
+        let Some(committed) = self.statuses().map(|status| status.raft_index).max() else { return };
+        let lag = |status: &StatusResponse| committed.saturating_sub(status.raft_applied_index);
+        let settle = async |member: &mut Member| {
+            for _ in 0..SETTLE_ATTEMPTS {
+                if member.status.as_ref().is_none_or(|status| lag(status) == 0) {
+                    break;
+                }
+                tokio::time::sleep(SETTLE_INTERVAL).await;
+                member.refresh().await;
+            }
+            member.lag_entries = member.status.as_ref().map(lag);
+        };
+        join_all(self.members.iter_mut().map(settle)).await;
+    }
+
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &StatusResponse> {
+        self.members.iter().filter_map(|member| member.status.as_ref())
+    }
+
+    pub(crate) fn running(&self, implementation: Implementation) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(move |member| member.implementation == Some(implementation))
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        let has = |implementation| self.running(implementation).next().is_some();
+        match (has(Implementation::Etcd), has(Implementation::Cetera)) {
+            (false, false) => Phase::Unknown,
+            (true, false) if self.members.iter().all(|m| m.implementation.is_some()) && self.unlisted.is_none() => {
+                Phase::NotStarted
+            }
+            (true, false) => Phase::Unknown,
+            (false, true) if !self.reports.iter().any(|report| report.migrating) => Phase::Finalized,
+            (_, true) => Phase::Migrating,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Phase {
+    Unknown,
+    NotStarted,
+    Migrating,
+    /// Also a cluster that never ran etcd.
+    Finalized,
+}
+
+impl Phase {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Phase::Unknown => "unknown",
+            Phase::NotStarted => "not_started",
+            Phase::Migrating => "migrating",
+            Phase::Finalized => "finalized",
+        }
+    }
+}
+
+/// Returns the names of members, separated by commas.
+pub(crate) fn names<'a>(members: impl Iterator<Item = &'a Member>) -> String {
+    members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+fn address(endpoint: &str) -> &str {
+    endpoint.split_once("://").map_or(endpoint, |(_, address)| address).trim_end_matches('/')
+}
+
+/// Returns the token for all members, from the first one that can issue it.
+async fn log_in(session: &Session, clients: &[&Client]) -> Result<Option<String>, Status> {
+    let Some((name, password)) = session.config.user.clone() else { return Ok(session.config.token.clone()) };
+    let (request, mut outcome) = (pb::AuthenticateRequest { name, password }, Ok(None));
+    for client in clients {
+        match call::<pb::AuthenticateResponse>(client, MethodId::Authenticate, request.clone()).await {
+            Ok(response) => return Ok(Some(response.token)),
+            Err(error) if error.message.contains("authentication is not enabled") => return Ok(None),
+            Err(error) if is_denied(&error) => return Err(error),
+            Err(error) => outcome = Err(error),
+        }
+    }
+    outcome
+}
+
+/// Prefers a linearizable list, and falls back to a member's own copy if the cluster has no quorum.
+async fn list_members(clients: &[&Client], token: Option<&str>) -> Result<MemberListResponse, Status> {
+    let mut outcome = Ok(MemberListResponse::default());
+    for linearizable in [true, false] {
+        for client in clients {
+            let client = client.with_token_raw(token);
+            let client = if linearizable { client.require_leader() } else { client };
+            outcome = call(&client, MethodId::MemberList, MemberListRequest { linearizable }).await;
+            if outcome.is_ok() {
+                return outcome;
+            }
+        }
+    }
+    outcome
+}

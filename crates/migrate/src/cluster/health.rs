@@ -1,0 +1,156 @@
+//! Decides whether a surveyed cluster is healthy enough to stop one of its members.
+
+use std::collections::BTreeSet;
+
+use super::{Cluster, Hash, Member, Role};
+use crate::findings::Findings;
+use crate::findings::Severity::{Blocker, Unchecked, Warning};
+use crate::session::is_denied;
+
+pub(crate) const CREDENTIALS: &str = "Pass --user root, or the client certificate of a user with the root role.";
+const CONNECTION: &str = "Start the member, or remove it with `etcdctl member remove`. If it is running, check \
+    --cacert, --cert and --key, and add a URL that reaches it to --endpoints.";
+
+impl Cluster {
+    /// Reports everything except hashes that were not compared.
+    ///
+    /// A member that only a Cetera member could reach counts as caught up once it has `revision`.
+    pub(crate) fn assess(&self, revision: i64, findings: &mut Findings) {
+        self.assess_access(findings);
+        for member in &self.members {
+            self.assess_member(member, revision, findings);
+        }
+        let has_roles = self.members.iter().any(|member| member.is_reachable && member.role.is_some());
+        let lacks_leader = self.statuses().next().is_some() && self.statuses().all(|status| status.leader == 0);
+        let is_led = self.members.iter().any(|member| member.role == Some(Role::Leader));
+        if lacks_leader || (has_roles && !is_led && self.unlisted.is_none()) {
+            let remedy = "Restore a quorum: start the stopped members, and check the network between them.";
+            findings.add(Blocker, "no-leader", "", "No member that responded is the leader.", remedy);
+        }
+        for (alarm, id) in self.alarms() {
+            let name = self.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
+            let remedy = match alarm.as_str() {
+                "NOSPACE" => "Compact and defragment, or raise --quota-backend-bytes. Then run `etcdctl alarm disarm`.",
+                _ => "Replace the affected member with an empty one. Then run `etcdctl alarm disarm`.",
+            };
+            findings.add(Blocker, "alarm", name, &format!("The {alarm} alarm is active."), remedy);
+        }
+    }
+
+    /// Reports the members whose hashes should have been compared but were not.
+    pub(crate) fn assess_hashes(&self, findings: &mut Findings) {
+        let is_explained = findings.is_blocked();
+        for member in self.members.iter().filter(|member| member.is_reachable) {
+            let mut add = |severity, code, reason: &str, remedy| {
+                findings.add(severity, code, &member.name, &format!("The hash was not compared: {reason}."), remedy);
+            };
+            match &member.hash {
+                Hash::Agrees | Hash::Differs => {}
+                Hash::Denied => add(Blocker, "permission", "HashKV requires the root role", CREDENTIALS),
+                Hash::Failed(reason) => {
+                    let remedy = "Try again, with a longer --command-timeout if the database is large. If the \
+                                  compaction revisions keep differing, the members have diverged.";
+                    add(Blocker, "hash-unverified", reason, remedy);
+                }
+                Hash::NotCompared if member.is_etcd() && member.role == Some(Role::Learner) => {
+                    let remedy = "Run this command again after promoting it.";
+                    add(Unchecked, "hash-unverified", "an etcd learner does not serve HashKV", remedy);
+                }
+                Hash::NotCompared if is_explained => {}
+                Hash::NotCompared => add(Blocker, "hash-unverified", "no result is available yet", "Try again."),
+            }
+        }
+    }
+
+    fn assess_access(&self, findings: &mut Findings) {
+        if let Some(error) = &self.login_error {
+            let message = format!("The login failed: {}.", error.message);
+            match is_denied(error) {
+                true => findings.add(Blocker, "permission", "", &message, "Correct --user and --password."),
+                false => {
+                    let remedy = "Logins need a quorum. Add a healthy voter to --endpoints.";
+                    findings.add(Warning, "login", "", &message, remedy);
+                }
+            }
+        }
+        if let Some(error) = &self.unlisted {
+            let message = format!(
+                "The member list could not be read, so other members and fault tolerance were not checked: {}.",
+                error.message
+            );
+            // Without a quorum, a login fails although the credentials may be right.
+            let is_permission = is_denied(error) && self.login_error.is_none();
+            let (code, remedy) = match &self.login_error {
+                _ if is_permission => ("permission", CREDENTIALS),
+                Some(_) => ("no-member-list", "Resolve the failed login."),
+                None => ("no-member-list", "Pass the client URL of a running voter in --endpoints."),
+            };
+            findings.add(Blocker, code, "", &message, remedy);
+        }
+        for (endpoint, reason, is_foreign) in &self.strays {
+            let (severity, code) = if *is_foreign { (Blocker, "other-cluster") } else { (Warning, "endpoint-unused") };
+            let message = format!("This endpoint was not used: {reason}.");
+            findings.add(severity, code, endpoint, &message, "Correct it, or remove it from --endpoints.");
+        }
+    }
+
+    fn assess_member(&self, member: &Member, revision: i64, findings: &mut Findings) {
+        let mut add =
+            |severity, code, text: &str, remedy: &str| findings.add(severity, code, &member.name, text, remedy);
+        if member.hash == Hash::Differs || member.is_fenced {
+            let state =
+                if member.is_fenced { "It has stopped serving" } else { "Its data differs from other members'" };
+            let message = match member.problem.trim_end_matches('.') {
+                "" => format!("{state}."),
+                problem => format!("{state}: {problem}."),
+            };
+            let remedy = "Do not migrate another member. Keep a copy of this member's data directory and log. Find out \
+                          which data is right, then replace the wrong member with an empty etcd member.";
+            add(Blocker, if member.is_fenced { "fenced" } else { "hash-differs" }, &message, remedy);
+        }
+        if !member.is_reachable {
+            let message = match member.has_started {
+                true => format!("It is unreachable, so it was not checked: {}.", member.error),
+                false => "It was added to the cluster but has not started.".to_owned(),
+            };
+            return add(Blocker, "unreachable", &message, CONNECTION);
+        }
+        if member.implementation.is_none() {
+            let message = "It did not say whether it runs etcd or Cetera.";
+            add(Blocker, "unidentified", message, "Try again, with a longer --command-timeout.");
+        }
+        let is_behind = match (member.lag_entries, member.reported_progress) {
+            (Some(entries), _) => entries > 0,
+            (None, Some((own, _))) => own < revision,
+            (None, None) if self.unlisted.is_some() => false,
+            (None, None) => {
+                let message = format!("Its lag, size and alarms were not checked: {}.", member.error);
+                let remedy = if member.client.is_some() { CREDENTIALS } else { "Add its client URL to --endpoints." };
+                return add(Blocker, "no-status", &message, remedy);
+            }
+        };
+        if is_behind {
+            let remedy = "Wait for it with `cetera migrate status --wait`. If it does not catch up, check its log.";
+            add(Blocker, "behind", "It has not caught up.", remedy);
+        }
+        if member.status.as_ref().is_some_and(|status| status.leader == 0) && self.statuses().any(|s| s.leader != 0) {
+            add(Blocker, "no-leader", "It has no leader.", "Check its log and its connections to the other members.");
+        }
+        let errors = member.status.iter().flat_map(|status| &status.errors);
+        for error in errors.filter(|error| parse_alarm(error).is_none() && !error.ends_with("no leader")) {
+            add(Blocker, "member-error", &format!("It reports an error: {error}."), "Resolve it; its log has details.");
+        }
+    }
+
+    /// Returns the active alarms and their members. Status lists them without the proposal that the Alarm RPC makes.
+    pub(crate) fn alarms(&self) -> BTreeSet<(String, u64)> {
+        self.statuses().flat_map(|status| &status.errors).filter_map(|error| parse_alarm(error)).collect()
+    }
+}
+
+/// Parses `memberID:7 alarm:NOSPACE`.
+fn parse_alarm(text: &str) -> Option<(String, u64)> {
+    let field = |name| text.split_whitespace().find_map(|word| word.strip_prefix(name));
+    let alarm = field("alarm:").filter(|alarm| !alarm.is_empty())?;
+    Some((alarm.to_owned(), field("memberID:").and_then(|id| id.parse().ok()).unwrap_or(0)))
+}

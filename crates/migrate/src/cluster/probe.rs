@@ -1,0 +1,88 @@
+//! Asks one endpoint which member it is, what it runs and how it is doing.
+
+use cetera_etcd::raw::Status;
+use cetera_etcd::{Client, Code};
+use cetera_proto::ceterapb::{MigrationStatusRequest, MigrationStatusResponse};
+use cetera_proto::etcdserverpb::{StatusRequest, StatusResponse};
+use cetera_proto::services::MethodId;
+use serde_json::Value;
+
+use super::Implementation;
+use crate::session::{Session, call, is_denied};
+
+pub(super) struct Probe {
+    pub(super) endpoint: String,
+    /// A client with the session's token, if the endpoint responded.
+    pub(super) client: Option<Client>,
+    pub(super) status: Result<StatusResponse, Status>,
+    pub(super) report: Option<MigrationStatusResponse>,
+    pub(super) cluster_id: Option<u64>,
+    pub(super) member_id: Option<u64>,
+    pub(super) implementation: Option<Implementation>,
+    /// The etcd release that the member is, or is compatible with.
+    pub(super) version: Option<String>,
+}
+
+impl Probe {
+    pub(super) async fn run(
+        session: &Session,
+        endpoint: String,
+        anonymous: Result<Client, Status>,
+        token: Option<&str>,
+    ) -> Probe {
+        let client = anonymous.clone().map(|client| client.with_token_raw(token));
+        let status = match &client {
+            Ok(client) => status(client).await,
+            Err(error) => Err(error.clone()),
+        };
+        let client = client.ok().filter(|_| status.as_ref().err().is_none_or(is_denied));
+        let mut probe = Probe {
+            endpoint,
+            version: status.as_ref().ok().map(|status| status.version.clone()),
+            client: client.clone(),
+            status,
+            report: None,
+            cluster_id: None,
+            member_id: None,
+            implementation: None,
+        };
+        let (Ok(anonymous), Some(client)) = (anonymous, client) else { return probe };
+        let report = match report(&anonymous).await {
+            Err(error) if is_denied(&error) => report(&client).await,
+            outcome => outcome,
+        };
+        probe.implementation = match &report {
+            // Earlier releases of Cetera lack the service too.
+            Err(error) if error.code == Code::Unimplemented || error.message.contains("not supported for learner") => {
+                let is_cetera = probe.json(session, "/cetera/state").await["state_hash"].is_string();
+                Some(if is_cetera { Implementation::Cetera } else { Implementation::Etcd })
+            }
+            Err(error) if !is_denied(error) => None,
+            _ => Some(Implementation::Cetera),
+        };
+        probe.report = report.ok();
+        let header = probe.status.as_ref().ok().and_then(|status| status.header.as_ref());
+        if let Some(header) = header.or_else(|| probe.report.as_ref()?.header.as_ref()) {
+            (probe.cluster_id, probe.member_id) = (Some(header.cluster_id), Some(header.member_id));
+        } else {
+            // These pages need no login.
+            let vars = probe.json(session, "/debug/vars").await;
+            probe.member_id = vars["raft.status"]["id"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok());
+            probe.version = probe.json(session, "/version").await["etcdserver"].as_str().map(str::to_owned);
+        }
+        probe
+    }
+
+    /// Returns null if the page is unavailable.
+    async fn json(&self, session: &Session, path: &str) -> Value {
+        serde_json::from_slice(&session.page(&self.endpoint, path).await.unwrap_or_default()).unwrap_or_default()
+    }
+}
+
+pub(super) async fn status(client: &Client) -> Result<StatusResponse, Status> {
+    call(client, MethodId::Status, StatusRequest {}).await
+}
+
+async fn report(client: &Client) -> Result<MigrationStatusResponse, Status> {
+    call(client, MethodId::MigrationStatus, MigrationStatusRequest {}).await
+}

@@ -1,0 +1,82 @@
+//! Implements `cetera migrate finalize`, which ends a migration once every member runs Cetera.
+
+use cetera_cli::exit::{ERROR, Exit};
+use cetera_cli::{Command, Invocation};
+use cetera_etcd::Code;
+use cetera_proto::ceterapb::{MigrationFinalizeRequest, MigrationFinalizeResponse};
+use cetera_proto::services::MethodId;
+use serde_json::json;
+
+use crate::cluster::{CREDENTIALS, Cluster, Implementation, Member, Phase, Role, names};
+use crate::findings::Findings;
+use crate::findings::Severity::Blocker;
+use crate::output::Text;
+use crate::session::{Session, call, is_denied, read_flags};
+
+pub(crate) const COMMAND: Command = Command {
+    long: "End the migration, so that the cluster can use the features that etcd members do not understand.
+
+This cannot be undone: afterwards, etcd members cannot join, and the only way back is a snapshot.
+The command does not prompt. It refuses while any member runs etcd, is unreachable or disagrees.
+With authentication, it requires the root role. Running it again is harmless.",
+    ..Command::new("finalize", "End the migration; etcd members can no longer join", run)
+};
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.require_args(0, "finalize takes no arguments; use --endpoints")?;
+    let (flags, format) = read_flags(invocation)?;
+    let session = Session::open(&flags)?;
+    let mut findings = Findings::default();
+    let outcome = session.runtime.block_on(finalize(&session, &mut findings));
+    let mut text = Text::default();
+    text.section(match outcome {
+        Some(true) => "The migration is finalized. etcd members can no longer join this cluster.",
+        Some(false) => "Nothing to do: the cluster is already finalized, or never ran etcd.",
+        None if findings.of(Blocker).any(|f| f.code == "outcome-unknown") => "The migration may not be finalized.",
+        None => "The migration was not finalized.",
+    });
+    findings.write(&mut text);
+    let json = json!({"ok": outcome.is_some(), "changed": outcome == Some(true), "findings": findings.json()});
+    format.print(&text, &json)?;
+    outcome.map(drop).ok_or(Exit::silent(ERROR))
+}
+
+/// Returns whether the cluster was migrating, or `None` with the reasons in `findings`.
+async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
+    let cluster = Cluster::survey(session).await;
+    let etcd_members = names(cluster.running(Implementation::Etcd));
+    if !etcd_members.is_empty() {
+        let remedy = "Migrate or remove each of them first; `cetera migrate status` shows the next step.";
+        findings.add(Blocker, "etcd-member", "", &format!("These members still run etcd: {etcd_members}."), remedy);
+    }
+    if cluster.phase() == Phase::Finalized && cluster.reports.is_empty() && cluster.statuses().next().is_some() {
+        return Some(false);
+    }
+    let can_serve = |m: &&Member| m.client.is_some() && !m.is_fenced && m.role != Some(Role::Learner);
+    let member = cluster.running(Implementation::Cetera).filter(can_serve).max_by_key(|member| member.role);
+    // The leader decides. These refusals only spare a request that would fail or could reach the wrong cluster.
+    let mut problems = Findings::default();
+    cluster.assess(0, &mut problems);
+    let is_ambiguous = problems.of(Blocker).any(|finding| finding.code == "other-cluster");
+    let is_hopeless = findings.is_blocked() || is_ambiguous || cluster.login_error.is_some();
+    let Some(client) = member.and_then(|member| member.client.as_ref()).filter(|_| !is_hopeless) else {
+        cluster.assess(0, findings);
+        if !findings.is_blocked() {
+            let remedy = "Pass the client URL of a healthy voter in --endpoints.";
+            findings.add(Blocker, "no-voter", "", "No Cetera voter could take the request.", remedy);
+        }
+        return None;
+    };
+    let client = client.with_timeout(session.slow_timeout);
+    let error = match call(&client, MethodId::MigrationFinalize, MigrationFinalizeRequest {}).await {
+        Ok(MigrationFinalizeResponse { was_migrating, .. }) => return Some(was_migrating),
+        Err(error) => error,
+    };
+    let (code, remedy) = match error.code {
+        Code::FailedPrecondition => ("refused", "Run `cetera migrate status --wait`, then finalize again."),
+        _ if is_denied(&error) => ("permission", CREDENTIALS),
+        _ => ("outcome-unknown", "Run `cetera migrate finalize` again; repeating it is harmless."),
+    };
+    findings.add(Blocker, code, "", &format!("{}.", error.message.trim_end_matches('.')), remedy);
+    None
+}
