@@ -33,6 +33,10 @@ cargo xtask COMMAND
   crash --rounds N      Kill a server under load N times, and verify the recovered data
   chaos [--minutes N] [--members N] [--binary PATH]
                         Inject process, network, disk and clock faults, and check the client histories
+  chaos --members 3 --etcd DIR --etcd-members N
+                        Do the same with a cluster of etcd members and Cetera members
+  swap --etcd DIR [--rounds N] [--finalize] [--short]
+                        Migrate three etcd members to Cetera and back under load, and check the client histories
   clients [--minutes N] [--server PATH]
                         Check cetera-etcd while its servers are killed and partitioned
   seeds --count N       Run crash-recovery seeds on an in-memory disk
@@ -81,6 +85,7 @@ fn main() -> ExitCode {
         "parity" => parity(rest),
         "crash" => crash(rest),
         "chaos" => chaos(rest),
+        "swap" => swap(rest),
         "clients" => clients(rest),
         "plants" => plants(rest),
         "bench" => bench(rest),
@@ -122,6 +127,11 @@ fn chaos(rest: &[String]) -> Result {
 fn crash(rest: &[String]) -> Result {
     shell::server()?;
     shell::cargo(&["run", "--release", "--quiet", "--locked", "-p", "cetera-chaos", "--bin", "crash", "--"], rest)
+}
+
+fn swap(rest: &[String]) -> Result {
+    shell::server()?;
+    shell::cargo(&["run", "--release", "--quiet", "--locked", "-p", "cetera-chaos", "--bin", "swap", "--"], rest)
 }
 
 fn clients(rest: &[String]) -> Result {

@@ -79,6 +79,11 @@ impl Scout {
         self.last.borrow().get(&member).map(|said| said.id)
     }
 
+    /// Returns the ID of the leader of each term seen so far.
+    pub fn leader_ids(&self) -> Vec<u64> {
+        self.led.borrow().iter().map(|(_, leader)| *leader).collect()
+    }
+
     /// Leaders seen so far; one of two terms is two.
     pub fn leaders(&self) -> u64 {
         self.led.borrow().len() as u64

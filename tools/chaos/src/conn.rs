@@ -14,6 +14,8 @@ use cetera_testbed::grpc::GrpcTransport;
 use prost::Message;
 use tokio::time::timeout;
 
+use crate::tls;
+
 /// A connection.
 #[derive(Clone)]
 pub struct Conn {
@@ -40,7 +42,10 @@ pub enum Answer<T> {
 impl Conn {
     /// Connects; none if that takes longer than `patience` or is refused.
     pub async fn open(address: &str, patience: Duration) -> Option<Conn> {
-        let transport = timeout(patience, GrpcTransport::connect(address)).await.ok()?.ok()?;
+        let (scheme, authority) = tls::split(address);
+        let connect =
+            async { GrpcTransport::over(tls::connect(address, "h2").await.ok()?, scheme, authority).await.ok() };
+        let transport = timeout(patience, connect).await.ok()??;
         Some(Conn { transport, metadata: Vec::new() })
     }
 
@@ -51,6 +56,11 @@ impl Conn {
         let Answer::Done(answer) = answer else { return None };
         self.metadata = vec![("token".to_owned(), answer.token.into())];
         Some(self)
+    }
+
+    /// Returns a handle to this connection that sends the token of `other`.
+    pub fn with_token_of(&self, other: &Conn) -> Conn {
+        Conn { transport: self.transport.clone(), metadata: other.metadata.clone() }
     }
 
     /// One request, one answer.

@@ -59,12 +59,7 @@ pub async fn end(
         stage.find(format!("members took {recovered:?} to serve after the last fault"));
     }
     sleep(CALM).await;
-    shared.close();
-    let callers = timeout(END_PATIENCE, async { while load.callers.join_next().await.is_some() {} }).await;
-    callers.map_err(|_| "clients do not end")?;
-    let head = read_all(shared, stage, client).await?;
-    shared.enter(Phase::CatchUp(head));
-    join_watchers(&mut load.watchers).await?;
+    let head = drain(stage, shared, &mut load).await?;
     let before = equal_hashes(stage, head).await?;
     equal_states(stage).await?;
     no_alarm(stage).await?;
@@ -93,6 +88,23 @@ pub async fn end(
     Ok(Ending { recovered, states_compared: equal_states(stage).await? })
 }
 
+/// Stops the clients, reads all keys from every member, and waits for the watchers to reach the returned revision.
+///
+/// # Errors
+/// If a read fails, or a client or watcher does not finish.
+pub async fn drain(stage: &Stage, shared: &Rc<Shared>, load: &mut load::Load) -> Result<i64, String> {
+    shared.close();
+    let callers = timeout(END_PATIENCE, async { while load.callers.join_next().await.is_some() {} }).await;
+    callers.map_err(|_| "clients do not end")?;
+    let head = read_all(shared, stage, shared.client()).await?;
+    shared.enter(Phase::CatchUp(head));
+    join_watchers(&mut load.watchers).await?;
+    if shared.lost_events.get() {
+        return Err("a compaction overtook the watcher that records every revision".to_owned());
+    }
+    Ok(head)
+}
+
 /// Kills some at once, and returns when they serve again.
 async fn restart(stage: &Stage, members: &[&Member]) -> Result<(), String> {
     let handled: Vec<_> = members.iter().filter_map(|member| member.handle()).collect();
@@ -110,7 +122,7 @@ async fn restart(stage: &Stage, members: &[&Member]) -> Result<(), String> {
 async fn refuses_to_found(stage: &Stage, rng: &mut Rng) -> Result<(), String> {
     let member = &stage.members[rng.within(0, stage.members.len() as u64) as usize];
     // etcd does not look for ids that were removed.
-    if stage.spares() && member.is_successor() {
+    if (member.is_etcd() || !stage.obeys()) && member.is_successor() {
         return Ok(());
     }
     let handling = member.handle();
@@ -132,7 +144,10 @@ async fn refuses_to_found(stage: &Stage, rng: &mut Rng) -> Result<(), String> {
 }
 
 /// No member may have found that it differs from the others.
-async fn no_alarm(stage: &Stage) -> Result<(), String> {
+///
+/// # Errors
+/// If a member reports a CORRUPT alarm, or does not respond.
+pub async fn no_alarm(stage: &Stage) -> Result<(), String> {
     for member in &stage.members {
         let name = &member.launch.place.name;
         let conn = member.dial(CALL_PATIENCE).await;

@@ -14,6 +14,7 @@ pub enum Kind {
     Rolling,
     MoveLeader,
     Replace,
+    Snapshot,
     Partition,
     Loss,
     Delay,
@@ -51,6 +52,8 @@ pub struct Needs {
     pub disk: bool,
     /// A server that obeys hooks.
     pub hooks: bool,
+    /// Both etcd members and Cetera members.
+    pub mixed: bool,
 }
 
 /// How members are joined.
@@ -64,7 +67,7 @@ pub enum Joined {
 
 impl Kind {
     /// All, with their names.
-    pub const ALL: [(Kind, &'static str); 32] = [
+    pub const ALL: [(Kind, &'static str); 33] = [
         (Kind::Kill, "kill"),
         (Kind::KillInStart, "kill during start"),
         (Kind::KillSome, "kill several"),
@@ -75,6 +78,7 @@ impl Kind {
         (Kind::Rolling, "rolling restart"),
         (Kind::MoveLeader, "leadership moved"),
         (Kind::Replace, "member replaced"),
+        (Kind::Snapshot, "forced snapshot"),
         (Kind::Partition, "cut off from clients"),
         (Kind::Loss, "packet loss to clients"),
         (Kind::Delay, "delay"),
@@ -123,6 +127,7 @@ impl Kind {
             Kind::KillSome | Kind::KillAll | Kind::PauseSome | Kind::Rolling | Kind::MoveLeader | Kind::Replace => {
                 group
             }
+            Kind::Snapshot => Needs { mixed: true, ..group },
             Kind::Partition | Kind::Loss => Needs { filter: true, ..one },
             Kind::Split | Kind::IsolateLeader | Kind::Isolate | Kind::OneWay | Kind::Bridge | Kind::LinkLoss => {
                 Needs { filter: true, ..links(Joined::Directly) }

@@ -81,6 +81,10 @@ pub struct Shared {
     clients: Cell<u32>,
     /// Clients log in.
     pub has_users: Cell<bool>,
+    /// Whether a compaction canceled the watcher that records every revision.
+    pub lost_events: Cell<bool>,
+    /// Multiplies the pauses of users between requests, and of their watchers between connections.
+    pub slowdown: u32,
 }
 
 impl Shared {
@@ -95,6 +99,8 @@ impl Shared {
             closed: Cell::new(None),
             clients: Cell::new(0),
             has_users: Cell::new(false),
+            lost_events: Cell::new(false),
+            slowdown: 1,
         }
     }
 
@@ -236,7 +242,7 @@ async fn work(shared: Rc<Shared>, plan: Plan, seed: u64) {
             Request::Compact(compaction) => {
                 compaction.revision = compaction.revision.min(shared.recorder.observed_revision());
             }
-            Request::Txn(txn) if shared.spares => spare(txn),
+            Request::Txn(txn) if shared.spares && writes(txn) => spare(txn),
             _ => {}
         }
         let (outcome, broken) = call(&shared.recorder, client, *member as u32, conn, &request, plan.patience).await;
@@ -250,7 +256,16 @@ async fn work(shared: Rc<Shared>, plan: Plan, seed: u64) {
     }
 }
 
-/// Takes the revision out of all reads of a transaction. In a group of etcd 3.5, one that writes, and reads what is
+/// Returns whether any branch of a transaction writes, so that it goes through the Raft log.
+fn writes(txn: &pb::TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match &op.request {
+        Some(pb::request_op::Request::RequestTxn(inner)) => writes(inner),
+        Some(pb::request_op::Request::RequestRange(_)) | None => false,
+        Some(_) => true,
+    })
+}
+
+/// Takes the revision out of all reads of a transaction. In etcd 3.5 and 3.6, one that writes, and reads what is
 /// compacted or still to come, is refused by the member that answers it and done by the others, which do not look at
 /// the reads (`removeNeedlessRangeReqs`): from then on they differ.
 fn spare(txn: &mut pb::TxnRequest) {
@@ -415,8 +430,12 @@ impl Follower {
             };
             match self.live(member, &conn).await {
                 Ended::Done(all) => return all,
-                Ended::Broken => sleep(RECONNECT_PAUSE).await,
+                Ended::Broken if self.reach.user == ROOT => sleep(RECONNECT_PAUSE).await,
+                Ended::Broken => sleep(RECONNECT_PAUSE * self.shared.slowdown).await,
                 Ended::Compacted(revision) => {
+                    if self.observes {
+                        self.shared.lost_events.set(true);
+                    }
                     self.last = None;
                     self.request.start_revision = revision + 1;
                 }

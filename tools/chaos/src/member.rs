@@ -11,11 +11,11 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_proto::services::MethodId;
 use cetera_testbed::process::{Launch, Server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::conn::{Answer, Conn};
 use crate::disk::{Disk, Hooks};
+use crate::tls;
 
 /// A member without faults serves within this.
 pub const SERVE_PATIENCE: Duration = Duration::from_secs(30);
@@ -29,6 +29,8 @@ const ASK_PATIENCE: Duration = Duration::from_millis(1000);
 pub struct Member {
     /// How it is started for the first time.
     pub launch: Launch,
+    /// The etcd binary, while this is an etcd member of a mixed cluster. It runs instead of the program in `launch`.
+    pub etcd: RefCell<Option<PathBuf>>,
     /// How often it was replaced by a new one with an empty directory.
     replaced: Cell<u64>,
     /// It is no member, or not known to be: nobody but who replaces it is to start it.
@@ -82,6 +84,7 @@ impl Member {
     pub fn new(launch: Launch, hooks: Hooks, disk: Option<Disk>) -> Member {
         Member {
             launch,
+            etcd: RefCell::new(None),
             replaced: Cell::new(0),
             out: Cell::new(false),
             joins: Cell::new(false),
@@ -174,13 +177,36 @@ impl Member {
         self.replaced.get() > 0
     }
 
+    /// Returns whether this is an etcd member of a mixed cluster.
+    pub fn is_etcd(&self) -> bool {
+        self.etcd.borrow().is_some()
+    }
+
+    /// Returns the log that it writes as an etcd member, which is separate from the one in `launch`.
+    pub fn etcd_log(&self) -> PathBuf {
+        self.launch.log.with_file_name("etcd.log")
+    }
+
+    /// Returns `launch` with the current program, log and data directory.
+    pub fn current_launch(&self) -> Launch {
+        let launch = Launch { data_dir: self.data_dir(), ..self.launch.clone() };
+        match self.etcd.borrow().clone() {
+            Some(program) => Launch { program, log: self.etcd_log(), ..launch },
+            None => launch,
+        }
+    }
+
+    /// Returns its advertised peer URL. A member that uses TLS with clients also uses it with peers.
+    pub fn peer_url(&self) -> String {
+        format!("{}://{}", if self.launch.is_secure { "https" } else { "http" }, self.launch.place.advertised)
+    }
+
     /// Starts it. It may not serve yet.
     ///
     /// # Errors
     /// The program cannot be started.
     pub fn start(&self) -> Result<(), String> {
-        let mut launch = self.launch.clone();
-        launch.data_dir = self.data_dir();
+        let mut launch = self.current_launch();
         if self.is_successor() {
             launch.flags.extend(["--initial-cluster-state", "existing"].map(str::to_owned));
         }
@@ -196,8 +222,7 @@ impl Member {
         let (data, aside) = (self.data_dir(), self.data_dir().with_file_name("aside"));
         let moved = |error: std::io::Error| format!("{}: {error}", data.display());
         std::fs::rename(&data, &aside).map_err(moved)?;
-        let launch = Launch { data_dir: data.clone(), ..self.launch.clone() };
-        self.start_as(&launch)?;
+        self.start_as(&self.current_launch())?;
         let begun = Instant::now();
         let mut ended = None;
         while ended.is_none() && begun.elapsed() < patience {
@@ -215,7 +240,7 @@ impl Member {
 
     fn start_as(&self, launch: &Launch) -> Result<(), String> {
         let server = launch.start();
-        let server = server.map_err(|error| format!("{}: {error}", self.launch.program.display()))?;
+        let server = server.map_err(|error| format!("{}: {error}", launch.program.display()))?;
         self.starts.set(self.starts.get() + 1);
         self.meets_disk();
         *self.server.borrow_mut() = Some(server);
@@ -300,6 +325,14 @@ impl Member {
         if self.has_users.get() { conn.log_in(ROOT, ROOT, patience).await } else { Some(conn) }
     }
 
+    /// Returns its status, or `None` if it does not respond.
+    pub async fn status(&self) -> Option<pb::StatusResponse> {
+        match self.dial(ASK_PATIENCE).await?.call(MethodId::Status, &pb::StatusRequest {}, ASK_PATIENCE).await {
+            Answer::Done(status) => Some(status),
+            Answer::Refused(_) | Answer::Unknown { .. } => None,
+        }
+    }
+
     /// Returns when it answers a linearizable read.
     ///
     /// # Errors
@@ -351,8 +384,9 @@ pub fn ends_as_told(status: ExitStatus) -> bool {
 }
 
 pub(crate) async fn get(address: &str, path: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    let mut stream = tls::connect(address, "http/1.1").await?;
+    let (_, host) = tls::split(address);
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let mut text = String::new();
     stream.read_to_string(&mut text).await?;

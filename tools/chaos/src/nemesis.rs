@@ -4,6 +4,7 @@ mod disk;
 mod membership;
 mod network;
 mod process;
+mod snapshot;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,8 @@ use membership::Replacement;
 
 /// Percentage of the faults of one member that hit the leader, if it is known, rather than any.
 const LEADER_PERCENT: u64 = 35;
+/// Faults that every round of a mixed cluster includes, because they depend most on both implementations.
+const MIXED_KINDS: [Kind; 3] = [Kind::MoveLeader, Kind::Replace, Kind::Snapshot];
 
 /// What the nemesis works on.
 #[derive(Debug)]
@@ -72,6 +75,9 @@ impl Plan {
         rng.shuffle(&mut all);
         let most = all.len() as u64;
         all.truncate(rng.within(3, most + 1) as usize);
+        if stage.is_mixed() {
+            all.extend(MIXED_KINDS.into_iter().filter(|kind| !all.contains(kind)).collect::<Vec<_>>());
+        }
         if !only.is_empty() {
             all = only.iter().copied().filter(|kind| stage.can(*kind)).collect();
         }
@@ -117,7 +123,12 @@ impl Stage {
         self.members.len() >= needs.members
             && !self.left_out().contains(&kind)
             && needs.links.is_none_or(|joined| joined == self.joined())
-            && (!needs.disk || self.members.iter().all(|member| member.disk.is_some()))
+            && (!needs.mixed || self.is_mixed())
+            && (!needs.disk || self.members.iter().all(|member| member.is_etcd() || member.disk.is_some()))
+    }
+
+    fn is_mixed(&self) -> bool {
+        self.members.iter().any(Member::is_etcd)
     }
 
     /// Faults that cannot be done to these members on this system, whatever the round.
@@ -132,9 +143,9 @@ impl Stage {
         Kind::ALL.iter().map(|(kind, _)| *kind).filter(out).collect()
     }
 
-    /// Whether the servers were built with hooks: they are ours.
+    /// Whether the servers were built with hooks: they are ours. The etcd members of a mixed cluster do not count.
     pub fn obeys(&self) -> bool {
-        self.members.iter().all(|member| member.hooks.are_obeyed())
+        self.members.iter().all(|member| member.is_etcd() || member.hooks.are_obeyed())
     }
 
     /// Whether clients leave out what a group of etcd is known to answer wrongly.
@@ -160,6 +171,10 @@ impl Stage {
             sleep(millis(&mut rng, 20, plan.gap.as_millis() as u64 + 21)).await;
             let kind = plan.kinds[rng.within(0, plan.kinds.len() as u64) as usize];
             let member = self.some(&mut rng);
+            // etcd has no fault hooks, and it panics on a full disk.
+            if self.members[member].is_etcd() && (kind.needs().hooks || kind.needs().disk) {
+                continue;
+            }
             let slot = (if kind.is_of_all() { 0 } else { member }, kind.slot());
             if !self.active.borrow_mut().insert(slot) {
                 continue;
@@ -216,6 +231,7 @@ impl Stage {
             Kind::Rolling => self.roll(rng).await,
             Kind::MoveLeader => self.move_leader(rng).await,
             Kind::Replace => self.replace(member, rng).await,
+            Kind::Snapshot => self.force_snapshot(member, rng).await,
             Kind::Partition | Kind::Loss => self.cut_off(kind, member, rng).await,
             Kind::Delay | Kind::Hold | Kind::Reset | Kind::Refuse => {
                 self.trouble_clients(kind, member, rng).await;
@@ -306,7 +322,11 @@ impl Stage {
             };
             return self.note(format!("ended by itself {why}, {status}"));
         }
-        self.find(format!("{} ended by itself: {status}\n{}", member.launch.place.name, member.launch.last_lines()));
+        self.find(format!(
+            "{} ended by itself: {status}\n{}",
+            member.launch.place.name,
+            member.current_launch().last_lines()
+        ));
     }
 }
 

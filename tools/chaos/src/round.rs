@@ -15,6 +15,7 @@ use crate::ending::{self, Ending};
 use crate::kind::Kind;
 use crate::load::{self, Route, Shared};
 use crate::member::{Member, SERVE_PATIENCE};
+use crate::mixed::{self, Exchanges, Mixed};
 use crate::nemesis::{self, Stage};
 use crate::proxy::Proxy;
 use crate::rights;
@@ -34,6 +35,8 @@ const SMALL_DISK_BYTES: u64 = 320 << 20;
 pub struct Plan {
     /// The program.
     pub binary: PathBuf,
+    /// The etcd members, if the cluster is mixed.
+    pub mixed: Option<Mixed>,
     /// Where its data goes; made anew.
     pub dir: PathBuf,
     /// Members.
@@ -73,6 +76,10 @@ pub struct Round {
     pub starts: u64,
     /// Leaders seen, one after the other.
     pub leaders: u64,
+    /// What the two implementations did with each other, if the cluster was mixed.
+    pub exchanges: Exchanges,
+    /// Whether clients omitted the transactions that make etcd's members diverge.
+    pub spared: bool,
     /// How it ended; none if something was not as it should be then.
     pub ending: Option<Ending>,
     /// Mix and pace, for the log.
@@ -109,7 +116,11 @@ pub async fn live(plan: &Plan, world: &Rc<World>) -> Result<Round, String> {
     for member in &stage.members {
         member.serves(SERVE_PATIENCE).await?;
     }
-    let shared = Rc::new(Shared::new(routes, stage.spares()));
+    if let Some(mixed) = &plan.mixed {
+        mixed.convert(&stage, &mut rng).await?;
+    }
+    let spared = plan.mixed.as_ref().map_or_else(|| stage.spares(), |mixed| mixed.etcd.diverges);
+    let shared = Rc::new(Shared::new(routes, spared));
     let load_plan = load::Plan::swarm(&mut rng);
     let mut fault_plan = nemesis::Plan::swarm(&stage, &plan.faults, &mut rng);
     fault_plan.gap = plan.gap.unwrap_or(fault_plan.gap);
@@ -139,6 +150,9 @@ pub async fn live(plan: &Plan, world: &Rc<World>) -> Result<Round, String> {
         scouts.spawn_local(Rc::clone(&stage.scout).look(n, member.launch.address()));
     }
     sleep(WARM_UP).await;
+    if plan.mixed.is_some() {
+        stage.force_snapshots_both_ways(&mut rng).await?;
+    }
     let mut lanes = tokio::task::JoinSet::new();
     for _ in 0..fault_plan.lanes {
         lanes.spawn_local(Rc::clone(&stage).lane(fault_plan.clone(), rng.next_u64()));
@@ -160,6 +174,11 @@ pub async fn live(plan: &Plan, world: &Rc<World>) -> Result<Round, String> {
     // Cancelled: that is what was asked for.
     let _ = guard.await;
     stage.members.iter().for_each(|member| stage.killed(member));
+    let mut exchanges = Exchanges::default();
+    if plan.mixed.is_some() {
+        stage.members.iter().for_each(|member| mixed::check_logs(&stage, member));
+        exchanges = Exchanges::count(&stage)?;
+    }
     let slack = stage.jumped.get().as_micros() as u64;
     let drift = stage.members.iter().map(|member| member.hooks.get("clock_drift_ppm").max(0)).max();
     let answered = shared.recorder.acknowledged();
@@ -174,6 +193,8 @@ pub async fn live(plan: &Plan, world: &Rc<World>) -> Result<Round, String> {
         clock_drift_ppm: drift.unwrap_or(0) as u64,
         notes: stage.notes.take().into_iter().collect(),
         leaders: stage.scout.leaders(),
+        exchanges,
+        spared,
         ending,
         starts: stage.members.iter().map(|member| member.starts.get()).sum(),
         shape,
@@ -199,7 +220,7 @@ async fn set_up(plan: &Plan, world: &Rc<World>, rng: &mut Rng) -> Result<(Rc<Sta
     let cluster: Vec<String> = places.iter().map(|p| format!("{}=http://{}", p.name, p.advertised)).collect();
     let flags = snapshots(rng);
     let mut members = Vec::new();
-    for mut place in places {
+    for (n, mut place) in places.into_iter().enumerate() {
         place.cluster = cluster.join(",");
         let dir = plan.dir.join(&place.name);
         let mut launch = Launch::at(&plan.binary, &dir, place).map_err(|e| format!("{}: {e}", dir.display()))?;
@@ -212,11 +233,17 @@ async fn set_up(plan: &Plan, world: &Rc<World>, rng: &mut Rng) -> Result<(Rc<Sta
         launch.log_level = "info";
         launch.env = small_files(rng);
         launch.env.push(hooks.variable());
-        let disk = small_disk.then(|| Disk::mount(&dir.join("disk"), SMALL_DISK_BYTES)).transpose()?;
+        if plan.mixed.is_some() {
+            mixed::configure(&mut launch);
+        }
+        let stays_etcd = plan.mixed.as_ref().is_some_and(|mixed| n < mixed.etcd_members);
+        let disk = (small_disk && !stays_etcd).then(|| Disk::mount(&dir.join("disk"), SMALL_DISK_BYTES)).transpose()?;
         if let Some(disk) = &disk {
             launch.data_dir = disk.dir.join("data");
         }
-        members.push(Member::new(launch, hooks, disk));
+        let member = Member::new(launch, hooks, disk);
+        member.etcd.replace(plan.mixed.as_ref().map(|mixed| mixed.etcd.program.clone()));
+        members.push(member);
     }
     Ok((Rc::new(Stage::new(members, proxies, peer_proxies, Rc::clone(world))), routes))
 }

@@ -12,6 +12,7 @@ use cetera_rng::Rng;
 use tokio::task::LocalSet;
 
 use crate::kind::Kind;
+use crate::mixed::{Exchanges, Mixed};
 use crate::round::{self, Round};
 use crate::world::World;
 
@@ -35,6 +36,8 @@ pub struct Options {
     pub members: usize,
     /// The program.
     pub binary: PathBuf,
+    /// The etcd members, if the cluster is mixed.
+    pub mixed: Option<Mixed>,
     /// Where data goes.
     pub dir: PathBuf,
     /// Only these kinds of faults, all of them in each round; none: the seed picks.
@@ -68,6 +71,7 @@ struct Totals {
     undecided: u64,
     starts: u64,
     leaders: u64,
+    exchanges: Exchanges,
     recovered: Duration,
     equal: u64,
     states_equal: u64,
@@ -111,6 +115,9 @@ pub fn run(options: &Options) -> Result<String, String> {
     if !totals.violations.is_empty() {
         return Err(totals.explain(&summary));
     }
+    if options.mixed.is_some() && !totals.exchanges.is_complete() {
+        return Err(format!("a mixed run needs leaders of both kinds and snapshots in both directions\n{summary}"));
+    }
     if options.require_all_faults && !totals.left_out.is_empty() { Err(summary) } else { Ok(summary) }
 }
 
@@ -130,6 +137,7 @@ async fn rounds(options: &Options, world: &Rc<World>, dir: &Path, totals: &mut T
         let seconds = options.round.map_or_else(|| rng.within(15, 41), |round| round.as_secs());
         let plan = round::Plan {
             binary: options.binary.clone(),
+            mixed: options.mixed.clone(),
             dir: round::dir_of(dir, number),
             members: options.members,
             duration: Duration::from_secs(seconds.min(left.max(5))),
@@ -162,6 +170,7 @@ impl Totals {
         self.answered += round.answered;
         self.starts += round.starts;
         self.leaders += round.leaders;
+        self.exchanges.add(round.exchanges);
         if let Some(ending) = round.ending {
             self.recovered = self.recovered.max(ending.recovered);
             self.equal += 1;
@@ -177,7 +186,7 @@ impl Totals {
             *self.faults.entry(*kind).or_default() += count;
         }
         if self.rounds == 1 {
-            self.spared = round.stage.spares();
+            self.spared = round.spared;
             self.left_out = round.stage.left_out().into_iter().map(Kind::name).collect();
         }
         for (note, count) in &round.notes {
@@ -242,6 +251,9 @@ impl Totals {
             self.leaders,
             self.recovered.as_millis()
         );
+        if let Some(mixed) = &options.mixed {
+            let _ = writeln!(text, "{} etcd {} member(s); {}", mixed.etcd_members, mixed.etcd.version, self.exchanges);
+        }
         if options.members > 1 {
             let _ = writeln!(
                 text,
@@ -262,7 +274,8 @@ impl Totals {
             );
         }
         if self.spared {
-            text += "NOT ASKED, for etcd 3.5 is known to fail at it: transactions that read at a revision\n";
+            text +=
+                "NOT ASKED, because etcd 3.5 and 3.6 diverge on them: transactions that write and read at a revision\n";
         }
         for (note, count) in &self.notes {
             let _ = writeln!(text, "members that {note}: {count}");

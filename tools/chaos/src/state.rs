@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
+use crate::logs;
 use crate::member::Member;
 use crate::nemesis::Stage;
 
@@ -59,7 +60,7 @@ pub async fn equal_states(stage: &Stage) -> Result<bool, String> {
 /// Asks all; none if none of them knows the question, as it is with other servers.
 async fn look(stage: &Stage) -> Result<Option<Vec<Told>>, String> {
     let (mut told, mut unknown) = (Vec::new(), Vec::new());
-    for member in &stage.members {
+    for member in stage.members.iter().filter(|member| !member.is_etcd()) {
         let name = &member.launch.place.name;
         let answer = member.get(PATH).await.map_err(|what| format!("{name}: {what}"))?;
         match answer.starts_with("HTTP/1.1 404 ") {
@@ -68,7 +69,7 @@ async fn look(stage: &Stage) -> Result<Option<Vec<Told>>, String> {
         }
     }
     if unknown.is_empty() {
-        return Ok(Some(told));
+        return Ok(Some(told).filter(|told| !told.is_empty()));
     }
     match told.is_empty() && !stage.obeys() {
         true => Ok(None),
@@ -108,10 +109,11 @@ fn are_equal(told: &[Told]) -> Result<bool, String> {
 }
 
 /// No life of the member has found its state wrong.
-fn never_fenced(member: &Member) -> Result<(), String> {
-    let path = &member.launch.log;
-    let log = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    match String::from_utf8_lossy(&log).lines().find(|line| line.contains(FENCED_LINE)) {
+///
+/// # Errors
+/// If its log shows that it was fenced.
+pub fn never_fenced(member: &Member) -> Result<(), String> {
+    match logs::read(&member.launch.log)?.lines().find(|line| line.contains(FENCED_LINE)) {
         Some(line) => Err(format!("{} had found that its state was wrong: {line}", member.launch.place.name)),
         None => Ok(()),
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cetera_chaos::kind::Kind;
+use cetera_chaos::mixed::{Etcd, Mixed};
 use cetera_chaos::run::{Options, Until, run};
 use cetera_testbed::cli::{self, Arg, ArgAction, Command, option, value};
 
@@ -21,6 +22,8 @@ fn options() -> Result<Options, String> {
             option::<u64>("seed", "Random seed").default_value("1"),
             option::<usize>("members", "Cluster size").default_value("1"),
             option::<PathBuf>("binary", "Server to run [default: cetera-faults, next to this program]"),
+            option::<PathBuf>("etcd", "Directory of etcd's binaries, for a mixed cluster").requires("etcd-members"),
+            option::<usize>("etcd-members", "How many of the members run etcd").requires("etcd"),
             cli::dir_option(),
             option::<String>("faults", "Inject only these faults (comma-separated)"),
             Arg::new("all-faults")
@@ -32,11 +35,15 @@ fn options() -> Result<Options, String> {
     let seconds = args.get_one("seconds").copied().unwrap_or(value::<u64>(&args, "minutes") * 60);
     let round: u64 = value(&args, "round");
     let names: Vec<&str> = args.get_one::<String>("faults").map(|names| names.split(',').collect()).unwrap_or_default();
+    let members = value::<usize>(&args, "members");
+    let mixed = args.get_one::<PathBuf>("etcd");
+    let mixed = mixed.map(|dir| Mixed::new(Etcd::find(dir)?, value(&args, "etcd-members"), members)).transpose()?;
     Ok(Options {
         until: Until::Time(Duration::from_secs(seconds)),
         round: (round > 0).then(|| Duration::from_secs(round)),
         seed: value::<u64>(&args, "seed"),
-        members: value::<usize>(&args, "members"),
+        members,
+        mixed,
         binary: cli::program(&args, "binary", "cetera-faults")?,
         dir: cli::dir(&args),
         faults: Kind::named(&names)?,

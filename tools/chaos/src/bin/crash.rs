@@ -31,6 +31,7 @@ fn options() -> Result<Options, String> {
         seed: value::<u64>(&args, "seed"),
         members: 1,
         binary: cli::program(&args, "server", "cetera")?,
+        mixed: None,
         dir: cli::dir(&args),
         faults: vec![Kind::Kill, Kind::KillInStart],
         gap: Some(GAP),

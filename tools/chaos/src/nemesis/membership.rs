@@ -42,12 +42,16 @@ pub(super) struct Replacement {
 impl Stage {
     /// Asks the leader to hand over.
     pub(super) async fn move_leader(&self, rng: &mut Rng) -> Result<bool, String> {
-        let Some(leader) = self.scout.leader() else { return Ok(false) };
-        let to = rng.within(0, self.members.len() as u64) as usize;
-        let Some(target_id) = self.scout.id(to).filter(|_| to != leader) else { return Ok(false) };
+        Ok(self.move_leader_to(rng.within(0, self.members.len() as u64) as usize).await)
+    }
+
+    /// Asks the leader to transfer leadership to a member, and returns whether it did.
+    pub async fn move_leader_to(&self, to: usize) -> bool {
+        let Some(leader) = self.scout.leader() else { return false };
+        let Some(target_id) = self.scout.id(to).filter(|_| to != leader) else { return false };
         let request = pb::MoveLeaderRequest { target_id };
         let answer: Answer<pb::MoveLeaderResponse> = ask(&self.members[leader], MethodId::MoveLeader, &request).await;
-        Ok(matches!(answer, Answer::Done(_)))
+        matches!(answer, Answer::Done(_))
     }
 
     /// Replaces a member: it is removed, then its successor with an empty directory is added and started.
@@ -67,6 +71,17 @@ impl Stage {
         }
         // What is not done by then is gone on with, by another fault of this kind or in the end.
         Ok(matches!(timeout(REPLACE_PATIENCE, self.go_on(rng)).await, Ok(Ok(()))))
+    }
+
+    /// Removes the running member with the ID `old`, adds an empty learner in its place and promotes the learner.
+    ///
+    /// # Errors
+    /// If the replacement does not complete.
+    pub async fn replace_with_learner(&self, member: usize, old: u64, rng: &mut Rng) -> Result<(), String> {
+        self.members[member].out.set(true);
+        self.members[member].joins.set(true);
+        *self.replacement.borrow_mut() = Some(Replacement { member, old, begun: false, learner: true, kill: false });
+        self.finish_replacement(rng).await
     }
 
     /// Ends a replacement that other faults held up.
@@ -98,7 +113,7 @@ impl Stage {
             let list: Option<pb::MemberListResponse> =
                 self.ask_another(replacement.member, MethodId::MemberList, &list, rng).await;
             let Some(list) = list else { continue };
-            let peer_url = format!("http://{}", member.launch.place.advertised);
+            let peer_url = member.peer_url();
             if list.members.iter().any(|listed| listed.id == replacement.old) {
                 let request = pb::MemberRemoveRequest { id: replacement.old };
                 let _: Option<pb::MemberRemoveResponse> =
@@ -159,7 +174,9 @@ impl Stage {
         member.replace()?;
         *self.replacement.borrow_mut() = Some(Replacement { begun: true, kill: false, ..replacement });
         // Nothing that was sent to the old one reaches the new.
-        self.proxies[replacement.member].reset();
+        if let Some(proxy) = self.proxies.get(replacement.member) {
+            proxy.reset();
+        }
         member.start()?;
         if replacement.kill {
             sleep(millis(rng, 0, 500)).await;

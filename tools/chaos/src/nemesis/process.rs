@@ -104,15 +104,17 @@ impl Stage {
         Ok(true)
     }
 
-    /// SIGTERM, and how it ends.
-    async fn ends(&self, member: &Member) {
+    /// Stops a member with SIGTERM, and records a finding unless it exits cleanly.
+    pub async fn ends(&self, member: &Member) {
         let name = &member.launch.place.name;
         // One that stands still cannot end.
         member.resume();
         match member.terminate(END_PATIENCE).await {
             Some(status) if ends_as_told(status) => {}
             Some(status) if member.is_hurt() => self.note(format!("ended on a bad disk after SIGTERM, {status}")),
-            Some(status) => self.find(format!("{name} ended after SIGTERM: {status}\n{}", member.launch.last_lines())),
+            Some(status) => {
+                self.find(format!("{name} ended after SIGTERM: {status}\n{}", member.current_launch().last_lines()))
+            }
             None if member.is_hurt() => {
                 self.note("did not end on a bad disk after SIGTERM".to_owned());
                 self.killed(member);
