@@ -5,7 +5,9 @@
 
 #![forbid(unsafe_code)]
 
+pub mod directory;
 pub mod leases;
 pub mod rafthttp;
 pub mod snapshot;
 pub mod support;
+pub mod wal;

@@ -49,7 +49,7 @@ use cetera_storage::wal::{Recovered, TornTail, Wal, WalBatch, WalEntry, WalOptio
 use prost::Message as _;
 
 pub use self::alone::Forced;
-pub use self::restored::create_restored;
+pub use self::restored::{create_initial_log, create_restored, write_checkpoint, write_etcd_history};
 use crate::event::Fatal;
 use crate::evidence;
 use crate::history::HistoryFile;

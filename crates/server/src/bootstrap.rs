@@ -4,6 +4,7 @@
 //! (B-5, F-9). Only a first start reads them, and checks them against the other members.
 
 mod discover;
+mod etcd;
 mod fast_forward;
 mod join;
 mod layout;
@@ -130,6 +131,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         // An inactive member then needs a snapshot as soon as it misses a checkpoint.
         (start.keep.entries, start.silent_log_bytes) = (entries as usize, Some(0));
     }
+    etcd::convert(config, vfs, &dir, &start)?;
     wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
     let text = |error: recovery::StartError| error.to_string();
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {

@@ -25,7 +25,8 @@ use crate::wal::SEGMENT_MAGIC;
 
 /// The format that this release writes.
 pub const FORMAT: u32 = 1;
-const FORMAT_FILE: &str = "format";
+/// Name of the file in `member` that records the format.
+pub const FORMAT_FILE: &str = "format";
 /// Name of the lock file, in `member` and in the directory of the write-ahead log.
 pub const LOCK_FILE: &str = "lock";
 const WAL: &str = "wal";
@@ -84,7 +85,7 @@ impl fmt::Display for DataDirError {
             Self::NotOurs { dir, found } => {
                 write!(f, "{}: not a Cetera data directory (found {found}); nothing was changed", dir.display())?;
                 if found.ends_with("member/snap") {
-                    f.write_str(". To migrate from etcd, save a snapshot and run `cetera util snapshot restore`")?;
+                    f.write_str(". To use an etcd snapshot, pass it to `cetera util snapshot restore`")?;
                 } else if !found.starts_with("member/") {
                     f.write_str(". Set --data-dir to the directory that contains `member`, or move these files away")?;
                 }
@@ -313,7 +314,8 @@ fn holds_our_log(vfs: &dyn Vfs, member: &Path) -> bool {
     vfs.list(&dir).is_ok_and(|names| names.iter().filter(|name| is_wal_file(name)).any(is_ours))
 }
 
-fn write_format(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {
+/// Durably creates the format file in `member`.
+pub fn write_format(vfs: &dyn Vfs, member: &Path) -> Result<(), DataDirError> {
     // This must be durable before any other file exists, or the directory would look foreign after a crash.
     replace_file(vfs, member, FORMAT_FILE, format!("cetera {FORMAT}\n").as_bytes())
         .map_err(io_error(&member.join(FORMAT_FILE)))

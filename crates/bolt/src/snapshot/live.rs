@@ -28,6 +28,19 @@ impl Default for Part {
     }
 }
 
+impl Part {
+    pub(super) fn contains(self, key: u128) -> bool {
+        key & (self.bit - 1) == self.bits
+    }
+
+    /// Halves this partition, and returns the other half.
+    pub(super) fn split(&mut self) -> Part {
+        let bit = self.bit;
+        self.bit <<= 1;
+        Part { bits: self.bits | bit, bit: self.bit }
+    }
+}
+
 impl Live {
     /// Starts a pass that counts only the keys in `part`.
     pub(super) fn new(part: Part) -> Self {
@@ -37,16 +50,14 @@ impl Live {
     /// Records a put or delete of `key`, keeping about `keys_max` keys in memory at most.
     pub(super) fn change(&mut self, key: &[u8], is_deleted: bool, keys_max: usize) {
         let key = fingerprint(key);
-        if key & (self.part.bit - 1) != self.part.bits {
+        if !self.part.contains(key) {
             return;
         }
         if is_deleted {
             self.keys.remove(&key);
         } else if self.keys.insert(key) && self.keys.len() > keys_max {
-            let Part { bits, bit } = self.part;
-            self.put_off.push(Part { bits: bits | bit, bit: bit << 1 });
-            self.part.bit <<= 1;
-            self.keys.retain(|key| key & bit == 0);
+            self.put_off.push(self.part.split());
+            self.keys.retain(|key| self.part.contains(*key));
         }
     }
 

@@ -174,7 +174,19 @@ pub fn in_use(wal_dir: &Path) -> String {
 ///
 /// A full disk must not keep a member from starting, so the previous stamp stays valid in that case.
 pub fn bind(vfs: &dyn Vfs, dir: &Path, final_dir: &Path, epoch: u32, nonce: u64) -> Result<(), String> {
-    let (member, wal_dir) = (dir.join("member"), dir.join("member/wal"));
+    bind_log(vfs, dir, &dir.join("member/wal"), final_dir, epoch, nonce)
+}
+
+/// Works like [`bind`] on a log in `wal_dir`, to which `member/wal` does not have to link yet.
+pub fn bind_log(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    wal_dir: &Path,
+    final_dir: &Path,
+    epoch: u32,
+    nonce: u64,
+) -> Result<(), String> {
+    let (member, wal_dir) = (dir.join("member"), wal_dir.to_owned());
     let log = log_id(vfs, &wal_dir)?.ok_or_else(|| failed(&wal_dir, &io::ErrorKind::NotFound.into()))?;
     let starts = read_binding(vfs, &member)?.map_or(0, |binding| binding.stamps[1][0]);
     let new = [starts.saturating_add(1), nonce];

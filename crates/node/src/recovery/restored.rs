@@ -1,4 +1,4 @@
-//! Creates a data directory from a restored snapshot.
+//! Creates a data directory from a restored snapshot, or the parts of one from other imported data.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use cetera_storage::wal::{Recovered, Wal};
 use prost::Message as _;
 
 use super::{Start, StartError, begin, storage};
+use crate::history::{History, HistoryFile};
 use crate::job::Sink;
 
 /// Creates the data directory of an initial member. `fill` builds the state on an empty revision log, and must leave
@@ -36,16 +37,28 @@ pub fn create_restored<E: From<StartError>>(
         (initial_members, 1),
         "only bootstrap entries may be applied"
     );
+    create_initial_log(vfs, &data_dir.wal_dir(), start)?;
+    Ok(write_checkpoint(vfs, &data_dir.checkpoint_dir(), &mut state)?)
+}
+
+/// Creates a durable write-ahead log in `dir` that holds the bootstrap entries.
+pub fn create_initial_log(vfs: &Arc<dyn Vfs>, dir: &Path, start: &Start) -> Result<(), StartError> {
     let metadata: Bytes = Metadata { node_id: start.member_id, cluster_id: start.cluster_id }.encode_to_vec().into();
-    let mut wal =
-        Wal::create(vfs.clone(), &data_dir.wal_dir(), start.wal.clone(), metadata.clone()).map_err(storage)?;
-    begin(&mut wal, &mut Recovered { metadata, state: None, torn: None }, start)?;
+    let mut wal = Wal::create(vfs.clone(), dir, start.wal.clone(), metadata.clone()).map_err(storage)?;
+    begin(&mut wal, &mut Recovered { metadata, state: None, torn: None }, start)
+}
+
+/// Syncs an imported state, which must use revision log 0, and writes its checkpoint and the copy to `dir`.
+pub fn write_checkpoint(vfs: &Arc<dyn Vfs>, dir: &Path, state: &mut State) -> Result<(), StartError> {
+    let index = state.applied_index();
     let written = state.checkpoint().map_err(storage)?;
-    let writer =
-        CheckpointWriter::create(vfs.clone(), &data_dir.checkpoint_dir(), initial_members, 0).map_err(storage)?;
-    let mut sink = Sink(writer);
+    let mut sink = Sink(CheckpointWriter::create(vfs.clone(), dir, index, 0).map_err(storage)?);
     written.write(&mut sink).map_err(storage)?;
     sink.0.finish().map_err(storage)?;
-    checkpoint::keep_copy(vfs, &data_dir.checkpoint_dir(), initial_members, 0).map_err(storage)?;
-    Ok(())
+    checkpoint::keep_copy(vfs, dir, index, 0).map_err(storage)
+}
+
+/// Durably records in the `member` directory that etcd started its log.
+pub fn write_etcd_history(vfs: &Arc<dyn Vfs>, member: &Path) -> Result<(), StartError> {
+    HistoryFile::new(vfs.clone(), member).write(History::ETCD).map_err(storage)
 }
