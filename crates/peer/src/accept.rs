@@ -6,6 +6,7 @@
 //! from becoming peers; the node checks the messages of existing peers.
 
 pub(crate) mod etcd;
+mod etcd_snapshot;
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cetera_config::VERSION;
 use cetera_interop::rafthttp::{OutletBody, PIPELINE_PATH, STREAM_PREFIX};
+use cetera_interop::snapshot::PATH as SNAPSHOT_PATH;
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_net::open_files;
@@ -48,7 +50,7 @@ use super::race::race;
 use super::receive::receive;
 
 /// The paths that the transport serves itself.
-pub const TRANSPORT_PATHS: [&str; 4] = [PATH, PROBING_PATH, PIPELINE_PATH, STREAM_PREFIX];
+pub const TRANSPORT_PATHS: [&str; 5] = [PATH, PROBING_PATH, PIPELINE_PATH, STREAM_PREFIX, SNAPSHOT_PATH];
 const PROBING_PATH: &str = "/raft/probing";
 const INCOMPATIBLE_VERSION: (StatusCode, &str) = (StatusCode::PRECONDITION_FAILED, "incompatible version\n");
 /// etcd's response to a caller that is not a member.
@@ -198,6 +200,7 @@ async fn respond(
         PATH => introduced(request, ip, &net, upgrade),
         PROBING_PATH => json(probe()),
         PIPELINE_PATH => etcd::pipeline(request, ip, &net).await.unwrap_or_else(|rejection| *rejection),
+        SNAPSHOT_PATH => etcd::snapshot(request, ip, &net).await.unwrap_or_else(|rejection| *rejection),
         path if path.starts_with(STREAM_PREFIX) => match etcd::stream(&request, ip, &net, hang_up) {
             Ok(body) => {
                 stream = Some(body);
@@ -222,7 +225,7 @@ fn probe() -> String {
     format!("{{\"OK\":true,\"Now\":\"{}\"}}\n", log::rfc3339(Duration::from_millis(clock::unix_ms())))
 }
 
-/// Runs the [`super::PeerHttp`] handler on a blocking thread.
+/// Runs the [`super::PeerHttp`] handler, on a blocking thread if it needs one.
 async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
     let (parts, body) = request.into_parts();
     let body = match within(READ_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await {
@@ -233,6 +236,9 @@ async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
         Ok(Err(_)) | Err(_) => return text(StatusCode::BAD_REQUEST, "error reading body\n"),
     };
     let request = Request::from_parts(parts, body.to_bytes());
+    if let Some(response) = net.http.respond_async(&request) {
+        return response.await;
+    }
     let Ok(_place) = Arc::clone(&net.http_places).acquire_owned().await else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable\n");
     };

@@ -1,6 +1,8 @@
 //! Defines the handler interface for plain HTTP requests on the peer port (P-7 to P-13).
 //!
-//! Handlers run on blocking threads, never on the peer thread.
+//! Handlers that block run on a few blocking threads, never on the peer thread.
+
+use std::pin::Pin;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
@@ -14,7 +16,15 @@ pub(super) const BODY_BYTES_MAX: usize = 64 << 10;
 pub trait PeerHttp: Send + Sync {
     /// Handles a request, and may block. The transport adds `X-Server-Version` and `X-Etcd-Cluster-ID`.
     fn respond(&self, request: &Request<Bytes>) -> Response<Bytes>;
+
+    /// Handles a request on the peer thread without blocking, or returns `None` to leave it to [`Self::respond`]. Only
+    /// the number of connections limits these requests.
+    fn respond_async<'a>(&'a self, _request: &'a Request<Bytes>) -> Option<PendingResponse<'a>> {
+        None
+    }
 }
+
+pub type PendingResponse<'a> = Pin<Box<dyn Future<Output = Response<Bytes>> + 'a>>;
 
 pub fn json(body: impl Into<Bytes>) -> Response<Bytes> {
     typed(StatusCode::OK, "application/json", body)

@@ -1,4 +1,5 @@
-//! Sends requests to an etcd member: asks for its version, opens streams and posts to its pipeline.
+//! Sends requests to an etcd member: asks for its version, opens streams, and posts messages, snapshots and lease
+//! requests.
 //!
 //! A request is never repeated, so a proposal leaves this member at most once. The caller sets the timeouts.
 
@@ -7,11 +8,13 @@ use std::io;
 
 use bytes::Bytes;
 use cetera_node::history::History;
+use cetera_proto::ceterapb::lease_reply::Reply;
 use cetera_proto::raftpb::Message;
 use cetera_state::version::Version;
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
+use http::request::Builder;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Either, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -19,10 +22,14 @@ use prost::Message as _;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::AbortHandle;
 
-use super::{CETERA_HEADER, PIPELINE_PATH, SENDER_REMOVED, StreamKind};
+use super::{CETERA_HEADER, OutletBody, PIPELINE_PATH, SENDER_REMOVED, StreamKind};
+use crate::leases::{self, LeaseCall};
+use crate::snapshot;
 
 /// Responses other than streams are a line of text or a small JSON object.
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
+
+type RequestBody = Either<Full<Bytes>, OutletBody>;
 
 /// The identity that this member presents in its requests.
 #[derive(Clone, Debug)]
@@ -59,7 +66,7 @@ impl From<hyper::Error> for Refusal {
 
 /// An HTTP/1.1 connection to an etcd member. Dropping it closes the socket.
 pub struct Connection {
-    sender: SendRequest<Full<Bytes>>,
+    sender: SendRequest<RequestBody>,
     driver: AbortHandle,
     authority: String,
     caller: Caller,
@@ -91,7 +98,7 @@ impl Connection {
         if response.status() != StatusCode::OK || response.headers().contains_key(CETERA_HEADER) {
             return Ok(None);
         }
-        let json: Option<serde_json::Value> = serde_json::from_slice(&body(response).await?).ok();
+        let json: Option<serde_json::Value> = serde_json::from_slice(&body(response, RESPONSE_BYTES_MAX).await?).ok();
         Ok(json.and_then(|json| Version::parse(json.get("etcdserver")?.as_str()?)))
     }
 
@@ -113,13 +120,32 @@ impl Connection {
         }
     }
 
+    /// Posts a snapshot of `bytes` bytes, and waits until the peer has stored it and passed it to Raft.
+    pub async fn post_snapshot(&mut self, bytes: u64, body: OutletBody) -> Result<(), Refusal> {
+        let head = Request::post(snapshot::PATH).header(CONTENT_TYPE, "application/octet-stream");
+        let response = self.send(head.header(CONTENT_LENGTH, bytes), Either::Right(body)).await?;
+        match response.status() {
+            StatusCode::NO_CONTENT => Ok(()),
+            _ => Err(refusal(response).await),
+        }
+    }
+
+    /// Sends a lease request. Returns `None` if the peer responded with an error; see [`LeaseCall::reply`].
+    pub async fn lease(&mut self, call: LeaseCall) -> Result<Option<Reply>, Refusal> {
+        let response = self.request(Method::POST, call.path(), call.body()).await?;
+        let status = response.status().as_u16();
+        Ok(call.reply(status, body(response, leases::RESPONSE_BYTES_MAX).await?))
+    }
+
     async fn request(&mut self, method: Method, path: &str, body: Bytes) -> Result<Response<Incoming>, Refusal> {
+        let head = Request::builder().method(method).uri(path).header(CONTENT_TYPE, "application/protobuf");
+        self.send(head, Either::Left(Full::new(body))).await
+    }
+
+    async fn send(&mut self, head: Builder, body: RequestBody) -> Result<Response<Incoming>, Refusal> {
         let caller = &self.caller;
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
+        let request = head
             .header(HOST, &self.authority)
-            .header(CONTENT_TYPE, "application/protobuf")
             .header("x-server-from", format!("{:x}", caller.from))
             .header("x-server-version", caller.version)
             .header("x-min-cluster-version", caller.min_cluster_version)
@@ -127,7 +153,7 @@ impl Connection {
             .header("x-raft-to", format!("{:x}", caller.to))
             .header("x-peerurls", &caller.peer_urls)
             .header(CETERA_HEADER, caller.history.to_string())
-            .body(Full::new(body))
+            .body(body)
             .map_err(|error| Refusal::Failed(io::Error::other(error)))?;
         self.sender.ready().await?;
         let response = self.sender.send_request(request).await?;
@@ -150,14 +176,14 @@ impl Inlet {
     }
 }
 
-async fn body(response: Response<Incoming>) -> Result<Bytes, Refusal> {
-    let collected = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
+async fn body(response: Response<Incoming>, bytes_max: usize) -> Result<Bytes, Refusal> {
+    let collected = Limited::new(response.into_body(), bytes_max).collect().await;
     collected.map(|body| body.to_bytes()).map_err(|error| Refusal::Failed(io::Error::other(error)))
 }
 
 async fn refusal(response: Response<Incoming>) -> Refusal {
     let status = response.status();
-    let body = body(response).await.unwrap_or_default();
+    let body = body(response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&body).lines().next().unwrap_or_default().to_owned();
     match status {
         StatusCode::GONE => Refusal::Removed,

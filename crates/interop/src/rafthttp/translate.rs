@@ -24,6 +24,12 @@ pub fn history_for(own: History) -> History {
     History { branch: own.branch, ..History::ETCD }
 }
 
+/// Returns the stamp for anything that arrives from an etcd member.
+pub fn stamp_for(own: History) -> HistoryStamp {
+    let History { origin, id, branch } = history_for(own);
+    HistoryStamp { origin, id, branch, ..Default::default() }
+}
+
 /// Translates a message that arrived from the etcd member `peer`. Returns `None` if it must be dropped.
 pub fn inbound(mut message: Message, peer: u64, own: History) -> Option<PeerMessage> {
     match message.r#type() {
@@ -41,8 +47,7 @@ pub fn inbound(mut message: Message, peer: u64, own: History) -> Option<PeerMess
         _ if message.from != peer => return None,
         _ => {}
     }
-    let History { origin, id, branch } = history_for(own);
-    let history = Some(HistoryStamp { origin, id, branch, ..Default::default() });
+    let history = Some(stamp_for(own));
     Some(PeerMessage { from: peer, to: message.to, body: Some(Body::Raft(message)), history })
 }
 

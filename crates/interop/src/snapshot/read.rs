@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::{Buf as _, Bytes, BytesMut};
 use cetera_bolt::file::{Database, ReadAt};
 use cetera_bolt::schema::Tables;
-use cetera_node::history::History;
 use cetera_node::snapshot::{PreparedSnapshot, SnapshotError, SnapshotImport};
 use cetera_proto::ceterapb::HistoryStamp;
 use cetera_proto::raftpb::{Message, MessageType, SnapshotMetadata};
@@ -56,10 +55,9 @@ pub fn database_bytes(start: &[u8]) -> Option<u64> {
 ///
 /// # Errors
 /// The disk failed, or the database is corrupt or contradicts the message.
-pub fn import(spool: SnapshotImport, message: Message) -> Result<PreparedSnapshot, SnapshotError> {
+pub fn import(spool: SnapshotImport, message: Message, stamp: HistoryStamp) -> Result<PreparedSnapshot, SnapshotError> {
     let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.clone()).unwrap_or_default();
-    let History { origin, id, branch } = History::ETCD;
-    spool.prepare(message, HistoryStamp { origin, id, branch, ..HistoryStamp::default() }, |file, log, limits| {
+    spool.prepare(message, stamp, |file, log, limits| {
         let database = Database::open(Spooled(file)).map_err(|error| error.to_string())?;
         let tables = Tables::read(&database).map_err(|error| error.to_string())?;
         check(&tables, &metadata)?;

@@ -1,4 +1,4 @@
-//! Serves the requests with which etcd members exchange Raft messages: streams and the pipeline.
+//! Serves the requests with which etcd members exchange Raft messages: streams, the pipeline and snapshots.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -51,12 +51,7 @@ pub(super) async fn pipeline(
     ip: Option<IpAddr>,
     net: &Rc<Net>,
 ) -> Result<Response<Bytes>, Rejection> {
-    require(&request, Method::POST)?;
-    // The recipient is named in the body only. etcd takes any 403 as its own removal.
-    let from = check(request.headers(), true, ip, net).map_err(|(status, why)| match status {
-        StatusCode::GONE => reject(StatusCode::FORBIDDEN, SENDER_REMOVED),
-        _ => reject(status, &why),
-    })?;
+    let from = check_post(&request, ip, net)?;
     let _place = net.pipeline_places.acquire().await;
     let counters = PEERS.of(from);
     let failed = |why| {
@@ -81,6 +76,26 @@ pub(super) async fn pipeline(
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = StatusCode::NO_CONTENT;
     Ok(response)
+}
+
+/// Receives the snapshot in a request.
+pub(super) async fn snapshot(
+    request: Request<Incoming>,
+    ip: Option<IpAddr>,
+    net: &Rc<Net>,
+) -> Result<Response<Bytes>, Rejection> {
+    let from = check_post(&request, ip, net)?;
+    Ok(super::etcd_snapshot::receive(request.into_body(), from, net).await)
+}
+
+/// Validates a request that posts a Raft message, and returns the sender.
+fn check_post(request: &Request<Incoming>, ip: Option<IpAddr>, net: &Rc<Net>) -> Result<u64, Rejection> {
+    require(request, Method::POST)?;
+    // The recipient is named in the body only. etcd takes any 403 as its own removal.
+    check(request.headers(), true, ip, net).map_err(|(status, why)| match status {
+        StatusCode::GONE => reject(StatusCode::FORBIDDEN, SENDER_REMOVED),
+        _ => reject(status, &why),
+    })
 }
 
 /// Validates the headers of a request from an etcd member, and returns the sender.

@@ -10,6 +10,8 @@
 //! Invariant: each side holds only one chunk in memory, apart from the state that the receiver restores. File I/O runs
 //! on blocking threads.
 
+mod etcd;
+
 use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -17,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use cetera_log as log;
 use cetera_net::timeout::within;
-use cetera_node::event::Event;
+use cetera_node::event::{Event, Implementation};
 use cetera_node::snapshot::{ReceivedSnapshot, SnapshotReceiver, SnapshotSend};
 use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
@@ -35,7 +37,7 @@ use crate::metrics::Side;
 /// Fits a header with the maximum number of files.
 const FRAME_BYTES_MAX: usize = 4 << 20;
 /// The timeout for one frame, which may include an fsync on the other side.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// The keepalive interval during verification.
 const VERIFYING_SIGN_EVERY: Duration = Duration::from_secs(5);
 /// How long an interrupted transfer can be resumed.
@@ -51,7 +53,10 @@ pub(crate) async fn send(net: Rc<Net>, snapshot: SnapshotSend) {
     log::info!("sending database snapshot", "remote-peer-id" = log::Hex(to), "bytes" = bytes);
     let started = Instant::now();
     let under_way = PEERS.of(to).snapshot_begins(Side::Sent);
-    let sent = transfer(&net, &snapshot).await;
+    let sent = match net.implementation(to) {
+        Some(Implementation::Etcd) => etcd::transfer(&net, &snapshot).await,
+        _ => transfer(&net, &snapshot).await,
+    };
     if sent.is_ok() {
         under_way.arrived();
     }
@@ -212,7 +217,9 @@ fn old_news(header: &SnapshotHeader, net: &Net) -> Option<raftpb::Message> {
     (index <= net.node.published().committed_index).then(|| message.clone())
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 

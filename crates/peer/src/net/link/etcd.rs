@@ -68,7 +68,7 @@ pub(super) async fn run(link: &Link, url: &Url, hello: &Hello, net: &Rc<Net>) ->
 }
 
 /// Opens a connection for requests to etcd.
-pub(super) async fn dial(url: &Url, hello: &Hello, net: &Net) -> Result<Connection, DialError> {
+pub(crate) async fn dial(url: &Url, hello: &Hello, net: &Net) -> Result<Connection, DialError> {
     let caller = Caller {
         from: hello.from,
         to: hello.to,
@@ -91,13 +91,19 @@ pub(super) async fn in_time<T>(
     request: impl Future<Output = Result<T, Refusal>>,
 ) -> Result<T, DialError> {
     let result = within(timeout, request).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
-    result.map_err(|refusal| match refusal {
-        Refusal::Removed => DialError::Removed { by_force: false },
-        Refusal::NotKnown => DialError::Rejected(404, "error sender not found".to_owned()),
-        Refusal::OtherCluster(id) => DialError::OtherCluster(id),
-        Refusal::Status(status, text) => DialError::Rejected(status, text),
-        Refusal::Failed(error) => error.into(),
-    })
+    Ok(result?)
+}
+
+impl From<Refusal> for DialError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Removed => DialError::Removed { by_force: false },
+            Refusal::NotKnown => DialError::Rejected(404, "error sender not found".to_owned()),
+            Refusal::OtherCluster(id) => DialError::OtherCluster(id),
+            Refusal::Status(status, text) => DialError::Rejected(status, text),
+            Refusal::Failed(error) => error.into(),
+        }
+    }
 }
 
 /// Requests the stream. Returns `None` if the peer does not know this member yet.

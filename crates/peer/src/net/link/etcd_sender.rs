@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
@@ -18,10 +19,12 @@ use cetera_config::Url;
 use cetera_interop::rafthttp::{self, Connection, Outlet};
 use cetera_net::timeout::within;
 use cetera_node::event::Event;
+use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::raftpb::Message;
 use tokio::time::Instant;
 
 use super::etcd::{dial, in_time};
+use super::etcd_leases::LeaseForwarder;
 use super::{Connected, End, Link};
 use crate::dial::{DialError, Hello};
 use crate::frame::Splitter;
@@ -37,6 +40,7 @@ pub(super) struct Sender<'a> {
     url: &'a Url,
     hello: &'a Hello,
     net: &'a Net,
+    leases: LeaseForwarder,
     counters: Arc<PeerCounters>,
     /// Dequeued but not yet translated.
     pieces: VecDeque<Bytes>,
@@ -57,12 +61,13 @@ enum Wake {
 }
 
 impl<'a> Sender<'a> {
-    pub(super) fn new(link: &'a Link, url: &'a Url, hello: &'a Hello, net: &'a Net) -> Self {
+    pub(super) fn new(link: &'a Link, url: &'a Url, hello: &'a Hello, net: &'a Rc<Net>) -> Self {
         Sender {
             link,
             url,
             hello,
             net,
+            leases: LeaseForwarder::new(url, hello, net),
             counters: PEERS.of(hello.to),
             pieces: VecDeque::new(),
             splitter: Splitter::default(),
@@ -134,7 +139,10 @@ impl<'a> Sender<'a> {
             self.batch_bytes += piece.len();
             self.splitter.space().extend_from_slice(&piece);
             while let Some(message) = self.splitter.next().expect("the queue holds only this member's own frames") {
-                messages.extend(rafthttp::outbound(message));
+                match message.body {
+                    Some(Body::LeaseAsk(batch)) => self.leases.forward(batch),
+                    _ => messages.extend(rafthttp::outbound(message)),
+                }
             }
         }
         if !messages.is_empty() && self.net.speaks_etcd() {
