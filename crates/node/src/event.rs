@@ -15,6 +15,8 @@ use cetera_state::{Applied, ApplyError, StateExport};
 use cetera_storage::wal::WalBatch;
 
 use crate::job::{Job, JobDone};
+use crate::migration::Comparison;
+pub use crate::migration::Implementation;
 use crate::published::Published;
 use crate::snapshot::{PreparedSnapshot, SnapshotSend};
 use crate::tally::Tally;
@@ -80,11 +82,14 @@ pub enum LeaseAccess {
     List,
 }
 
-/// The program that a member runs. It changes when the member's binary is swapped during a migration.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub enum Implementation {
-    Etcd,
-    Cetera,
+/// An input that concerns the migration.
+#[derive(Debug)]
+pub enum MigrationEvent {
+    /// The latest comparisons with etcd members. A difference fences this member.
+    Compared(Vec<Comparison>),
+    /// Ends the migration. Only the leader accepts it, and only if `members`, sorted by ID, are exactly the current
+    /// members and all of them are healthy Cetera members. Otherwise nothing is logged, and the request is rejected.
+    Finalize { ticket: Ticket, members: Vec<u64> },
 }
 
 #[derive(Debug)]
@@ -147,6 +152,7 @@ pub enum Event {
     /// The write-ahead log failed permanently. The member stops acknowledging entries and voting.
     LogFailed,
     Job(JobDone),
+    Migration(MigrationEvent),
     /// The shell is shutting down. The node rejects new requests and fails the waiting ones.
     Stop,
 }

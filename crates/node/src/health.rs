@@ -7,6 +7,9 @@
 //!
 //! If no majority agrees, the leader raises the CORRUPT alarm and writes stop everywhere, as in etcd.
 //!
+//! During a migration from etcd, a fenced member is not repaired, and the alarm is raised only once no member can be an
+//! etcd member.
+//!
 //! Invariants:
 //!
 //! - Hashes are compared only at the same applied index, and full state hashes only if both members have also finished
@@ -25,6 +28,7 @@ use cetera_state::State;
 use self::reports::{Reports, Verdict};
 use self::verified::Verified;
 use crate::limits;
+use crate::migration::{Agreement, MigrationStatus};
 
 #[derive(Copy, Clone, Debug, Default, Eq, PartialEq)]
 pub enum Trust {
@@ -59,6 +63,7 @@ pub(crate) struct Health {
     undecided_since_ms: Option<u64>,
     /// The last revision that [`Health::take_checked_compaction`] returned.
     checked_compaction: i64,
+    pub(crate) migration: Arc<MigrationStatus>,
 }
 
 impl Health {
@@ -70,6 +75,7 @@ impl Health {
             verified: Verified::default(),
             undecided_since_ms: None,
             checked_compaction: 0,
+            migration: Arc::default(),
         }
     }
 
@@ -138,9 +144,10 @@ impl Health {
         now_ms: u64,
     ) -> Finding {
         let (voters, is_corrupt) = (state.conf_state().voters, state.store().log().is_corrupt());
-        // Fence only if another healthy voter is running that can lead and repair this member.
+        // Fence only if another healthy voter is running that can lead. An etcd member sends no reports.
+        let is_healthy = |it: u64| !self.is_known_fenced(it) && (self.has_reported(it) || state.is_migrating());
         if (self.hit_corruption || is_corrupt)
-            && self.reports.healthy().any(|it| voters.contains(&it) && is_running(it))
+            && voters.iter().any(|it| *it != member_id && is_healthy(*it) && is_running(*it))
         {
             return Finding::Faulty;
         }
@@ -187,6 +194,15 @@ impl Health {
     /// Returns the running members whose state has not been confirmed equal for [`limits::UNVERIFIED_MS`].
     pub(crate) fn unverified(&self) -> Arc<Vec<u64>> {
         self.verified.overdue()
+    }
+
+    pub(crate) fn has_reported(&self, member: u64) -> bool {
+        self.reports.has_reported(member)
+    }
+
+    /// Compares this member's state with the last report from `member`, if they have an index in common.
+    pub(crate) fn agreement(&self, member: u64) -> Option<Agreement> {
+        self.reports.agreement(member)
     }
 
     pub(crate) fn is_known_fenced(&self, member: u64) -> bool {

@@ -23,6 +23,7 @@ pub mod job;
 mod leases;
 pub mod limits;
 mod log_writes;
+pub mod migration;
 pub mod node;
 pub mod nospace;
 mod plants;

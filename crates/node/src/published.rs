@@ -11,6 +11,7 @@ use cetera_state::auth::AuthStore;
 use cetera_state::member::Member;
 
 use crate::history::HistoryStatus;
+use crate::migration::MigrationStatus;
 
 /// The leader's view of a member's log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -69,6 +70,7 @@ pub struct Published {
     pub feature_level: u64,
     /// Whether the cluster came from etcd and may still have etcd members. See [`cetera_state::State::is_migrating`].
     pub migrating: bool,
+    pub migration: Arc<MigrationStatus>,
     /// The target version of a downgrade in progress (M-8).
     pub downgrade_target: Option<Arc<str>>,
     /// Whether the write-ahead log has failed. Nothing is acknowledged until the member restarts, but reads continue.

@@ -97,6 +97,11 @@ pub fn version_of(member: &Member, timeout: Duration) -> Option<Versions> {
     ask_member(member, "/version", timeout, read_versions)
 }
 
+/// Fetches the versions of the member at `url`, without logging a failure.
+pub fn versions_at(url: &str, timeout: Duration) -> Result<Versions, String> {
+    read_versions(&get(url, "/version", timeout)?)
+}
+
 /// Fetches the highest feature level that the member at `url` supports. Returns `None` if it is unreachable, or if
 /// another program or a member of another cluster listens there.
 pub fn feature_level_at(url: &str, cluster_id: u64, timeout: Duration) -> Option<u64> {
@@ -146,7 +151,12 @@ fn read_versions(answer: &Answer) -> Result<Versions, String> {
 /// # Errors
 /// Fails if the request fails or the status is not 200.
 pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
-    let answer = ask("GET", url, path, timeout)?;
+    get_with_body(url, path, "", timeout)
+}
+
+/// As [`get`], with a request body.
+pub fn get_with_body(url: &str, path: &str, body: &str, timeout: Duration) -> Result<Answer, String> {
+    let answer = ask("GET", url, path, body, timeout)?;
     if answer.status == 200 {
         return Ok(answer);
     }
@@ -156,14 +166,14 @@ pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
 
 /// Sends an empty POST request to the member at `url`, and returns the response whatever its status.
 pub fn post(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
-    ask("POST", url, path, timeout)
+    ask("POST", url, path, "", timeout)
 }
 
-fn ask(method: &str, url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
+fn ask(method: &str, url: &str, path: &str, body: &str, timeout: Duration) -> Result<Answer, String> {
     let verb = if method == "GET" { "Get" } else { "Post" };
     let failed = |error: &dyn std::fmt::Display| format!("{verb} {:?}: {error}", format!("{url}{path}"));
     let parsed = Url::parse(url).map_err(|error| failed(&error))?;
-    let bytes = exchange(method, &parsed, path, timeout).map_err(|error| failed(&error))?;
+    let bytes = exchange(method, &parsed, path, body, timeout).map_err(|error| failed(&error))?;
     parse(&bytes).map_err(|error| failed(&error))
 }
 
@@ -172,7 +182,7 @@ trait ReadWrite: std::io::Read + std::io::Write {}
 impl<T: std::io::Read + std::io::Write> ReadWrite for T {}
 
 /// `timeout` excludes the DNS lookup; callers that need a hard limit stop waiting on their own.
-fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::Result<Vec<u8>> {
+fn exchange(method: &str, url: &Url, path: &str, body: &str, timeout: Duration) -> std::io::Result<Vec<u8>> {
     let addresses = match url.is_unix() {
         true => Vec::new(),
         false => in_order((url.host.as_str(), url.port).to_socket_addrs()?),
@@ -203,7 +213,7 @@ fn exchange(method: &str, url: &Url, path: &str, timeout: Duration) -> std::io::
     };
     let head = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n", url.authority());
     // Go servers expect a length on an empty POST. It is harmless on a GET.
-    write!(stream, "{head}Content-Length: 0\r\n\r\n")?;
+    stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
     let mut bytes = Vec::new();
     let mut chunk = [0; 16 << 10];
     loop {

@@ -16,6 +16,7 @@ mod http;
 pub mod member;
 pub mod memory;
 pub mod metrics;
+mod migration;
 pub mod node_thread;
 pub mod peer;
 pub mod program;

@@ -13,6 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use cetera_net::supervisor::Supervisor;
+use cetera_storage::vfs::Vfs;
 
 use crate::bootstrap::{self, FastForward, Machine, Running};
 use crate::compaction;
@@ -21,6 +22,7 @@ use crate::front::http1::Serving;
 use crate::front::thread::{Bound, Description, Frontends};
 use crate::log;
 use crate::memory;
+use crate::migration;
 use crate::peer::{Peers, PeersHandle};
 use crate::requests::audit::AuditLog;
 use crate::shutdown;
@@ -52,6 +54,8 @@ pub struct Member {
     /// Threads that exit with the node.
     background: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
+    /// The file system for the migration monitor, until that starts.
+    monitor_vfs: Option<Arc<dyn Vfs>>,
 }
 
 impl Member {
@@ -71,7 +75,9 @@ impl Member {
         // Serve the metrics port even while the member waits for its cluster.
         let (metrics_listeners, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
         let (peers, frontends, background) = (None, None, Vec::new());
-        let mut member = Member { config, running, peers, peers_handle: handle, frontends, clients, background, audit };
+        let (peers_handle, monitor_vfs) = (handle, Some(Arc::clone(&machine.vfs)));
+        let mut member =
+            Member { config, running, peers, peers_handle, frontends, clients, background, audit, monitor_vfs };
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
@@ -145,9 +151,15 @@ impl Member {
                 // Publishing fails only if the node has stopped, and `stop` reports why.
                 Ok(Happening::Published(Err(_))) | Err(_) => {}
             }
-            // An isolated member may never become ready, but it must serve health checks and status requests.
-            if self.running.handle.published().history.isolated {
+            let published = self.running.handle.published();
+            // Such a member may never become ready, but it must serve health checks and status requests.
+            if published.history.isolated || published.migrating && published.fenced {
                 self.listen();
+            }
+            // A joiner learns of the migration only from its first message.
+            if let Some(vfs) = self.monitor_vfs.take_if(|_| published.migrating) {
+                let member_dir = self.config.data_dir.join("member");
+                migration::start(self.running.handle.clone(), vfs, member_dir).map_err(|error| error.to_string())?;
             }
             let (node, peers) = (&self.running.handle, &self.peers_handle);
             if node.has_ended() {

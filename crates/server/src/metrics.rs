@@ -7,6 +7,7 @@ mod durations;
 pub(crate) mod front;
 pub(crate) mod hour;
 pub(crate) mod latency;
+mod migration;
 mod probes;
 pub(crate) mod process;
 mod server;
@@ -220,6 +221,7 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: 
     let metrics = &METRICS;
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     server::render(&mut out, published, quota_bytes, metrics);
+    migration::render(&mut out, published);
     let out = &mut out;
     for (name, help, value) in [
         ("etcd_mvcc_range_total", "Total number of ranges seen by this member.", load(&metrics.ranges)),

@@ -7,3 +7,4 @@
 
 #[allow(dead_code, unused_imports)]
 mod fixture;
+mod guard;

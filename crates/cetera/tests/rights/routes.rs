@@ -53,6 +53,8 @@ const PAGES: &[(&str, &str, &[Group])] = &[
     ("/downgrade/enabled", "", &[Group::Peer]),
     ("/leases", "", &[Group::Peer]),
     ("/leases/internal", "", &[Group::Peer]),
+    ("/cetera/migration", "", &[Group::Peer]),
+    ("/cetera/migration/finalize/", "1", &[Group::Peer]),
     ("/cetera/peer", "", &[Group::Peer]),
     ("/raft/probing", "", &[Group::Peer]),
 ];

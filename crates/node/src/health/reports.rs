@@ -11,13 +11,14 @@ use cetera_state::State;
 
 use super::verified::Confirmation;
 use crate::limits;
+use crate::migration::Agreement;
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     /// This member's hashes for each sampling interval, oldest first.
-    own: [VecDeque<StateAt>; limits::REPORT_DISTANCES.len()],
+    own: [VecDeque<Sample>; limits::REPORT_DISTANCES.len()],
     /// This member's state at its last report. Other members may still be at that index.
-    resting: Option<StateAt>,
+    resting: Option<Sample>,
     others: BTreeMap<u64, StateReport>,
     /// The members that report being fenced.
     fenced: BTreeSet<u64>,
@@ -26,6 +27,13 @@ pub(super) struct Reports {
     reported_ms: u64,
     /// The term of the last applied entry.
     applied_term: u64,
+}
+
+/// This member's hashes at one index, and its revision there.
+#[derive(Copy, Clone, Debug)]
+struct Sample {
+    at: StateAt,
+    revision: i64,
 }
 
 /// The result of a comparison, from best to worst.
@@ -89,8 +97,8 @@ impl Reports {
         self.reported_ms = now_ms;
         let now = state_now(state);
         self.resting = Some(now);
-        let newest = self.own.iter().flat_map(|own| own.iter().rev().take(limits::REPORT_HASHES_SENT).copied());
-        newest.chain([now]).collect()
+        let newest = self.own.iter().flat_map(|own| own.iter().rev().take(limits::REPORT_HASHES_SENT));
+        newest.chain([&now]).map(|sample| sample.at).collect()
     }
 
     pub(super) fn record_report(&mut self, member: u64, report: StateReport) {
@@ -137,9 +145,29 @@ impl Reports {
         let theirs = &self.others.get(&member)?.states;
         let equal = self.own_states().filter(|own| theirs.iter().any(|it| is_equal(own, it)));
         let newest = equal.max_by_key(|own| own.index)?;
-        let is_current =
-            [self.resting.as_ref(), theirs.last()].into_iter().flatten().any(|it| it.index == newest.index);
+        let is_current = [self.resting.as_ref().map(|sample| &sample.at), theirs.last()]
+            .into_iter()
+            .flatten()
+            .any(|it| it.index == newest.index);
         Some(Confirmation { index: newest.index, is_current })
+    }
+
+    pub(super) fn has_reported(&self, member: u64) -> bool {
+        self.others.contains_key(&member)
+    }
+
+    /// Compares with `member` at the highest index where the result is conclusive.
+    pub(super) fn agreement(&self, member: u64) -> Option<Agreement> {
+        let theirs = &self.others.get(&member)?.states;
+        let pairs = self.samples().flat_map(|own| theirs.iter().map(move |it| (own, it)));
+        let conclusive = pairs.filter(|(Sample { at, .. }, it)| {
+            at.index == it.index && (at.finished == it.finished || it.outline != 0 && at.outline != it.outline)
+        });
+        let (Sample { at, revision }, it) = conclusive.max_by_key(|(own, _)| own.at.index)?;
+        Some(match is_equal(at, it) {
+            true => Agreement::Agrees(*revision),
+            false => Agreement::Differs(format!("has a different state hash at revision {revision}")),
+        })
     }
 
     /// Returns whether `member` reported the same state as this member after both finished compacting to `revision`.
@@ -194,6 +222,10 @@ impl Reports {
     }
 
     fn own_states(&self) -> impl Iterator<Item = &StateAt> {
+        self.samples().map(|sample| &sample.at)
+    }
+
+    fn samples(&self) -> impl Iterator<Item = &Sample> {
         self.own.iter().flatten().chain(&self.resting)
     }
 }
@@ -202,13 +234,14 @@ fn is_equal(own: &StateAt, theirs: &StateAt) -> bool {
     (own.index, own.finished, own.sum) == (theirs.index, theirs.finished, theirs.sum)
 }
 
-fn state_now(state: &State) -> StateAt {
+fn state_now(state: &State) -> Sample {
     let hash = state.hash();
-    StateAt {
+    let at = StateAt {
         index: state.applied_index(),
         finished: hash.finished,
         sum: hash.sum,
         outline: state.outline(),
         compacted: state.store().compacted(),
-    }
+    };
+    Sample { at, revision: state.store().revision() }
 }

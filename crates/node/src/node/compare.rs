@@ -1,5 +1,7 @@
 //! Exchanges state hashes, fences this member if its state is bad, and has the leader repair fenced members.
 
+mod migration;
+
 use cetera_proto::ceterapb::peer_message::Body;
 use cetera_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use cetera_raft::Role;
@@ -24,6 +26,7 @@ impl Node {
             return false;
         }
         self.schedule_repairs();
+        self.refresh_migration();
         let last_contact_ms = |member| self.last_contact_ms.get(&member).copied();
         let is_running = |member| last_contact_ms(member).is_some_and(|at| self.now_ms < at + limits::REPORT_STALE_MS);
         self.dirty |= self.health.verify(is_running, self.now_ms);
@@ -76,9 +79,11 @@ impl Node {
         }
     }
 
-    /// Schedules the leader's state to be sent to fenced members.
+    /// Schedules the leader's state to be sent to fenced members. During a migration, the fenced member's state may be
+    /// the correct one, so the operator decides.
     fn schedule_repairs(&mut self) {
         if self.leads()
+            && !self.state.is_migrating()
             && !self.health.is_fenced()
             && let Some((fenced, mut needs_repair)) = self.health.take_repair_requests()
         {
@@ -111,7 +116,8 @@ impl Node {
     fn raise_corrupt(&mut self) -> bool {
         let alarm = AlarmType::Corrupt as i32;
         let raised = self.state.alarms().iter().any(|it| it.alarm == alarm);
-        if raised || !self.leads() || !self.group.takes_proposals() {
+        // A difference among Cetera members must not stop etcd members, which may be the only correct ones.
+        if raised || !self.leads() || !self.group.takes_proposals() || self.may_have_etcd_members() {
             return false;
         }
         let action = AlarmAction::Activate as i32;

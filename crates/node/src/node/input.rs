@@ -84,6 +84,7 @@ impl Node {
                 }
             }
             Event::Job(done) => self.job_done(done, effects),
+            Event::Migration(event) => self.on_migration_event(event, effects),
             Event::Stop => {
                 self.mode = Mode::Stopped;
                 self.proposals.reject_proposed(Rejection::Stopped, &mut effects.replies);

@@ -27,7 +27,8 @@ impl Node {
             history: self.peers.status(),
             unverified: self.health.unverified(),
         };
-        self.published = Arc::new(published_state(&self.config, &self.group, &mut self.state, status)?);
+        let published = published_state(&self.config, &self.group, &mut self.state, status)?;
+        self.published = Arc::new(Published { migration: self.health.migration.clone(), ..published });
         effects.publish = Some(self.published.clone());
         // A fenced member's changes must not reach watchers.
         if self.health.is_fenced() {
@@ -86,6 +87,7 @@ pub(super) fn published_state(
         cluster_version: state.cluster_version().map_or_else(|| "".into(), |version| version.to_string().into()),
         feature_level: state.feature_level(),
         migrating: state.is_migrating(),
+        migration: Arc::default(),
         downgrade_target: Some(state.versions().downgrade())
             .filter(|downgrade| downgrade.enabled)
             .map(|downgrade| downgrade.target_version.as_str().into()),

@@ -74,6 +74,8 @@ pub(crate) struct Cluster {
     pub(crate) tamper: Option<(usize, &'static [u8], &'static [u8])>,
     /// This member receives no state reports.
     pub(crate) misses_reports: Option<usize>,
+    /// This member neither sends nor receives state reports.
+    pub(crate) etcd_member: Option<usize>,
     /// Messages to and from this member lose the fields that an older release does not know.
     pub(crate) older_release: Option<usize>,
     /// Whether all that one member has for another comes in one step, as over a connection.
@@ -152,6 +154,7 @@ impl Cluster {
             cut: BTreeSet::new(),
             tamper: None,
             misses_reports: None,
+            etcd_member: None,
             older_release: None,
             in_batches: false,
             transfers: VecDeque::new(),
@@ -453,7 +456,8 @@ impl Cluster {
             write_over(&mut message, from, to);
         }
         let (from, to) = (message.from as usize - 1, message.to as usize - 1);
-        if self.misses_reports == Some(to) && matches!(message.body, Some(Body::StateReport(_))) {
+        let is_etcd = self.etcd_member.is_some_and(|at| at == from || at == to);
+        if (is_etcd || self.misses_reports == Some(to)) && matches!(message.body, Some(Body::StateReport(_))) {
             return true;
         }
         if self.older_release.is_some_and(|at| at == from || at == to) {

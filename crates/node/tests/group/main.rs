@@ -11,6 +11,7 @@ mod harness;
 mod history;
 mod lease_ask;
 mod leases;
+mod migration;
 mod ownership;
 mod quarantine;
 mod report;

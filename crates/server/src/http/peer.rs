@@ -21,6 +21,7 @@ use http::header::{ALLOW, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use prost::Message as _;
 
+use crate::migration::{self, FINALIZE_PATH, STATUS_PATH};
 use crate::node_thread::{NodeHandle, WorkKind};
 use crate::peer::TRANSPORT_PATHS;
 use crate::peer::http::{PeerHttp, json, text, typed};
@@ -69,6 +70,8 @@ const ROUTES: &[(&str, Option<&str>, Handler)] = &[
     ("/leases", None, PeerEndpoints::renew),
     ("/leases/internal", None, PeerEndpoints::time_to_live),
     (PROMOTE, Some("POST"), |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
+    (STATUS_PATH, Some("GET"), |peer, _| peer.migration_status()),
+    (FINALIZE_PATH, Some("POST"), |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),
 ];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
@@ -110,12 +113,31 @@ impl PeerEndpoints {
         }
     }
 
+    fn migration_status(&self) -> Response<Bytes> {
+        typed(StatusCode::OK, PROTOBUF, migration::own_status(&self.published()).encode_to_vec())
+    }
+
+    fn finalize(&self, members: &str) -> Response<Bytes> {
+        let members = members.split(',').map(|id| u64::from_str_radix(id, 16).ok()).collect::<Option<Vec<_>>>();
+        match members.map(|members| migration::finalize_as_leader(&self.node, members)) {
+            Some(true) => text(StatusCode::OK, ""),
+            Some(false) => error(StatusCode::PRECONDITION_FAILED, "the migration was not finalized"),
+            None => error(StatusCode::BAD_REQUEST, "invalid member ID"),
+        }
+    }
+
     /// P-12.
     fn hash_kv(&self, request: &Request<Bytes>) -> Response<Bytes> {
-        let cluster_id = self.published().cluster_id;
+        let published = self.published();
+        let cluster_id = published.cluster_id;
         let expected = request.headers().get(CLUSTER_ID).map_or(&b""[..], HeaderValue::as_bytes);
         if !expected.is_empty() && expected != format!("{cluster_id:x}").as_bytes() {
             return error(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch");
+        }
+        // etcd would raise the CORRUPT alarm and stop all writes, or refuse to start, because of a member that no longer
+        // serves. It skips a member that returns an error.
+        if published.migrating && published.fenced {
+            return error(StatusCode::SERVICE_UNAVAILABLE, "this member is fenced");
         }
         let Some(revision) = revision_of(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "error unmarshalling request");

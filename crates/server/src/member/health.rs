@@ -38,6 +38,7 @@ fn problem(published: &Published) -> Option<&'static str> {
     let problems = [
         (published.log_failed, "The write-ahead log has failed; restart this member"),
         (published.removed, "Removed from the cluster"),
+        (published.fenced && published.migrating, "Fenced during the migration from etcd; see the log"),
         (published.fenced, "Waiting for a repair from the leader"),
         (published.history.isolated, "No quorum within this member's cluster history; see the log"),
         (published.leader == 0, "Waiting for a quorum"),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cetera_node::Published;
+use cetera_node::migration::FENCE_REMEDY;
 
 use crate::log;
 
@@ -92,7 +93,22 @@ fn log_members(before: &Published, now: &Published) {
 }
 
 fn log_fence(before: &Published, now: &Published) {
+    if let Some(reason) = &now.migration.fence_reason
+        && before.migration.fence_reason.is_none()
+    {
+        return log::error!(
+            "the state of this member differs from that of an etcd member; rejecting requests and keeping the data",
+            "reason" = reason,
+            "remedy" = FENCE_REMEDY
+        );
+    }
     match (before.fenced, now.fenced) {
+        (false, true) if now.migrating => log::error!(
+            "the state of this member is damaged or not what a majority has; rejecting requests and keeping the data",
+            "applied-index" = now.applied_index,
+            "revision" = now.view.revision(),
+            "remedy" = FENCE_REMEDY
+        ),
         (false, true) => log::error!(
             "the state of this member is damaged or not what a majority has; rejecting requests until it is repaired",
             "applied-index" = now.applied_index,

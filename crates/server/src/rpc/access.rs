@@ -15,12 +15,13 @@ use cetera_proto::ceterapb::Sample;
 use cetera_services::budget::Budget;
 use cetera_services::log::{Level, LogLine};
 use cetera_services::status::Error;
-use cetera_services::{ClientCalls, Counts, Logins, NodeAccess, Work, WorkKind};
+use cetera_services::{ClientCalls, Counts, Logins, MigrationCall, NodeAccess, Work, WorkKind};
 
 use super::promote;
 use crate::clock;
 use crate::log::{self, Field};
 use crate::metrics::{METRICS, hour};
+use crate::migration;
 use crate::node_thread::NodeHandle;
 use crate::versions;
 
@@ -65,6 +66,10 @@ impl NodeAccess for NodeHandle {
         let node = self.clone();
         let check = move |_: &View| versions::check_support(&node, level).map(|()| (0, Vec::new())).map_err(Into::into);
         self.run_job(WorkKind::Hash, ticket, Box::new(check));
+    }
+
+    fn serve_migration(&self, ticket: Ticket, call: MigrationCall) {
+        migration::serve(self, ticket, call);
     }
 
     fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration) {

@@ -1,0 +1,124 @@
+//! Tests the comparison with etcd members, fencing and finalizing, against real etcd.
+
+use cetera_proto::ceterapb::migration_member::{Agreement, Implementation as Program};
+use cetera_proto::ceterapb::{MigrationFinalizeResponse, MigrationStatusResponse};
+use cetera_proto::etcdserverpb as pb;
+use cetera_testbed::calls::Status;
+
+use crate::fixture::Implementation::{Cetera, Etcd};
+use crate::fixture::{Cluster, Member, eventually, until};
+
+const FAST_ELECTIONS: [&str; 3] =
+    ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false"];
+const ETCD_CHECKS: [&str; 3] = [
+    "--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true",
+    "--corrupt-check-time=200ms",
+    "--compact-hash-check-time=200ms",
+];
+
+fn status(member: &Member) -> Result<MigrationStatusResponse, Status> {
+    member.connect()?.call("/ceterapb.Migration/Status", &())
+}
+
+fn finalize(member: &Member) -> Result<bool, Status> {
+    Ok(member.client().call::<MigrationFinalizeResponse>("/ceterapb.Migration/Finalize", &())?.was_migrating)
+}
+
+/// Waits until `member` reports that it is fenced because of the etcd member `etcd`.
+fn await_fenced(member: &Member, etcd: u64) {
+    eventually("a fence with its reason", || {
+        let status = status(member).map_err(|error| error.message)?;
+        let own = status.members.iter().find(|it| it.name == member.name()).expect("it lists itself");
+        let is_explained = own.problem.starts_with(&format!("etcd member {etcd:x} has hash"));
+        (own.fenced && is_explained).then_some(()).ok_or(format!("{status:?}"))
+    });
+    member.await_log("differs from that of an etcd member");
+}
+
+/// Changes a value in the database of a stopped etcd member. bbolt has no checksums for data.
+fn corrupt(member: &Member, from: &[u8; 8], to: &[u8; 8]) {
+    let path = member.launch.data_dir.join("member/snap/db");
+    let mut bytes = std::fs::read(&path).unwrap();
+    let offsets: Vec<_> = (0..bytes.len()).filter(|offset| bytes[*offset..].starts_with(from)).collect();
+    assert!(!offsets.is_empty());
+    offsets.into_iter().for_each(|offset| bytes[offset..offset + to.len()].copy_from_slice(to));
+    std::fs::write(path, bytes).unwrap();
+}
+
+/// Follows the remedy for a fenced member that has the correct data.
+fn lift_fence(member: &mut Member) {
+    member.stop();
+    for entry in std::fs::read_dir(member.launch.data_dir.join("member")).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().starts_with("wrong-state.") {
+            std::fs::remove_file(entry.path()).unwrap();
+        }
+    }
+    member.start(Cetera);
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn a_cetera_majority_yields_to_a_corrupt_etcd_member_until_the_operator_decides() {
+    let mut cluster = Cluster::new(3, &FAST_ELECTIONS);
+    cluster.members[0].launch.flags.extend(ETCD_CHECKS.map(String::from));
+    cluster.members.iter_mut().for_each(|member| member.start(Etcd));
+    cluster.on_leader("a write", |client| client.put("victim", "original"));
+    let etcd = cluster.id(0);
+    cluster.members[1..].iter_mut().for_each(|member| member.restart(Cetera));
+    cluster.members[1].await_log("run `cetera migrate finalize`");
+
+    // Both implementations check each other during writes and compactions, and find nothing.
+    cluster.members[0].restart(Etcd);
+    cluster.members[0].await_log("initial corruption checking passed");
+    cluster.move_leader(0);
+    let first = cluster.on_leader("a write", |client| client.put("key", "value"));
+    eventually("all members to agree", || {
+        let revision = cluster.on_leader("a write", |client| client.put("key", "value"));
+        let request = pb::CompactionRequest { revision, physical: false };
+        let _ = cluster.members[0].client().call::<()>("KV/Compact", &request);
+        let status = status(&cluster.members[1]).expect("a status");
+        let agree = status.members.iter().all(|it| it.agreement() == Agreement::Agrees && it.agreed_revision > first);
+        agree.then_some(()).ok_or(status)
+    });
+    cluster.members[0].await_log("successfully checked hash on whole cluster");
+    cluster.members[0].await_log("finished peer corruption check");
+    assert_eq!(cluster.members[0].etcdctl(&["alarm", "list"]), Ok(String::new()));
+    let report = status(&cluster.members[2]).unwrap();
+    let runs_etcd = report.members.iter().filter(|it| it.implementation() == Program::Etcd);
+    assert_eq!(runs_etcd.map(|it| (it.id, it.is_leader)).collect::<Vec<_>>(), [(etcd, true)]);
+    let metrics = cluster.members[1].http_get("/metrics").unwrap();
+    assert!(metrics.contains("cetera_migration_members{implementation=\"etcd\"} 1\n"), "{metrics}");
+    let refusal = finalize(&cluster.members[1]).unwrap_err();
+    assert!(refusal.message.contains(&format!("m1 ({etcd:x}): still running etcd")), "{refusal:?}");
+
+    // The etcd member returns with another value. It keeps serving, and the Cetera members stop.
+    cluster.members[0].stop();
+    corrupt(&cluster.members[0], b"original", b"modified");
+    cluster.members[0].launch.flags = FAST_ELECTIONS.map(String::from).to_vec();
+    cluster.members[0].start(Etcd);
+    cluster.members[1..].iter().for_each(|member| await_fenced(member, etcd));
+    assert!(cluster.members[1].client().get("victim").is_err());
+    cluster.members[1].stop();
+    cluster.members[1].start(Cetera);
+    await_fenced(&cluster.members[1], etcd);
+    eventually("a write through etcd", || cluster.members[0].connect()?.put("while fenced", "kept"));
+    // etcd's own checks skip fenced members, so they do not stop the cluster.
+    cluster.members[0].launch.flags.extend(ETCD_CHECKS.map(String::from));
+    cluster.members[0].restart(Etcd);
+    cluster.members[0].await_log("finished peer corruption check");
+    assert_eq!(cluster.members[0].etcdctl(&["alarm", "list"]), Ok(String::new()));
+
+    // The operator decides for the Cetera members.
+    cluster.members[0].kill();
+    cluster.members[1..].iter_mut().for_each(lift_fence);
+    cluster.members[1..].iter_mut().for_each(Member::await_ready);
+    let follower = 3 - cluster.leader();
+    assert!(finalize(&cluster.members[follower]).unwrap_err().message.contains("m1"));
+    cluster.remove(0);
+    assert!(eventually("finalizing", || finalize(&cluster.members[follower])));
+    assert_eq!(finalize(&cluster.members[follower]), Ok(false));
+    let member = &cluster.members[follower];
+    assert_eq!(member.client().get("victim"), Ok(Some("original".into())));
+    assert_eq!(member.client().get("while fenced"), Ok(Some("kept".into())));
+    until("cluster version 3.7", || member.http_get("/version").unwrap().contains("\"etcdcluster\":\"3.7"));
+}

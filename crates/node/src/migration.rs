@@ -1,0 +1,65 @@
+//! Describes what a member knows about the other members of a cluster that came from etcd.
+//!
+//! Cetera members compare their states through reports. etcd members send none, so the server compares this member with
+//! them over HTTP and passes the results to the node.
+
+use std::collections::BTreeMap;
+
+/// The program that a member runs. It changes when the member's binary is swapped during a migration.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Implementation {
+    Etcd,
+    Cetera,
+}
+
+/// The result of comparing another member's state with this member's.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Agreement {
+    /// The states were equal at this revision.
+    Agrees(i64),
+    /// The states differ, as described.
+    Differs(String),
+}
+
+/// One comparison with an etcd member.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct Comparison {
+    pub member: u64,
+    /// The member's revision, or 0 if it is unknown.
+    pub revision: i64,
+    /// The number of revisions by which the member was behind this member.
+    pub lag: i64,
+    /// `None` if the comparison was inconclusive.
+    pub agreement: Option<Agreement>,
+}
+
+/// What this member knows about another member.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct PeerStatus {
+    /// `None` if the member has not been heard from since this member started.
+    pub implementation: Option<Implementation>,
+    /// The last conclusive comparison.
+    pub agreement: Option<Agreement>,
+    pub is_fenced: bool,
+    /// [`Comparison::revision`] of an etcd member.
+    pub revision: i64,
+    /// [`Comparison::lag`] of an etcd member.
+    pub lag: i64,
+}
+
+/// The published state of a migration. It stays empty in a cluster that did not come from etcd.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct MigrationStatus {
+    /// The other members, by ID.
+    pub peers: BTreeMap<u64, PeerStatus>,
+    /// The difference from etcd members for which this member is fenced.
+    pub fence_reason: Option<String>,
+    /// When this member last agreed with an etcd member, in milliseconds on the node's clock.
+    pub agreed_ms: Option<u64>,
+}
+
+/// What an operator can do about a member that is fenced during a migration.
+pub const FENCE_REMEDY: &str = "nothing is repaired during a migration; if the other members have the correct data, \
+    replace this member (member remove, member add, and start on an empty data directory), and keep member/wrong-state \
+    as evidence; if this member has the correct data, stop the members that differ, then stop this member, delete the \
+    file member/wrong-state.* in its data directory, start it again, and replace those members";
