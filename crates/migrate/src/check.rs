@@ -1,5 +1,6 @@
 //! Implements `cetera migrate check`, which finds what would stop a migration and changes nothing.
 
+mod directory;
 mod flags;
 mod live;
 mod mixed;
@@ -7,11 +8,13 @@ pub(crate) mod procedure;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
 
 use cetera_cli::exit::{ERROR, Exit};
 use cetera_cli::{Command, Flag, Invocation, Values};
 use serde_json::json;
 
+use self::directory::Directory;
 use self::flags::{Flags, GIVE_FLAGS};
 use self::live::Live;
 use self::procedure::Procedure;
@@ -44,10 +47,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let mut findings = Findings::default();
     let has_flags = invocation.dash.is_some() || options.changed("config-file");
     let given = has_flags.then(|| given_flags(&options, arguments, &mut findings)).flatten();
-    let has_directory = !positional.is_empty() || options.changed("data-dir");
+    let directory = check_directory(&options, positional, given.as_ref(), &mut findings)?;
 
     let has_endpoints = options.changed("endpoints") || options.changed("discovery-srv");
-    let (live, mut members) = match has_endpoints || !(has_flags || has_directory) {
+    let (live, mut members) = match has_endpoints || !(has_flags || directory.is_some()) {
         true => {
             let session = Session::open(&options)?;
             let (live, members) = session.runtime.block_on(Live::check(&session, given.as_ref(), &mut findings));
@@ -62,6 +65,12 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
             (None, Vec::new())
         }
     };
+    if let (Some(live), Some(summary)) = (&live, directory.as_ref().and_then(Directory::summary))
+        && live.excludes(summary.cluster_id, summary.member_id)
+    {
+        let message = "The data directory does not belong to a member of the cluster at --endpoints.";
+        findings.add(Severity::Blocker, "other-cluster", "", message, "Correct the directory or the endpoints.");
+    }
     if let Some(given) = given {
         mixed::check_member(&given.subject, Some(&given), "", &mut findings);
         members.push(given);
@@ -71,6 +80,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 
     let mut text = Text::default();
     live.iter().for_each(|live| live.write(&mut text));
+    directory.iter().for_each(|directory| directory.write(&mut text));
     findings.write(&mut text);
     text.section("");
     procedure.iter().for_each(|procedure| text.paragraph("Procedure: ", &procedure.description()));
@@ -79,10 +89,42 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         "ok": !findings.is_blocked(),
         "procedure": procedure.map(Procedure::name),
         "cluster": live.as_ref().map(Live::json),
+        "directory": directory.as_ref().map(Directory::json),
         "findings": findings.json(),
     });
     format.print(&text, &json)?;
     if findings.is_blocked() { Err(Exit::silent(ERROR)) } else { Ok(()) }
+}
+
+/// Checks the directory that the command names, or else the one in the `given` flags.
+fn check_directory(
+    options: &Values,
+    positional: &[Vec<u8>],
+    given: Option<&Flags>,
+    findings: &mut Findings,
+) -> Result<Option<Directory>, Exit> {
+    let option = |name| options.changed(name).then(|| options.path(name));
+    let flag = |name| given.map(|flags| flags.values.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let named = match (positional, option("data-dir")) {
+        ([], path) => path,
+        ([path], None) => Some(OsString::from_vec(path.clone()).into()),
+        _ => return Err(Exit::error("check takes one data directory; put etcd's flags after `--`")),
+    };
+    if named.as_ref().is_some_and(|path| path.as_os_str().is_empty()) {
+        return Err(Exit::error("the path of the data directory is empty"));
+    }
+    // The flags may describe another host, or paths inside a container.
+    let Some(path) = named.or(flag("data-dir").filter(|path| !matches!(path.try_exists(), Ok(false)))) else {
+        if options.changed("wal-dir") {
+            return Err(Exit::error("--wal-dir requires a data directory"));
+        }
+        let message = "No data directory was checked, so its contents and free disk space are unknown.";
+        let remedy = "On each member's host, run `cetera migrate check DATA_DIR`. etcd can keep running.";
+        findings.add(Severity::Unchecked, "directory-unchecked", "", message, remedy);
+        return Ok(None);
+    };
+    let wal_dir = option("wal-dir").or(flag("wal-dir")).filter(|path| !path.as_os_str().is_empty());
+    Ok(Some(Directory::check(&path, wal_dir.as_deref(), findings)))
 }
 
 fn given_flags(options: &Values, arguments: &[Vec<u8>], findings: &mut Findings) -> Option<Flags> {

@@ -177,11 +177,6 @@ impl Phase {
     }
 }
 
-/// Returns the names of members, separated by commas.
-pub(crate) fn names<'a>(members: impl Iterator<Item = &'a Member>) -> String {
-    members.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
-}
-
 fn address(endpoint: &str) -> &str {
     endpoint.split_once("://").map_or(endpoint, |(_, address)| address).trim_end_matches('/')
 }

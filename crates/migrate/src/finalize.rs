@@ -7,7 +7,7 @@ use cetera_proto::ceterapb::{MigrationFinalizeRequest, MigrationFinalizeResponse
 use cetera_proto::services::MethodId;
 use serde_json::json;
 
-use crate::cluster::{CREDENTIALS, Cluster, Implementation, Member, Phase, Role, names};
+use crate::cluster::{CREDENTIALS, Cluster, Implementation, Member, Phase, Role};
 use crate::findings::Findings;
 use crate::findings::Severity::Blocker;
 use crate::output::Text;
@@ -44,10 +44,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Returns whether the cluster was migrating, or `None` with the reasons in `findings`.
 async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
     let cluster = Cluster::survey(session).await;
-    let etcd_members = names(cluster.running(Implementation::Etcd));
-    if !etcd_members.is_empty() {
-        let remedy = "Migrate or remove each of them first; `cetera migrate status` shows the next step.";
-        findings.add(Blocker, "etcd-member", "", &format!("These members still run etcd: {etcd_members}."), remedy);
+    for member in cluster.running(Implementation::Etcd) {
+        let remedy = "Migrate or remove every etcd member first; `cetera migrate status` shows the next step.";
+        findings.add(Blocker, "etcd-member", &member.name, "Still running etcd.", remedy);
     }
     if cluster.phase() == Phase::Finalized && cluster.reports.is_empty() && cluster.statuses().next().is_some() {
         return Some(false);

@@ -17,6 +17,8 @@ use crate::session::{Session, read_flags};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The blockers that waiting does not resolve.
 const PERMANENT: [&str; 4] = ["hash-differs", "fenced", "permission", "other-cluster"];
+/// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a token.
+const PERMANENT_ROUNDS: usize = 3;
 
 pub(crate) const COMMAND: Command = Command {
     long: "Show each member's implementation, version, role, lag and hash agreement, and the next step.
@@ -66,11 +68,12 @@ async fn observe(session: &Session, revision: &mut Option<i64>, always_hash: boo
 async fn wait(session: &Session, timeout: Duration) -> (Cluster, Findings) {
     let (mut last, mut revision, mut shown) = (<(Cluster, Findings)>::default(), None, String::new());
     let poll = async {
+        let mut rounds = 0;
         loop {
             last = observe(session, &mut revision, false).await;
             let blockers = || last.1.of(Severity::Blocker);
-            let is_permanent = blockers().any(|finding| PERMANENT.contains(&finding.code));
-            let Some(first) = blockers().next().filter(|_| !is_permanent) else { break };
+            rounds = if blockers().any(|finding| PERMANENT.contains(&finding.code)) { rounds + 1 } else { 0 };
+            let Some(first) = blockers().next().filter(|_| rounds < PERMANENT_ROUNDS) else { break };
             if shown != first.summary() {
                 shown = first.summary();
                 eprintln!("Waiting: {}", printable(&shown));

@@ -38,6 +38,18 @@ impl Flags {
         let config = Config::read(&arguments, environment, &mut notes);
         let values = config.map_err(|stop| refuse(subject, &stop, findings)).ok().map(|config| config.flags);
         report(subject, values.as_ref(), &notes, findings);
+        let is_empty =
+            |values: &Values| values.iter().all(|(it, _)| it.name == "config-file" || !values.is_set(it.name));
+        if values.as_ref().is_some_and(is_empty) && !findings.is_blocked() {
+            let message = "No settings were found, so Cetera would start with its defaults.";
+            findings.add(
+                Warning,
+                "no-flags",
+                subject,
+                message,
+                "Pass the flags, variables or file that etcd runs with.",
+            );
+        }
         Some(Flags { subject: subject.to_owned(), values: values?, is_complete: true })
     }
 
@@ -179,7 +191,10 @@ fn report(subject: &str, values: Option<&Values>, notes: &[Note], findings: &mut
     }
     let Some(values) = values else { return };
     let unused = values.iter().filter(|(flag, text)| flag.effect == Effect::Unused && *text != flag.default);
-    ignored.extend(unused.map(|(flag, _)| format!("--{}", flag.name)));
+    // Some renamed flags become feature gates.
+    let is_renamed =
+        |name| notes.iter().any(|note| matches!(note, Note::Renamed(_, new) if new[2..].starts_with(name)));
+    ignored.extend(unused.filter(|(flag, _)| !is_renamed(flag.name)).map(|(flag, _)| format!("--{}", flag.name)));
     if !ignored.is_empty() {
         let message = format!("Cetera accepts but does not need {}.", ignored.join(", "));
         findings.add(Severity::Note, "flag-unused", subject, &message, "");

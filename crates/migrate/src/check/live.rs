@@ -1,5 +1,6 @@
 //! Checks a running cluster and the flags that its members expose.
 
+use cetera_node::recovery::Start;
 use cetera_proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
 use cetera_proto::services::MethodId;
 use futures_util::future::join_all;
@@ -10,7 +11,6 @@ use super::mixed;
 use super::procedure::{self, Procedure, Tolerance};
 use crate::cluster::{Cluster, Hash, Member, Role};
 use crate::findings::Findings;
-use crate::findings::Severity::Blocker;
 use crate::output::{Text, bytes};
 use crate::session::{Session, call, is_denied};
 
@@ -31,17 +31,14 @@ impl Live {
         procedure::assess(&cluster, findings);
         let flags = read_flags(session, &cluster, given, findings).await;
         let is_auth_enabled = is_auth_enabled(&cluster).await;
-        let live = Live { procedure: Procedure::of(&cluster), cluster, is_auth_enabled };
-        if let Some(target) = live.downgrade_target() {
-            let message = format!("A downgrade to {target} is in progress.");
-            findings.add(Blocker, "downgrade", "", &message, "Finish it, or run `etcdctl downgrade cancel`.");
-        }
-        (live, flags)
+        (Live { procedure: Procedure::of(&cluster), cluster, is_auth_enabled }, flags)
     }
 
-    fn downgrade_target(&self) -> Option<&str> {
-        let mut jobs = self.cluster.statuses().filter_map(|status| status.downgrade_info.as_ref());
-        jobs.find(|job| job.enabled).map(|job| job.target_version.as_str())
+    /// Returns whether this cluster is known not to have the member.
+    pub(super) fn excludes(&self, cluster_id: u64, member_id: u64) -> bool {
+        let mut headers = self.cluster.statuses().filter_map(|status| status.header.as_ref());
+        let is_listed = self.cluster.members.iter().any(|member| member.id == member_id);
+        headers.any(|header| header.cluster_id != cluster_id) || (self.cluster.unlisted.is_none() && !is_listed)
     }
 
     /// Returns whether all voters agree, or `None` if some were not compared and none differs.
@@ -63,7 +60,8 @@ impl Live {
         let row = |member: &Member| {
             let [name, id, implementation, version, role] = member.cells();
             let size = member.status.as_ref().map(|status| status.db_size.unsigned_abs());
-            let [size, needed] = [size, space_needed(member)].map(|size| size.map_or("-".to_owned(), bytes));
+            let [size, needed] = [size, space_needed(member)].map(|size| size.map(bytes));
+            let [size, needed] = [size, needed.map(|size| format!("about {size}"))].map(|it| it.unwrap_or("-".into()));
             [name, id, implementation, version, role, size, needed, member.hash_text()]
         };
         text.section("Members");
@@ -73,7 +71,8 @@ impl Live {
         text.section("Cluster");
         let alarms = self.alarms().map(|alarms| if alarms.is_empty() { "none".to_owned() } else { alarms.join(", ") });
         text.field("Alarms", alarms.as_deref().unwrap_or(UNKNOWN));
-        let downgrade = self.downgrade_target().map_or("none".to_owned(), |target| format!("in progress, to {target}"));
+        let downgrade =
+            self.cluster.downgrade_target().map_or("none".to_owned(), |target| format!("in progress, to {target}"));
         text.field("Downgrade", if alarms.is_some() { &downgrade } else { UNKNOWN });
         text.field(
             "Authentication",
@@ -104,7 +103,7 @@ impl Live {
             "phase": self.cluster.phase().name(),
             "members": self.cluster.members.iter().map(member).collect::<Value>(),
             "alarms": self.alarms(),
-            "downgrade_target": self.downgrade_target(),
+            "downgrade_target": self.cluster.downgrade_target(),
             "auth_enabled": self.is_auth_enabled,
             "hashes_agree": self.hashes_agree(),
             "hash_revision": self.cluster.hash_revision,
@@ -113,10 +112,12 @@ impl Live {
     }
 }
 
-/// Estimates the free disk space that converting an etcd member takes.
+/// Estimates the free disk space that converting an etcd member takes: a copy of the data with room for its index, and
+/// the files that a member preallocates. Checking the directory gives the exact figure.
 fn space_needed(member: &Member) -> Option<u64> {
     let status = member.status.as_ref().filter(|_| member.is_etcd())?;
-    Some(status.db_size_in_use.unsigned_abs())
+    let (data, start) = (status.db_size_in_use.unsigned_abs(), Start::default());
+    Some(data.saturating_add(data / 2).saturating_add(start.log.segment_bytes + 2 * start.wal.segment_bytes))
 }
 
 async fn is_auth_enabled(cluster: &Cluster) -> Option<bool> {

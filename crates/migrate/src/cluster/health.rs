@@ -17,7 +17,8 @@ impl Cluster {
     /// A member that only a Cetera member could reach counts as caught up once it has `revision`.
     pub(crate) fn assess(&self, revision: i64, findings: &mut Findings) {
         self.assess_access(findings);
-        for member in &self.members {
+        let has_response = self.members.iter().any(|member| member.is_reachable);
+        for member in self.members.iter().filter(|_| has_response || self.unlisted.is_none()) {
             self.assess_member(member, revision, findings);
         }
         let has_roles = self.members.iter().any(|member| member.is_reachable && member.role.is_some());
@@ -26,6 +27,10 @@ impl Cluster {
         if lacks_leader || (has_roles && !is_led && self.unlisted.is_none()) {
             let remedy = "Restore a quorum: start the stopped members, and check the network between them.";
             findings.add(Blocker, "no-leader", "", "No member that responded is the leader.", remedy);
+        }
+        if let Some(target) = self.downgrade_target() {
+            let message = format!("A downgrade to {target} is in progress.");
+            findings.add(Blocker, "downgrade", "", &message, "Finish it, or run `etcdctl downgrade cancel`.");
         }
         for (alarm, id) in self.alarms() {
             let name = self.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
@@ -73,7 +78,13 @@ impl Cluster {
                 }
             }
         }
-        if let Some(error) = &self.unlisted {
+        if self.unlisted.is_some() && !self.members.iter().any(|member| member.is_reachable) {
+            let remedy = "Pass the client URL of a running member in --endpoints. With TLS, check the https:// scheme, \
+                          --cacert, --cert and --key.";
+            let errors: Vec<_> = self.members.iter().map(|member| member.error.as_str()).collect();
+            let message = format!("No endpoint responded, so the cluster was not checked: {}.", errors.join("; "));
+            findings.add(Blocker, "no-endpoint", "", &message, remedy);
+        } else if let Some(error) = &self.unlisted {
             let message = format!(
                 "The member list could not be read, so other members and fault tolerance were not checked: {}.",
                 error.message
@@ -110,14 +121,14 @@ impl Cluster {
         }
         if !member.is_reachable {
             let message = match member.has_started {
-                true => format!("It is unreachable, so it was not checked: {}.", member.error),
+                true => format!("Unreachable, and therefore not checked: {}.", member.error),
                 false => "It was added to the cluster but has not started.".to_owned(),
             };
             return add(Blocker, "unreachable", &message, CONNECTION);
         }
         if member.implementation.is_none() {
-            let message = "It did not say whether it runs etcd or Cetera.";
-            add(Blocker, "unidentified", message, "Try again, with a longer --command-timeout.");
+            let message = format!("It did not say whether it runs etcd or Cetera: {}.", member.error);
+            add(Blocker, "unidentified", &message, "Try again, with a longer --command-timeout.");
         }
         let is_behind = match (member.lag_entries, member.reported_progress) {
             (Some(entries), _) => entries > 0,
@@ -140,6 +151,11 @@ impl Cluster {
         for error in errors.filter(|error| parse_alarm(error).is_none() && !error.ends_with("no leader")) {
             add(Blocker, "member-error", &format!("It reports an error: {error}."), "Resolve it; its log has details.");
         }
+    }
+
+    pub(crate) fn downgrade_target(&self) -> Option<&str> {
+        let mut jobs = self.statuses().filter_map(|status| status.downgrade_info.as_ref());
+        jobs.find(|job| job.enabled).map(|job| job.target_version.as_str())
     }
 
     /// Returns the active alarms and their members. Status lists them without the proposal that the Alarm RPC makes.

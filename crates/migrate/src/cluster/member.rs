@@ -44,7 +44,7 @@ pub(crate) struct Member {
     /// Set if the member responded directly.
     pub(crate) client: Option<Client>,
     pub(crate) status: Option<StatusResponse>,
-    /// Why there is no status.
+    /// Why the status or the implementation is unknown.
     pub(crate) error: String,
     /// Whether the member responded to this command or to a Cetera member.
     pub(crate) is_reachable: bool,
@@ -84,7 +84,7 @@ impl Member {
             endpoint: probe.or(attempt).map(|probe| probe.endpoint.clone()),
             client: probe.and_then(|probe| probe.client.clone()),
             status,
-            error: error.to_owned(),
+            error: probe.and_then(|probe| probe.report_error.as_deref()).unwrap_or(error).to_owned(),
             is_reachable: probe.is_some_and(|probe| probe.client.is_some()),
             implementation: probe.and_then(|probe| probe.implementation),
             version: probe.and_then(|probe| probe.version.clone()),
@@ -116,8 +116,7 @@ impl Member {
         }
         self.is_reachable = true;
         self.role = self.role.or(Some(role(report.is_learner, report.is_leader)));
-        // In Status, a Cetera member gives the etcd release that it is compatible with.
-        if !report.version.is_empty() && (self.version.is_none() || !self.is_etcd()) {
+        if !report.version.is_empty() && self.version.is_none() {
             self.version = Some(report.version.clone());
         }
         if report.revision > 0 {

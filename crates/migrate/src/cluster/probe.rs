@@ -16,10 +16,12 @@ pub(super) struct Probe {
     pub(super) client: Option<Client>,
     pub(super) status: Result<StatusResponse, Status>,
     pub(super) report: Option<MigrationStatusResponse>,
+    /// Why the implementation is unknown although the endpoint responded.
+    pub(super) report_error: Option<String>,
     pub(super) cluster_id: Option<u64>,
     pub(super) member_id: Option<u64>,
     pub(super) implementation: Option<Implementation>,
-    /// The etcd release that the member is, or is compatible with.
+    /// The release of an etcd member.
     pub(super) version: Option<String>,
 }
 
@@ -42,6 +44,7 @@ impl Probe {
             client: client.clone(),
             status,
             report: None,
+            report_error: None,
             cluster_id: None,
             member_id: None,
             implementation: None,
@@ -57,7 +60,11 @@ impl Probe {
                 let is_cetera = probe.json(session, "/cetera/state").await["state_hash"].is_string();
                 Some(if is_cetera { Implementation::Cetera } else { Implementation::Etcd })
             }
-            Err(error) if !is_denied(error) => None,
+            Err(error) if !is_denied(error) => {
+                probe.report_error = Some(error.message.clone());
+                None
+            }
+            // Only a Cetera member that is not migrating requires a login.
             _ => Some(Implementation::Cetera),
         };
         probe.report = report.ok();
@@ -70,6 +77,8 @@ impl Probe {
             probe.member_id = vars["raft.status"]["id"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok());
             probe.version = probe.json(session, "/version").await["etcdserver"].as_str().map(str::to_owned);
         }
+        // Cetera gives the etcd release that it is compatible with. Its own version is in its report.
+        probe.version.take_if(|_| probe.implementation == Some(Implementation::Cetera));
         probe
     }
 
