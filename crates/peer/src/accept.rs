@@ -67,10 +67,9 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
         Ok(listener) => listener,
         Err(error) => return log::error!("cannot serve a listener", "error" = log::Shown(error)),
     };
-    let open = Rc::new(Cell::new(0));
     let most_files = open_files::for_peers();
     loop {
-        if open.get() >= CONNECTIONS_MAX {
+        if net.connections.get() >= CONNECTIONS_MAX {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         }
@@ -82,11 +81,11 @@ pub(super) async fn listen(listener: Listener, secure: bool, net: Rc<Net>) {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
             Ok(stream) => {
-                let (open, net) = (Rc::clone(&open), Rc::clone(&net));
-                open.set(open.get() + 1);
+                let net = Rc::clone(&net);
+                net.connections.set(net.connections.get() + 1);
                 spawn_local(async move {
-                    begin(stream, secure, net).await;
-                    open.set(open.get() - 1);
+                    begin(stream, secure, Rc::clone(&net)).await;
+                    net.connections.set(net.connections.get() - 1);
                 });
             }
             Err(error) => {
@@ -237,7 +236,13 @@ async fn handled(request: Request<Incoming>, net: &Net) -> Response<Bytes> {
     };
     let request = Request::from_parts(parts, body.to_bytes());
     if let Some(response) = net.http.respond_async(&request) {
-        return response.await;
+        let mut response = response.await;
+        if net.connections.get() > CONNECTIONS_MAX / 2 {
+            // After a burst of renewals, each etcd follower keeps up to 1,024 idle connections. They must not crowd out
+            // Raft's.
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        return response;
     }
     let Ok(_place) = Arc::clone(&net.http_places).acquire_owned().await else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable\n");

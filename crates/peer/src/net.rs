@@ -73,6 +73,8 @@ pub(super) struct Net {
     pub(super) node: Arc<dyn PeerNode>,
     pub(super) http: Arc<dyn PeerHttp>,
     pub(super) http_places: Arc<Semaphore>,
+    /// The number of open inbound connections.
+    pub(super) connections: Cell<usize>,
     pub(super) pipeline_places: Semaphore,
     refusals: migration::Refusals,
     pub(super) acceptor: Option<Acceptor>,
@@ -137,6 +139,7 @@ impl Net {
             node,
             http,
             http_places: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            connections: Cell::new(0),
             pipeline_places: Semaphore::new(PIPELINE_REQUESTS_MAX),
             refusals: migration::Refusals::default(),
             acceptor,

@@ -3,6 +3,7 @@
 mod catch_up;
 mod changes;
 mod damage;
+mod etcd_peers;
 mod failover;
 mod failure;
 mod forward;

@@ -1,6 +1,6 @@
 //! Receives a Raft snapshot from an etcd leader.
 //!
-//! The response is sent only after the node has installed or dropped the snapshot. The leader waits for it without a
+//! The response is sent only after the node has installed the snapshot. The leader waits for it without a
 //! timeout, and retains its log in the meantime. After an earlier response, it would probe this member, find it still
 //! behind, and send another snapshot.
 //!
@@ -86,13 +86,12 @@ async fn take(body: &mut Incoming, from: u64, net: &Net) -> io::Result<()> {
     })
     .await?;
     log::info!("converted database snapshot", "remote-peer-id" = log::Hex(from), "took" = started.elapsed());
-    let settled = async {
-        // The lock is held during file I/O, which must not block this thread.
-        while net.options.snapshots.try_lock().map_or(true, |receiver| receiver.is_importing()) {
+    let installed = async {
+        while net.node.published().committed_index < index {
             tokio::time::sleep(INSTALL_POLL).await;
         }
     };
-    within(INSTALL_TIMEOUT, settled).await.map_err(|_| io::Error::other("the snapshot has not been installed yet"))
+    within(INSTALL_TIMEOUT, installed).await.map_err(|_| io::Error::other("the snapshot was not installed"))
 }
 
 /// Reads the `MsgSnap`, and leaves the start of the database in `buffer`.

@@ -24,7 +24,7 @@ use prost::Message as _;
 use crate::migration::{self, FINALIZE_PATH, STATUS_PATH};
 use crate::node_thread::{NodeHandle, WorkKind};
 use crate::peer::TRANSPORT_PATHS;
-use crate::peer::http::{PeerHttp, json, text, typed};
+use crate::peer::http::{PeerHttp, PendingResponse, json, text, typed};
 use crate::rpc::Settings;
 use crate::rpc::promote::{MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, promote_as_leader};
 use crate::rpc::status::Error;
@@ -58,32 +58,41 @@ impl PeerEndpoints {
 type Handler = fn(&PeerEndpoints, &Request<Bytes>) -> Response<Bytes>;
 
 const PROMOTE: &str = "/members/promote/";
+/// An etcd follower sends one request per renewal, so these two routes must not occupy a thread while they wait.
+const RENEW: &str = "/leases";
+const TIME_TO_LIVE: &str = "/leases/internal";
 
-/// The routes of the peer port. Only the port's client certificates protect them.
+/// The other routes of the peer port. Only the port's client certificates protect them.
 ///
-/// Each route has its required method. The lease routes check the method themselves, because they omit `Allow`.
-const ROUTES: &[(&str, Option<&str>, Handler)] = &[
-    ("/members", Some("GET"), |peer, _| peer.members()),
-    ("/version", Some("GET"), |peer, _| peer.version()),
-    ("/members/hashkv", Some("GET"), PeerEndpoints::hash_kv),
-    ("/downgrade/enabled", Some("GET"), |peer, _| peer.downgrade_enabled()),
-    ("/leases", None, PeerEndpoints::renew),
-    ("/leases/internal", None, PeerEndpoints::time_to_live),
-    (PROMOTE, Some("POST"), |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
-    (STATUS_PATH, Some("GET"), |peer, _| peer.migration_status()),
-    (FINALIZE_PATH, Some("POST"), |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),
+/// Each route has its required method.
+const ROUTES: &[(&str, &str, Handler)] = &[
+    ("/members", "GET", |peer, _| peer.members()),
+    ("/version", "GET", |peer, _| peer.version()),
+    ("/members/hashkv", "GET", PeerEndpoints::hash_kv),
+    ("/downgrade/enabled", "GET", |peer, _| peer.downgrade_enabled()),
+    (PROMOTE, "POST", |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
+    (STATUS_PATH, "GET", |peer, _| peer.migration_status()),
+    (FINALIZE_PATH, "POST", |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),
 ];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
-    ROUTES.iter().map(|(path, ..)| *path).chain(TRANSPORT_PATHS)
+    ROUTES.iter().map(|(path, ..)| *path).chain([RENEW, TIME_TO_LIVE]).chain(TRANSPORT_PATHS)
 }
 
 impl PeerHttp for PeerEndpoints {
     fn respond(&self, request: &Request<Bytes>) -> Response<Bytes> {
         match ROUTES.iter().find(|(pattern, ..)| super::matches(pattern, request.uri().path())) {
-            Some((_, Some(method), _)) if request.method().as_str() != *method => not_allowed(Some(method)),
+            Some((_, method, _)) if request.method().as_str() != *method => not_allowed(Some(method)),
             Some((.., handler)) => handler(self, request),
             None => error(StatusCode::NOT_FOUND, "404 page not found"),
+        }
+    }
+
+    fn respond_async<'a>(&'a self, request: &'a Request<Bytes>) -> Option<PendingResponse<'a>> {
+        match request.uri().path() {
+            RENEW => Some(Box::pin(self.renew(request))),
+            TIME_TO_LIVE => Some(Box::pin(self.time_to_live(request))),
+            _ => None,
         }
     }
 }
@@ -168,12 +177,12 @@ impl PeerEndpoints {
     }
 
     /// P-10.
-    fn renew(&self, request: &Request<Bytes>) -> Response<Bytes> {
+    async fn renew(&self, request: &Request<Bytes>) -> Response<Bytes> {
         let lease = match self.lease_request(request, |body| LeaseKeepAliveRequest::decode(body).map(|r| r.id).ok()) {
             Ok(lease) => lease,
             Err(response) => return *response,
         };
-        match self.node.request(|ticket| Event::Renew(vec![Renewal { ticket, lease }]), LEASE_WAIT) {
+        match self.node.request_async(|ticket| Event::Renew(vec![Renewal { ticket, lease }]), LEASE_WAIT).await {
             Some(Reply::Renewed { ttl: 0 }) => error(StatusCode::NOT_FOUND, LEASE_NOT_FOUND),
             Some(Reply::Renewed { ttl }) => {
                 typed(StatusCode::OK, PROTOBUF, LeaseKeepAliveResponse { header: None, id: lease, ttl }.encode_to_vec())
@@ -184,14 +193,14 @@ impl PeerEndpoints {
     }
 
     /// P-10.
-    fn time_to_live(&self, request: &Request<Bytes>) -> Response<Bytes> {
+    async fn time_to_live(&self, request: &Request<Bytes>) -> Response<Bytes> {
         let read = |body| Some(LeaseInternalRequest::decode(body).ok()?.lease_time_to_live_request.unwrap_or_default());
         let LeaseTimeToLiveRequest { id: lease, keys } = match self.lease_request(request, read) {
             Ok(decoded) => decoded,
             Err(response) => return *response,
         };
         let query = LeaseQuery::TimeToLive { lease, keys };
-        match self.node.request(|ticket| Event::Lease(ticket, query), LEASE_WAIT) {
+        match self.node.request_async(|ticket| Event::Lease(ticket, query), LEASE_WAIT).await {
             Some(Reply::TimeToLive { ttl: -1, .. }) => error(StatusCode::NOT_FOUND, LEASE_NOT_FOUND),
             Some(Reply::TimeToLive { ttl, granted: granted_ttl, keys }) => {
                 let header = Some(ResponseHeader::default());

@@ -101,7 +101,11 @@ impl TestMember {
     }
 
     fn send(&self, request: &Request<Bytes>) -> Got {
-        let response = self.endpoints.respond(request);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let response = match self.endpoints.respond_async(request) {
+            Some(pending) => runtime.block_on(pending),
+            None => self.endpoints.respond(request),
+        };
         let header =
             |name: &HeaderName| response.headers().get(name).map(|value| value.to_str().expect("text").to_owned());
         Got {
