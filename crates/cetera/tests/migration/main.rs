@@ -5,6 +5,7 @@
 
 #![cfg(target_os = "linux")]
 
+mod directories;
 #[allow(dead_code, unused_imports)]
 mod fixture;
 mod guard;

@@ -1,0 +1,368 @@
+//! Drives an etcd cluster through random maintenance, failures and membership changes, and then stops it.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use cetera_proto::authpb::Permission;
+use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+use cetera_rng::Rng;
+use tokio::net::TcpSocket;
+
+use super::files::{self, OldDatabase, text};
+use super::requests::{PASSWORDS, ROLES, USERS};
+use super::workload::{Session, Workload};
+use crate::fixture::{Client, Cluster, Implementation::Etcd, Member, etcdutl, until};
+
+/// The flags of both implementations. The short timeouts make elections cheap.
+pub(super) const FLAGS: [&str; 4] =
+    ["--heartbeat-interval=30", "--election-timeout=300", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
+const LOAD_THREADS: usize = 4;
+
+pub(super) struct Run {
+    pub(super) cluster: Cluster,
+    pub(super) rng: Rng,
+    pub(super) workload: Workload,
+    /// Indexes into the cluster's members.
+    pub(super) voters: Vec<usize>,
+    pub(super) learner: Option<usize>,
+    has_wal_dir: bool,
+    /// The databases that the first members get back after the final kill.
+    old_databases: Vec<OldDatabase>,
+    /// Reserves the peer ports of a learner that never starts.
+    absent: [TcpSocket; 2],
+}
+
+impl Run {
+    /// Returns a stopped cluster with a random past.
+    pub(super) fn random(seed: u64, minor: u32) -> Run {
+        let mut rng = Rng::new(seed);
+        let (tuning, size) = (tuning(&mut rng, minor), if rng.chance(60) { 3 } else { 1 });
+        let flags: Vec<&str> = FLAGS.into_iter().chain(tuning.iter().map(String::as_str)).collect();
+        let (has_auth, has_wal_dir) = (rng.chance(70), rng.chance(25));
+        let mut run = Run::start(Cluster::new(size, &flags), rng, Workload::new(minor, has_auth), has_wal_dir);
+        if run.rng.chance(20) {
+            run.send(60);
+            run.restore(&flags);
+        }
+        if run.rng.chance(70) {
+            run.send(30);
+            run.save_databases();
+        }
+        for _ in 0..run.rng.within(1, 5) {
+            run.send(50);
+            match run.rng.below(20) {
+                0..7 => run.change_membership(),
+                7..11 => run.lag(),
+                11..14 => run.crash(),
+                14..17 => run.defragment(),
+                17 => run.fill_segment(),
+                _ if run.workload.alarm_types().is_empty() => run.crash(),
+                _ => run.raise_alarm(),
+            }
+        }
+        if run.voters.len() > 2 && run.rng.chance(25) {
+            let follower = run.follower();
+            run.cluster.members[follower].kill();
+            run.workload.note("end: a member is far behind");
+        }
+        run.send(50);
+        let changes_learners = run.rng.chance(30);
+        if run.rng.chance(80) {
+            run.kill_under_load(changes_learners)
+        } else {
+            run.stop()
+        }
+        // Automatic compaction would change the state after recovery.
+        run.cluster.members.iter_mut().for_each(|member| member.launch.flags.retain(|flag| !tuning.contains(flag)));
+        run
+    }
+
+    pub(super) fn start(cluster: Cluster, rng: Rng, workload: Workload, has_wal_dir: bool) -> Run {
+        let absent = [(); 2].map(|()| {
+            let socket = TcpSocket::new_v4().expect("a socket");
+            socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+            socket
+        });
+        let voters = (0..cluster.members.len()).collect();
+        let mut run =
+            Run { cluster, rng, workload, voters, learner: None, has_wal_dir, old_databases: Vec::new(), absent };
+        run.cluster.set_user("root", "root");
+        run.start_members(&run.voters.clone());
+        if run.workload.has_auth {
+            run.enable_auth();
+            run.add_user();
+        }
+        run
+    }
+
+    /// Returns the current members.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
+        self.voters.iter().chain(&self.learner).map(|&index| &self.cluster.members[index])
+    }
+
+    /// Sends `count` random requests, one at a time.
+    pub(super) fn send(&mut self, count: u64) {
+        let addresses = self.addresses();
+        let mut session = Session::new(&self.workload, &addresses, self.rng.next_u64());
+        (0..count).for_each(|_| session.step());
+    }
+
+    pub(super) fn save_databases(&mut self) {
+        self.old_databases = self.cluster.members.iter().map(OldDatabase::save).collect();
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        let voters = self.voters.iter().map(|&index| &self.cluster.members[index]);
+        voters.filter(|member| member.server.is_some()).map(|member| member.launch.place.client.clone()).collect()
+    }
+
+    fn follower(&self) -> usize {
+        let leader = self.cluster.leader();
+        *self.voters.iter().find(|&&index| index != leader).expect("several voters")
+    }
+
+    fn wal_dir_flag(&self, index: usize) -> Option<String> {
+        self.has_wal_dir.then(|| format!("--wal-dir={}/wal", files::root(&self.cluster.members[index]).display()))
+    }
+
+    fn start_members(&mut self, indexes: &[usize]) {
+        for &index in indexes {
+            let flag = self.wal_dir_flag(index);
+            let member = &mut self.cluster.members[index];
+            if let Some(flag) = flag.filter(|flag| !member.launch.flags.contains(flag)) {
+                member.launch.flags.push(flag);
+                self.workload.note("start: --wal-dir");
+            }
+            member.start(Etcd);
+        }
+        indexes.iter().for_each(|&index| self.cluster.members[index].await_ready());
+    }
+
+    fn enable_auth(&self) {
+        let root = || "root".to_owned();
+        let add = pb::AuthUserAddRequest { name: root(), password: root(), ..Default::default() };
+        self.cluster.on_leader("auth", |client| {
+            // These fail if an earlier attempt got this far. Enabling auth checks their effect.
+            let _ = client.call::<()>("Auth/UserAdd", &add);
+            let _ =
+                client.call::<()>("Auth/UserGrantRole", &pb::AuthUserGrantRoleRequest { user: root(), role: root() });
+            client.call::<()>("Auth/AuthEnable", &())
+        });
+    }
+
+    /// Adds a user that may access about half of the keys, until the workload changes that.
+    fn add_user(&self) {
+        let client = self.cluster.members[0].client();
+        let [user, role, password] = [USERS[0], ROLES[0], PASSWORDS[0]].map(String::from);
+        let perm = Some(Permission { perm_type: 2, key: "ka".into(), range_end: "kh".into() });
+        let add = pb::AuthUserAddRequest { name: user.clone(), password, ..Default::default() };
+        let grant = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm };
+        // The run is still valid if an election makes one of these fail.
+        let _ = client.call::<()>("Auth/UserAdd", &add);
+        let _ = client.call::<()>("Auth/RoleAdd", &pb::AuthRoleAddRequest { name: role.clone() });
+        let _ = client.call::<()>("Auth/RoleGrantPermission", &grant);
+        let _ = client.call::<()>("Auth/UserGrantRole", &pb::AuthUserGrantRoleRequest { user, role });
+    }
+
+    /// Replaces the cluster with one that the stock `etcdutl` restores from its snapshot.
+    fn restore(&mut self, flags: &[&str]) {
+        let restored = Cluster::new(self.voters.len(), flags);
+        let file = restored.dir.path().join("snapshot.db");
+        let snapshot = self.cluster.on_leader("a snapshot", |client| client.get("any").and_then(|_| client.snapshot()));
+        std::fs::write(&file, snapshot).expect("written");
+        self.cluster = restored;
+        self.cluster.set_user("root", "root");
+        let bump: &[&str] = if self.rng.coin() { &["--bump-revision=1000", "--mark-compacted"] } else { &[] };
+        for (index, member) in self.cluster.members.iter().enumerate() {
+            let (launch, url, wal_dir) = (&member.launch, member.peer_url(), self.wal_dir_flag(index));
+            let mut arguments = vec!["snapshot", "restore", text(&file), "--data-dir", text(&launch.data_dir)];
+            arguments.extend(["--name", member.name(), "--initial-advertise-peer-urls", &url]);
+            arguments.extend(["--initial-cluster", &launch.place.cluster].iter().chain(bump));
+            arguments.extend(wal_dir.as_deref());
+            etcdutl(&arguments).expect("restored");
+        }
+        self.start_members(&self.voters.clone());
+        self.workload.note("start: restored snapshot");
+    }
+
+    fn change_membership(&mut self) {
+        let situation = match self.learner.take() {
+            Some(learner) if self.rng.coin() => {
+                self.cluster.remove(learner);
+                "membership: learner removed"
+            }
+            Some(learner) => self.promote(learner),
+            None if self.voters.len() > 1 && self.rng.chance(45) => {
+                // The last voter might never learn that the removal of its leader was committed.
+                let any = self.voters[self.rng.below(self.voters.len() as u64) as usize];
+                let index = if self.voters.len() == 2 { self.follower() } else { any };
+                self.cluster.remove(index);
+                self.voters.retain(|&voter| voter != index);
+                "membership: voter removed"
+            }
+            None => {
+                let index = self.cluster.add(true);
+                self.start_members(&[index]);
+                if self.rng.coin() {
+                    self.promote(index)
+                } else {
+                    self.learner = Some(index);
+                    "membership: learner added"
+                }
+            }
+        };
+        self.workload.note(situation);
+        // The quorum that recovers must agree on the voters. Another entry makes each one persist its commit index.
+        for &index in &self.voters {
+            until("the membership change to spread", || {
+                let Ok(client) = self.cluster.members[index].connect() else { return false };
+                client.get("any").and_then(|_| client.call::<()>("Maintenance/Alarm", &())).is_ok()
+            });
+        }
+    }
+
+    fn promote(&mut self, learner: usize) -> &'static str {
+        self.cluster.promote(learner);
+        self.voters.push(learner);
+        "membership: learner promoted"
+    }
+
+    /// Keeps a follower down until it needs a snapshot.
+    fn lag(&mut self) {
+        if self.voters.len() < 3 {
+            return self.crash();
+        }
+        let follower = self.follower();
+        self.cluster.members[follower].kill();
+        self.send(50);
+        if self.workload.minor == 5 {
+            // 3.5 always keeps 5,000 entries behind a snapshot, except after a restart.
+            self.crash();
+        }
+        self.start_members(&[follower]);
+    }
+
+    /// Kills and restarts all running members.
+    fn crash(&mut self) {
+        let is_running = |index: &usize| self.cluster.members[*index].server.is_some();
+        let running: Vec<usize> = self.voters.iter().copied().chain(self.learner).filter(is_running).collect();
+        self.load_until_killed(false);
+        self.start_members(&running);
+        self.workload.note("maintenance: earlier crash");
+    }
+
+    fn defragment(&mut self) {
+        self.cluster.on_leader("defragmentation", |client| client.call::<()>("Maintenance/Defragment", &()));
+        self.workload.note("maintenance: defragmentation");
+    }
+
+    /// Fills a WAL segment with puts that fail, so that the database stays small.
+    fn fill_segment(&mut self) {
+        let request =
+            pb::PutRequest { key: "k".into(), value: vec![1; 1_400_000].into(), lease: 404, ..Default::default() };
+        let client = self.cluster.members[self.cluster.leader()].client();
+        (0..48).for_each(|_| drop(client.call::<()>("KV/Put", &request)));
+    }
+
+    fn raise_alarm(&mut self) {
+        let (member_id, alarm) = (self.cluster.id(self.voters[0]), pb::AlarmType::Nospace.into());
+        let request = pb::AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
+        self.cluster.on_leader("the alarm", |client| client.call::<()>("Maintenance/Alarm", &request));
+    }
+
+    fn stop(&mut self) {
+        let leader = self.cluster.leader();
+        let order = (0..self.cluster.members.len()).filter(|&index| index != leader).chain([leader]);
+        order.for_each(|index| self.cluster.members[index].stop());
+        self.workload.note("end: clean stop");
+        self.inspect(false);
+    }
+
+    pub(super) fn kill_under_load(&mut self, changes_learners: bool) {
+        self.load_until_killed(changes_learners);
+        self.workload.note("end: kill -9");
+        for (old, member) in self.old_databases.iter().zip(&self.cluster.members) {
+            if old.put_back(member) {
+                self.workload.note("database: replaced with an earlier version");
+            }
+        }
+        self.inspect(true);
+    }
+
+    /// Kills the members in random order while clients send requests.
+    fn load_until_killed(&mut self, changes_learners: bool) {
+        let (addresses, sent, is_over) = (self.addresses(), AtomicU64::new(0), AtomicBool::new(false));
+        let admin = changes_learners.then(|| self.cluster.members[self.cluster.leader()].client());
+        let urls = self.absent.each_ref().map(|socket| format!("http://{}", socket.local_addr().expect("bound")));
+        std::thread::scope(|scope| {
+            for _ in 0..LOAD_THREADS {
+                let mut session = Session::new(&self.workload, &addresses, self.rng.next_u64());
+                let (sent, is_over) = (&sent, &is_over);
+                scope.spawn(move || {
+                    while !is_over.load(Relaxed) {
+                        session.step();
+                        sent.fetch_add(1, Relaxed);
+                    }
+                });
+            }
+            if let Some(admin) = &admin {
+                scope.spawn(|| while !is_over.load(Relaxed) && cycle_learner(admin, &urls).is_some() {});
+            }
+            let target = self.rng.within(10, 150);
+            // Unlike `until`, this cannot panic, which would leave the clients running.
+            while sent.load(Relaxed) < target {
+                std::thread::sleep(std::time::Duration::from_millis(1));
+            }
+            let mut members: Vec<&mut Member> = self.cluster.members.iter_mut().collect();
+            self.rng.shuffle(&mut members);
+            members.into_iter().for_each(Member::kill);
+            is_over.store(true, Relaxed);
+        });
+    }
+
+    fn inspect(&mut self, may_tear: bool) {
+        let logged = [
+            ("completed auto periodic compaction", "maintenance: automatic compaction"),
+            ("applied snapshot", "maintenance: snapshot received"),
+            ("saved snapshot", "maintenance: snapshot file"),
+        ];
+        for &index in self.voters.iter().chain(&self.learner) {
+            let member = &self.cluster.members[index];
+            let tear = (may_tear && self.rng.chance(20)).then_some(&mut self.rng);
+            files::inspect(member, tear).into_iter().for_each(|situation| self.workload.note(situation));
+            let log = std::fs::read_to_string(&member.launch.log).unwrap_or_default();
+            logged.iter().filter(|(line, _)| log.contains(line)).for_each(|(_, found)| self.workload.note(found));
+        }
+        self.workload.note(if self.voters.len() == 1 { "end: one voter" } else { "end: several voters" });
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.cluster.dir.disable_cleanup(true);
+            eprintln!("kept {}; the run covered {:?}", self.cluster.dir.path().display(), self.workload.situations());
+        }
+    }
+}
+
+/// Adds, updates and removes a learner that never starts. These changes do not affect the quorum.
+fn cycle_learner(client: &Client, urls: &[String; 2]) -> Option<()> {
+    let add = pb::MemberAddRequest { peer_urls: urls[..1].to_vec(), is_learner: true };
+    let id = client.call::<pb::MemberAddResponse>("Cluster/MemberAdd", &add).ok()?.member?.id;
+    client.call::<()>("Cluster/MemberUpdate", &pb::MemberUpdateRequest { id, peer_urls: urls.to_vec() }).ok()?;
+    client.call("Cluster/MemberRemove", &pb::MemberRemoveRequest { id }).ok()
+}
+
+/// Returns flags that vary how far the database, the snapshots and compactions lag behind the log.
+fn tuning(rng: &mut Rng, minor: u32) -> Vec<String> {
+    let prefix = if minor == 5 { "experimental-" } else { "" };
+    let mut flags = Vec::new();
+    if rng.chance(55) {
+        flags.push(format!("--snapshot-count={}", rng.within(5, 60)));
+        flags.extend((minor > 5).then(|| "--snapshot-catchup-entries=10".to_owned()));
+    }
+    flags.extend(rng.chance(60).then(|| "--backend-batch-interval=1m".to_owned()));
+    flags.extend(rng.chance(35).then(|| "--auto-compaction-retention=300ms".to_owned()));
+    flags.extend(rng.chance(40).then(|| format!("--{prefix}compaction-batch-limit=5")));
+    flags
+}
