@@ -59,7 +59,7 @@ impl NodeAccess for Access {
         self.0.borrow_mut().work.push((ticket, work));
     }
 
-    fn promote_at_leader(&self, ticket: Ticket, _: u64, _: std::time::Duration) {
+    fn promote_at_leader(&self, ticket: Ticket, _: u64, _: Option<&str>, _: std::time::Duration) {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotLeader.into())));
     }
 

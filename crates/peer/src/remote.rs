@@ -45,6 +45,10 @@ impl Answer {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
+
+    fn is_chunked(&self) -> bool {
+        self.header("Transfer-Encoding").is_some_and(|coding| coding.eq_ignore_ascii_case("chunked"))
+    }
 }
 
 /// The versions that a member reports (P-9).
@@ -156,7 +160,7 @@ pub fn get(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
 
 /// As [`get`], with a request body.
 pub fn get_with_body(url: &str, path: &str, body: &str, timeout: Duration) -> Result<Answer, String> {
-    let answer = ask("GET", url, path, body, timeout)?;
+    let answer = ask("GET", url, path, None, body, timeout)?;
     if answer.status == 200 {
         return Ok(answer);
     }
@@ -166,14 +170,35 @@ pub fn get_with_body(url: &str, path: &str, body: &str, timeout: Duration) -> Re
 
 /// Sends an empty POST request to the member at `url`, and returns the response whatever its status.
 pub fn post(url: &str, path: &str, timeout: Duration) -> Result<Answer, String> {
-    ask("POST", url, path, "", timeout)
+    post_with_token(url, path, None, timeout)
 }
 
-fn ask(method: &str, url: &str, path: &str, body: &str, timeout: Duration) -> Result<Answer, String> {
+/// As [`post`], on behalf of the client that holds `token`.
+pub fn post_with_token(url: &str, path: &str, token: Option<&str>, timeout: Duration) -> Result<Answer, String> {
+    // The token comes from a client and becomes part of a header.
+    let token = token.filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic()));
+    ask("POST", url, path, token, "", timeout)
+}
+
+fn ask(
+    method: &str,
+    url: &str,
+    path: &str,
+    token: Option<&str>,
+    body: &str,
+    timeout: Duration,
+) -> Result<Answer, String> {
     let verb = if method == "GET" { "Get" } else { "Post" };
     let failed = |error: &dyn std::fmt::Display| format!("{verb} {:?}: {error}", format!("{url}{path}"));
     let parsed = Url::parse(url).map_err(|error| failed(&error))?;
-    let bytes = exchange(method, &parsed, path, body, timeout).map_err(|error| failed(&error))?;
+    let authorization = token.map_or_else(String::new, |token| format!("Authorization: {token}\r\n"));
+    // Go servers expect a length on an empty POST. It is harmless on a GET.
+    let request = format!(
+        "{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n{authorization}Content-Length: {}\r\n\r\n{body}",
+        parsed.authority(),
+        body.len()
+    );
+    let bytes = exchange(&parsed, &request, timeout).map_err(|error| failed(&error))?;
     parse(&bytes).map_err(|error| failed(&error))
 }
 
@@ -182,7 +207,7 @@ trait ReadWrite: std::io::Read + std::io::Write {}
 impl<T: std::io::Read + std::io::Write> ReadWrite for T {}
 
 /// `timeout` excludes the DNS lookup; callers that need a hard limit stop waiting on their own.
-fn exchange(method: &str, url: &Url, path: &str, body: &str, timeout: Duration) -> std::io::Result<Vec<u8>> {
+fn exchange(url: &Url, request: &str, timeout: Duration) -> std::io::Result<Vec<u8>> {
     let addresses = match url.is_unix() {
         true => Vec::new(),
         false => in_order((url.host.as_str(), url.port).to_socket_addrs()?),
@@ -211,9 +236,7 @@ fn exchange(method: &str, url: &Url, path: &str, body: &str, timeout: Duration) 
         true => Box::new(peer_client()?.connect_blocking(url.tls_host(), socket.try_clone()?)?),
         false => Box::new(socket.try_clone()?),
     };
-    let head = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n", url.authority());
-    // Go servers expect a length on an empty POST. It is harmless on a GET.
-    stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
+    stream.write_all(request.as_bytes())?;
     let mut bytes = Vec::new();
     let mut chunk = [0; 16 << 10];
     loop {
@@ -230,10 +253,14 @@ fn exchange(method: &str, url: &Url, path: &str, body: &str, timeout: Duration) 
             Ok(_) if bytes.len() > ANSWER_BYTES_MAX => return Err(std::io::Error::other("response is too long")),
             Ok(count) => bytes.extend_from_slice(&chunk[..count]),
         }
+        // etcd's peer port often keeps the connection open for five more seconds.
+        if parse(&bytes).is_ok_and(|answer| answer.is_chunked() || answer.header("Content-Length").is_some()) {
+            return Ok(bytes);
+        }
     }
 }
 
-/// Parses a response that was read to EOF.
+/// Parses a response. A body without framing is taken to end with `bytes`.
 fn parse(bytes: &[u8]) -> Result<Answer, String> {
     const CUT: &str = "unexpected EOF";
     const MALFORMED: &str = "malformed HTTP response";
@@ -244,7 +271,7 @@ fn parse(bytes: &[u8]) -> Result<Answer, String> {
         head.headers.iter().map(|header| (header.name.to_owned(), String::from_utf8_lossy(header.value).into()));
     let mut answer =
         Answer { status: head.code.ok_or(MALFORMED)?, headers: headers.collect(), body: bytes[end..].to_vec() };
-    if answer.header("Transfer-Encoding").is_some_and(|coding| coding.eq_ignore_ascii_case("chunked")) {
+    if answer.is_chunked() {
         answer.body = unchunk(&answer.body).ok_or(CUT)?;
     } else if let Some(length) = answer.header("Content-Length") {
         let length: usize = length.parse().map_err(|_| MALFORMED)?;
@@ -351,6 +378,18 @@ mod tests {
         let url = one_answer(REFUSED);
         let error = get(&url, "/members", PATIENCE).expect_err("refused");
         assert_eq!(error, format!("Get \"{url}/members\": status 412: no"));
+    }
+
+    #[test]
+    fn a_complete_response_needs_no_eof() {
+        for framed in ["Content-Length: 2\r\n\r\nok", "Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"] {
+            let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+            let url = format!("http://{}", listener.local_addr().expect("bound"));
+            let client = std::thread::spawn(move || get(&url, "/version", PATIENCE));
+            let (mut stream, _) = listener.accept().expect("a connection");
+            write!(stream, "HTTP/1.1 200 OK\r\n{framed}").expect("written");
+            assert_eq!(client.join().expect("no panic").expect(framed).body, b"ok");
+        }
     }
 
     #[test]

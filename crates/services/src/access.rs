@@ -56,8 +56,9 @@ pub trait NodeAccess {
     /// Runs a job in the background. The result arrives as [`Mail::Work`](crate::transport::Mail::Work).
     fn run_job(&self, kind: WorkKind, ticket: Ticket, work: Work);
     /// Forwards a learner promotion to the leader (C-6). The result arrives as
-    /// [`Mail::Work`](crate::transport::Mail::Work) with a `MemberPromoteResponse` that has no header.
-    fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration);
+    /// [`Mail::Work`](crate::transport::Mail::Work) with a `MemberPromoteResponse` that has no header. An etcd
+    /// leader checks the caller's `token` again.
+    fn promote_at_leader(&self, ticket: Ticket, member: u64, token: Option<&str>, timeout: Duration);
     /// Returns the time, on the [`NodeAccess::now_ms`] clock, since which `member` has been connected to this member.
     fn connected_since_ms(&self, member: u64) -> Option<u64>;
     /// Returns the node's monotonic clock in milliseconds.

@@ -44,7 +44,7 @@ impl<N: NodeAccess> Service<N> for Cluster {
             MethodId::MemberAdd => add(cx, id, body),
             MethodId::MemberRemove => remove(cx, id, body),
             MethodId::MemberUpdate => update(cx, id, body),
-            MethodId::MemberPromote => promote(cx, id, body),
+            MethodId::MemberPromote => promote(cx, call, body),
             _ => Err(unimplemented(call.method)),
         }
     }
@@ -82,7 +82,8 @@ impl Cluster {
             }
             // Leadership changed while the request was in flight.
             Reply::Rejected(Rejection::NotLeader) => {
-                forward_promotion(cx, call, pending.change.node_id);
+                let token = if let ChangeKind::Promote(caller) = &pending.kind { caller.token() } else { None };
+                forward_promotion(cx, call, pending.change.node_id, token);
                 return Ok(());
             }
             Reply::Rejected(Rejection::Timeout) => (Err(cx.timed_out()), Arc::default()),
@@ -91,7 +92,7 @@ impl Cluster {
             Reply::Rejected(rejection) => (Err(rejection.into()), Arc::default()),
             reply => return Err(cx.reply_to_status(reply)),
         };
-        if matches!(pending.kind, ChangeKind::Promote) {
+        if matches!(pending.kind, ChangeKind::Promote(_)) {
             cx.node.promoted(result);
         }
         result?;
@@ -102,7 +103,7 @@ impl Cluster {
             }
             ChangeKind::Remove => cx.respond_at(0, call, &pb::MemberRemoveResponse { header, members }),
             ChangeKind::Update => cx.respond_at(0, call, &pb::MemberUpdateResponse { header, members }),
-            ChangeKind::Promote => cx.respond_at(0, call, &pb::MemberPromoteResponse { header, members }),
+            ChangeKind::Promote(_) => cx.respond_at(0, call, &pb::MemberPromoteResponse { header, members }),
         }
         Ok(())
     }
@@ -192,10 +193,10 @@ fn update<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Prog
 }
 
 /// Handles MemberPromote (C-6).
-fn promote<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Progress {
+fn promote<N: NodeAccess>(cx: &mut Context<N>, call: Call, body: Bytes) -> Progress {
     let pb::MemberPromoteRequest { id } = decode(body)?;
     if cx.published.leader != cx.published.member_id {
-        forward_promotion(cx, call, id);
+        forward_promotion(cx, call.id, id, call.caller.token());
         return Ok(());
     }
     if let Err(error) = may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id) {
@@ -204,12 +205,12 @@ fn promote<N: NodeAccess>(cx: &mut Context<N>, call: CallId, body: Bytes) -> Pro
         return Err(error.into());
     }
     let change = promotion(cx.settings.ids.next_id(), id);
-    submit(cx, call, ChangeKind::Promote, change)
+    submit(cx, call.id, ChangeKind::Promote(call.caller), change)
 }
 
-fn forward_promotion<N: NodeAccess>(cx: &mut Context<N>, call: CallId, id: u64) {
+fn forward_promotion<N: NodeAccess>(cx: &mut Context<N>, call: CallId, id: u64, token: Option<&str>) {
     let timeout = Duration::from_millis(cx.settings.request_timeout_ms());
-    cx.node.promote_at_leader(cx.ticket(call), id, timeout);
+    cx.node.promote_at_leader(cx.ticket(call), id, token, timeout);
     cx.wait(call, wait::Wait::Background { _awaited: None });
 }
 
@@ -225,7 +226,7 @@ fn submit<N: NodeAccess>(cx: &mut Context<N>, call: CallId, kind: ChangeKind, ch
 }
 
 fn send<N: NodeAccess>(cx: &mut Context<N>, call: CallId, pending: Box<PendingChange>) {
-    let promotes = matches!(pending.kind, ChangeKind::Promote);
+    let promotes = matches!(pending.kind, ChangeKind::Promote(_));
     cx.node.send(Event::Change(Change { ticket: cx.ticket(call), change: pending.change.clone(), promotes }));
     cx.wait(call, Wait::Change(pending));
 }
@@ -235,7 +236,7 @@ fn can_retry<N: NodeAccess>(cx: &Context<N>, pending: &PendingChange) -> Result<
     match &pending.kind {
         ChangeKind::Add(added) => cx.with_cluster_view(|cluster| cluster.may_add(added.is_learner)),
         ChangeKind::Remove => may_remove(cx, id),
-        ChangeKind::Promote => may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id),
+        ChangeKind::Promote(_) => may_promote(&cx.node, &cx.published, cx.settings.strict_reconfig_check, id),
         ChangeKind::Update => Ok(()),
     }
 }

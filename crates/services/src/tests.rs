@@ -104,7 +104,7 @@ impl NodeAccess for TestNode {
         self.0.borrow_mut().work.push((ticket, work));
     }
 
-    fn promote_at_leader(&self, ticket: Ticket, member: u64, _: Duration) {
+    fn promote_at_leader(&self, ticket: Ticket, member: u64, _: Option<&str>, _: Duration) {
         self.0.borrow_mut().handed_on.push((ticket, member));
     }
 

@@ -72,9 +72,11 @@ impl NodeAccess for NodeHandle {
         migration::serve(self, ticket, call);
     }
 
-    fn promote_at_leader(&self, ticket: Ticket, member: u64, timeout: Duration) {
+    fn promote_at_leader(&self, ticket: Ticket, member: u64, token: Option<&str>, timeout: Duration) {
         let node = self.clone();
-        promote::promote_at_leader(self.clone(), timeout, member, move |result| node.complete_job(ticket, result));
+        promote::promote_at_leader(self.clone(), timeout, member, token, move |result| {
+            node.complete_job(ticket, result)
+        });
     }
 
     fn connected_since_ms(&self, member: u64) -> Option<u64> {

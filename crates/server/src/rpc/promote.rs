@@ -64,14 +64,17 @@ pub(crate) fn promote_at_leader(
     node: NodeHandle,
     timeout: Duration,
     member: u64,
+    token: Option<&str>,
     done: impl FnOnce(Result<JobOutput, Status>) + Send + 'static,
 ) {
     if IN_FLIGHT.fetch_add(1, Ordering::AcqRel) >= IN_FLIGHT_MAX {
         IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
         return done(Err(Error::RequestTooManyRequests.into()));
     }
+    // Only an etcd leader needs the token.
+    let token = token.filter(|_| node.published().migrating).map(str::to_owned);
     let run = move || {
-        let result = forward_to_leader(&node, Instant::now() + timeout, member);
+        let result = forward_to_leader(&node, Instant::now() + timeout, member, token.as_deref());
         IN_FLIGHT.fetch_sub(1, Ordering::AcqRel);
         let body = |now: Vec<Member>| MemberPromoteResponse { header: None, members: members(&now) }.encode_to_vec();
         // C-8.
@@ -83,7 +86,12 @@ pub(crate) fn promote_at_leader(
     }
 }
 
-fn forward_to_leader(node: &NodeHandle, until: Instant, member: u64) -> Result<Vec<Member>, Status> {
+fn forward_to_leader(
+    node: &NodeHandle,
+    until: Instant,
+    member: u64,
+    token: Option<&str>,
+) -> Result<Vec<Member>, Status> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let published = node.published();
@@ -95,7 +103,7 @@ fn forward_to_leader(node: &NodeHandle, until: Instant, member: u64) -> Result<V
             None => {}
             Some(leader) => {
                 for url in &leader.peer_urls {
-                    match remote::post(url, &format!("/members/promote/{member}"), left) {
+                    match remote::post_with_token(url, &format!("/members/promote/{member}"), token, left) {
                         Ok(response) => {
                             if let Some(end) = parse_response(response.status, &response.body) {
                                 return end;

@@ -76,7 +76,7 @@ impl NodeAccess for Access {
     }
 
     /// Simulated members have no HTTP between them: whoever asks must ask the leader.
-    fn promote_at_leader(&self, ticket: Ticket, _: u64, _: Duration) {
+    fn promote_at_leader(&self, ticket: Ticket, _: u64, _: Option<&str>, _: Duration) {
         self.run_job(WorkKind::Response, ticket, Box::new(|_| Err(Error::NotLeader.into())));
     }
 

@@ -29,5 +29,5 @@ pub(crate) enum ChangeKind {
     Add(Member),
     Remove,
     Update,
-    Promote,
+    Promote(Caller),
 }
