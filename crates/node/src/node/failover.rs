@@ -4,6 +4,9 @@
 //! timeout as elapsed. It grants pre-votes immediately and campaigns when its turn comes ([`crate::failover`]).
 //! Proposals are held until there is a new leader. If the old leader is heard from again, the failover ends.
 //!
+//! An etcd leader is replaced only after the election timeout. It renews leases without consulting a quorum until it
+//! notices its isolation, so an earlier successor could expire a lease that it has just renewed.
+//!
 //! Invariant: one lost connection never deposes a leader; a majority must have lost theirs. Members that still hear
 //! from the leader reject the pre-vote and keep following it.
 
@@ -11,7 +14,7 @@ use cetera_proto::raftpb::{self, MessageType};
 use cetera_raft::Role;
 
 use super::{Mode, Node};
-use crate::event::Effects;
+use crate::event::{Effects, Implementation};
 use crate::limits;
 
 impl Node {
@@ -20,6 +23,7 @@ impl Node {
         self.group.report_unreachable(member);
         if self.mode == Mode::Running
             && member == self.group.leader()
+            && self.implementation(member) != Some(Implementation::Etcd)
             && self.group.leader_connection_lost()
             // One exit is reported many times: for each closed connection and each refused reconnect.
             && !self.failover.is_started()

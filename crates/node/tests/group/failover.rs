@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use cetera_node::event::{Event, Rejection, Reply};
+use cetera_node::event::{Event, Implementation, Rejection, Reply};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb::MessageType::MsgVote;
 
@@ -173,6 +173,20 @@ fn one_that_alone_lost_its_connection_disturbs_nobody() {
     );
     assert_eq!(cluster.published(alone).leader, leader as u64 + 1, "it found back");
     assert_eq!(cluster.published(other).term, term);
+}
+
+#[test]
+fn an_etcd_leader_is_replaced_only_after_the_election_timeout() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect(None);
+    cluster.tick(1);
+    for at in (0..3).filter(|at| *at != leader) {
+        cluster.step(at, vec![Event::PeerImplementation(leader as u64 + 1, Implementation::Etcd)]);
+    }
+    cluster.kill(leader);
+    cluster.tick((ELECTION_MS / TICK_MS) as usize - 2);
+    assert_eq!(cluster.leader(), None);
+    cluster.elect(Some(leader));
 }
 
 #[test]
