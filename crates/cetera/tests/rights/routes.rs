@@ -56,7 +56,10 @@ const PAGES: &[(&str, &str, &[Group])] = &[
     ("/cetera/migration", "", &[Group::Peer]),
     ("/cetera/migration/finalize/", "1", &[Group::Peer]),
     ("/cetera/peer", "", &[Group::Peer]),
+    ("/raft", "", &[Group::Peer]),
     ("/raft/probing", "", &[Group::Peer]),
+    ("/raft/snapshot", "", &[Group::Peer]),
+    ("/raft/stream/", "message/1", &[Group::Peer]),
 ];
 
 /// What a call requires.

@@ -117,7 +117,10 @@ pub(crate) fn check(
         net.admit_etcd(from, version).map_err(|why| (StatusCode::PRECONDITION_FAILED, why))?;
     }
     check_sender(headers, from, rafthttp::history_for(net.history()), is_for_me, ip, net).map_err(owned)?;
-    net.identified(from, Implementation::Etcd);
+    // A request from a process that has since been replaced can arrive late, so only a dial changes what is known.
+    if net.implementation(from).is_none() {
+        net.identified(from, Implementation::Etcd);
+    }
     Ok(from)
 }
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use cetera_interop::support::{OLDEST_PEERS, check_peer};
 use cetera_services::CLUSTER_VERSION_MIN;
 use cetera_state::StateLimits;
 use cetera_state::member::Member;
@@ -46,6 +47,7 @@ pub(super) fn join(config: &Config, map: &UrlsMap, resolve: Resolve<'_>) -> Resu
         others.iter().map(|member| (member.id, remote::version_of(member, timeout))).collect();
     let downgrade =
         others.iter().find_map(|member| remote::downgrade_enabled_at(member, DOWNGRADE_TIMEOUT)).unwrap_or(false);
+    check_etcd_members(&versions, downgrade)?;
     if !is_compatible(&versions, downgrade) {
         return Err("incompatible with current running cluster".to_owned());
     }
@@ -121,6 +123,26 @@ fn find_self(name: &str, map: &UrlsMap, existing: &Existing, resolve: Resolve<'_
         }
     }
     own.ok_or_else(|| format!("couldn't find local name {name:?} among the members"))
+}
+
+/// Checks that the etcd members, if there are any, may share their cluster with a Cetera member.
+fn check_etcd_members(versions: &[(u64, Option<Versions>)], downgrade: bool) -> Result<(), String> {
+    let known = versions.iter().filter_map(|(id, versions)| Some((id, versions.as_ref()?)));
+    for (id, versions) in known.filter(|(_, versions)| versions.feature_level.is_none()) {
+        if let Some(Err(unsupported)) = Version::parse(&versions.server).map(check_peer) {
+            let [six, seven] = OLDEST_PEERS;
+            return Err(format!(
+                "cannot join the cluster of member {id:x}: {unsupported}; every etcd member must run {six}, {seven} or \
+                 a later patch release of either"
+            ));
+        }
+        if downgrade {
+            return Err("cannot join an etcd cluster while a downgrade is in progress; finish the downgrade, or run \
+                        etcdctl downgrade cancel"
+                .to_owned());
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether at least one member reports a compatible cluster version and none an incompatible one.
@@ -252,6 +274,24 @@ mod tests {
                 .chain([(2, None)])
                 .collect();
             assert_eq!(is_compatible(&versions, downgrade), fits, "{clusters:?}");
+        }
+    }
+
+    #[test]
+    fn etcd_members_must_be_supported_and_not_downgrading() {
+        let check = |server: &str, feature_level, downgrade| {
+            let versions = Versions { server: server.to_owned(), feature_level, ..Default::default() };
+            check_etcd_members(&[(1, None), (0xab, Some(versions))], downgrade)
+        };
+        assert_eq!(check("3.6.14", None, false), Ok(()));
+        assert_eq!(check("3.7.4", Some(2), true), Ok(()));
+        for (server, downgrade, text) in [
+            ("3.6.13", false, "member ab: etcd 3.6.13 is too old"),
+            ("3.8.0", false, "member ab: etcd 3.8.0 is too new"),
+            ("3.7.4", true, "a downgrade is in progress"),
+        ] {
+            let error = check(server, None, downgrade).expect_err(text);
+            assert!(error.contains(text), "{error}");
         }
     }
 

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cetera_config::Url;
@@ -34,6 +35,8 @@ use crate::race::race;
 
 /// The most bytes that are translated before they are written, unless one message is larger.
 const BATCH_BYTES_MAX: usize = 256 << 10;
+/// A third of the shortest read timeout that etcd accepts.
+const LINK_HEARTBEAT_EVERY: Duration = Duration::from_millis(5_000 / 3);
 
 pub(super) struct Sender<'a> {
     link: &'a Link,
@@ -124,7 +127,7 @@ impl<'a> Sender<'a> {
         };
         let closed_or_idle = async {
             let Some(outlet) = outlet else { return pending().await };
-            let due = *written_at + net.options.read_timeout / 3;
+            let due = *written_at + LINK_HEARTBEAT_EVERY;
             tokio::time::timeout_at(due, outlet.closed()).await.map_or(Wake::Idle, |()| Wake::Closed)
         };
         // Link heartbeats come first, because the queue may hold only messages that etcd has no use for.
