@@ -176,3 +176,47 @@ impl<T, F: Fn(&T, &T) -> bool> Sorter<'_, T, F> {
 fn bit_len(number: usize) -> u32 {
     usize::BITS - number.leading_zeros()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The checksums of the resulting orders were computed with Go 1.26.
+    #[test]
+    fn equal_elements_end_up_in_gos_order() {
+        // Each maps a position, the length and a random number to a key.
+        let patterns: [fn(u64, u64, u64) -> u64; 5] = [
+            |_, len, random| random % (len / 3 + 1),
+            |at, len, random| if at + 1 == len { random % (len / 3 + 1) } else { at / 3 },
+            |at, len, _| (len - at) / 2,
+            |at, len, _| at.min(len - at) / 2,
+            |at, _, random| if random % 16 == 0 { random % 7 } else { at / 2 },
+        ];
+        let checksums = patterns.map(|key| {
+            let (mut checksum, mut random) = (0u64, 1u64);
+            for len in 0..300 {
+                let item = |at| {
+                    random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
+                    (key(at, len, random >> 33), at)
+                };
+                let mut items: Vec<_> = (0..len).map(item).collect();
+                sort(&mut items, |a, b| a.0 < b.0);
+                checksum = items.iter().fold(checksum, |sum, (_, at)| sum.wrapping_mul(31).wrapping_add(*at));
+            }
+            checksum
+        });
+        assert_eq!(
+            checksums,
+            [0x72643700714b5724, 0xddf3326f62b4e776, 0x8367fd0a47515d08, 0xf104d5978d6d2076, 0xefddc6c025021704,]
+        );
+    }
+
+    #[test]
+    fn the_fallback_sorts_only_its_range() {
+        let mut items: Vec<u32> = (0..40).map(|at| at * 7 % 40).collect();
+        let mut expected = items.clone();
+        expected[3..30].sort_unstable();
+        Sorter { items: &mut items, less: |a: &u32, b: &u32| a < b }.quicksort(3..30, 0);
+        assert_eq!(items, expected);
+    }
+}

@@ -15,6 +15,8 @@ use cetera_storage::vfs::{Vfs, copy_file, list_if_present, read_file, replace_fi
 use cetera_storage::wal::WalReader;
 use cetera_storage::{checkpoint, datadir};
 
+use crate::history;
+
 /// Name of the directory in `member` that holds the quarantined states.
 pub const DIRECTORY: &str = "wrong-state";
 /// Completes a quarantine directory. Holds the applied index in decimal, or nothing if that is unknown.
@@ -190,6 +192,10 @@ fn fill(vfs: &dyn Vfs, checkpoints: &Path, log: u32, applied: Option<(u64, &WalR
     }
     if let Some((_, wal)) = applied {
         wal.copy_to(vfs, dir)?;
+        // Without a checkpoint, only the history tells which rules the log must be replayed under.
+        if history::file::is_from_etcd(vfs, member)? {
+            keep(vfs, &member.join(history::file::NAME), &dir.join(history::file::NAME))?;
+        }
     } else {
         // An older release may have stopped halfway through moving the files.
         let flat = member.join(DIRECTORY);

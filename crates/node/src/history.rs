@@ -23,7 +23,7 @@
 //!   has an ID. So if the cluster lists a member's client URLs and that member has no ID, it has lost its data
 //!   directory.
 
-mod file;
+pub(crate) mod file;
 mod peers;
 
 use std::fmt;

@@ -143,8 +143,17 @@ impl Salvaged {
     }
 }
 
-/// Loads the state of the newest checkpoint, or an empty state if there is none.
+/// Loads the state on which the write-ahead log is replayed.
 fn load(source: &Source) -> Result<State, String> {
+    let mut state = load_checkpoint(source)?;
+    if source.is_from_etcd {
+        state.begin_migration();
+    }
+    Ok(state)
+}
+
+/// Loads the state of the newest checkpoint, or an empty state if there is none.
+fn load_checkpoint(source: &Source) -> Result<State, String> {
     let (vfs, dir) = (source.overlay()?, &source.checkpoint_dir);
     let Some(mut reader) = checkpoint::open_newest(vfs.clone(), dir).map_err(text)? else { return empty(vfs) };
     let mut parts = StateRestore::new();

@@ -25,6 +25,8 @@ pub struct Tally {
     pub compacted: Option<i64>,
     /// The revision of a compaction after which a majority of voters was found to have this member's state hash.
     pub compaction_checked: Option<i64>,
+    /// The index of the first transaction that this member rejected but etcd members may have performed.
+    pub disputed: Option<u64>,
 }
 
 impl Tally {

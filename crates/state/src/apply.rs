@@ -10,6 +10,8 @@
 //! - While the cluster is migrating, every entry changes the state exactly as it does in etcd ([`Rules`]).
 //! - Apply sees alarms but never a quota, so members with different quotas reach the same state.
 
+mod disputed;
+
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{CompactionHash, EventRec};
 use cetera_plant::{Bug, is_planted};
@@ -43,6 +45,8 @@ pub struct Outcome {
     pub compaction_hash: Option<CompactionHash>,
     /// An update for the member's token table. It must be applied even if no client is waiting.
     pub token_effect: Option<TokenEffect>,
+    /// Whether this is a rejected transaction whose writes some etcd members may have performed.
+    pub is_disputed: bool,
 }
 
 /// The result of a successful request.
@@ -118,7 +122,8 @@ impl State {
         let (caller, op) = (Identity::from(&entry.header), entry.request.op());
         let result = split(self.perform(index, caller, entry.request, needs_response, events, &mut side_effects))?;
         let SideEffects { compaction_hash, token_effect } = side_effects;
-        Ok(Outcome { request_id: entry.request_id, op, result, compaction_hash, token_effect })
+        let is_disputed = result.is_err() && self.is_disputed(request);
+        Ok(Outcome { request_id: entry.request_id, op, result, compaction_hash, token_effect, is_disputed })
     }
 
     /// Applies one committed membership entry.

@@ -9,7 +9,7 @@ use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::History;
 
-const NAME: &str = "history";
+pub(crate) const NAME: &str = "history";
 
 pub(crate) struct HistoryFile {
     vfs: Arc<dyn Vfs>,
@@ -25,11 +25,8 @@ impl HistoryFile {
     pub(crate) fn read(&self) -> io::Result<Option<History>> {
         let bytes = read_file(self.vfs.as_ref(), &self.member_dir.join(NAME)).map_err(|error| self.named(&error))?;
         let Some(bytes) = bytes else { return Ok(None) };
-        let text = String::from_utf8_lossy(&bytes);
-        let text = text.trim_start_matches('\u{feff}').trim();
-        let history = text.split(' ').next().and_then(History::parse).filter(|it| line(*it).trim() == text);
         let corrupt = "the file is corrupt; copy it from another member of this cluster, or replace this member";
-        history.map(Some).ok_or_else(|| self.named(&io::Error::new(io::ErrorKind::InvalidData, corrupt)))
+        parse(&bytes).map(Some).ok_or_else(|| self.named(&io::Error::new(io::ErrorKind::InvalidData, corrupt)))
     }
 
     /// Replaces the file atomically and durably.
@@ -47,6 +44,17 @@ impl HistoryFile {
     fn named(&self, error: &io::Error) -> io::Error {
         io::Error::new(error.kind(), format!("{}: {error}", self.member_dir.join(NAME).display()))
     }
+}
+
+/// Returns whether `dir` has a history file which says that etcd started the log.
+pub(crate) fn is_from_etcd(vfs: &dyn Vfs, dir: &Path) -> io::Result<bool> {
+    Ok(read_file(vfs, &dir.join(NAME))?.as_deref().and_then(parse).is_some_and(History::is_from_etcd))
+}
+
+fn parse(bytes: &[u8]) -> Option<History> {
+    let text = String::from_utf8_lossy(bytes);
+    let text = text.trim_start_matches('\u{feff}').trim();
+    text.split(' ').next().and_then(History::parse).filter(|it| line(*it).trim() == text)
 }
 
 fn line(history: History) -> String {

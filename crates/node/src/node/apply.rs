@@ -50,6 +50,9 @@ impl Node {
                     outcome => outcome.map_err(fatal)?,
                 };
                 effects.tally.applied(outcome.op, outcome.result.is_ok());
+                if outcome.is_disputed {
+                    effects.tally.disputed.get_or_insert(entry.index);
+                }
                 if let Ok(applied) = &outcome.result
                     && let Some(effect) = &applied.lease_effect
                 {

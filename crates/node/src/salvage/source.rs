@@ -11,6 +11,7 @@ use cetera_storage::vfs::{File, Lock, OverlayVfs, Vfs, list_if_present, read_fil
 use cetera_storage::wal::{Wal, WalContents};
 
 use crate::evidence::{self, APPLIED_FILE};
+use crate::history;
 use crate::recovery::ownership;
 
 type NamedFile = (String, Arc<dyn File>);
@@ -25,6 +26,8 @@ pub(super) struct Source {
     pub(super) applied: Option<u64>,
     /// Whether a stopped member had marked this state as wrong.
     pub(super) is_fenced: bool,
+    /// Whether etcd started the log.
+    pub(super) is_from_etcd: bool,
     /// Keep a server from starting on the data directory or its log.
     _locks: Vec<Box<dyn Lock>>,
 }
@@ -88,6 +91,7 @@ impl Source {
             checkpoints,
             applied: None,
             is_fenced: evidence::marked(vfs, member).map_err(|error| failed(member, &error))?.contains(&log),
+            is_from_etcd: history::file::is_from_etcd(vfs, member).map_err(|error| failed(member, &error))?,
             _locks: locks,
         })
     }
@@ -109,6 +113,7 @@ impl Source {
             wal: read_wal(vfs, dir),
             applied: String::from_utf8_lossy(&applied).trim().parse().ok(),
             is_fenced: false,
+            is_from_etcd: history::file::is_from_etcd(vfs, dir).map_err(|error| failed(dir, &error))?,
             _locks: Vec::new(),
         })
     }

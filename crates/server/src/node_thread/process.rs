@@ -89,6 +89,13 @@ impl Environment for Process {
         if let Some(revision) = tally.compacted {
             log::info!("finished scheduled compaction", "compact-revision" = revision);
         }
+        if let Some(index) = tally.disputed {
+            log::warning!(
+                "rejected a transaction because of a range in it, but etcd members before 3.7 may have performed its \
+                 writes; compare the members with `cetera migrate status`",
+                "index" = index,
+            );
+        }
         if let Some(revision) = tally.compaction_checked {
             log::info!("finished compaction hash check", "compact-revision" = revision);
         }

@@ -39,6 +39,14 @@ pub(crate) fn apply(
     Ok(OpResult { revision, body: out.finish() })
 }
 
+/// Returns whether a transaction would pass validation and choose a branch that has operations.
+pub(crate) fn would_run(w: &WriteContext<'_>, request: &TxnRequest) -> bool {
+    let mut path = Vec::new();
+    choose(w, request, &mut path).is_ok()
+        && check(w, request, &mut path.iter().copied()).is_ok()
+        && !branch(request, path[0]).is_empty()
+}
+
 /// Appends to `path` whether the comparisons hold, first for this transaction and then for those nested in the chosen
 /// branch.
 fn choose(source: &impl Source, request: &TxnRequest, path: &mut Vec<bool>) -> Result<(), Failure> {

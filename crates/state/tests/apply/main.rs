@@ -11,6 +11,7 @@ mod harness;
 mod keys;
 mod leases;
 mod members;
+mod migration;
 mod model;
 mod naive;
 mod reads;
