@@ -1,5 +1,7 @@
 //! Tests logins and the permissions that each RPC requires.
 
+mod migrating;
+
 use cetera_proto::authpb::{Permission, UserAddOptions, permission};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 
@@ -56,7 +58,10 @@ impl Harness {
 
     /// Enables auth with the users `root`, `alice` (keys from `a` to `b`) and `bob` (key `c`).
     pub(super) fn with_users() -> Harness {
-        let mut harness = Harness::new();
+        Harness::enable_auth(Harness::new())
+    }
+
+    fn enable_auth(mut harness: Harness) -> Harness {
         harness.add_role("as", "a", "b");
         harness.add_role("c", "c", "");
         for (user, role) in [("root", "root"), ("alice", "as"), ("bob", "c")] {
