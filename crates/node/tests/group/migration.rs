@@ -1,10 +1,14 @@
 //! Tests fencing and finalizing during a migration from etcd. A member that exchanges no state reports stands in for an
 //! etcd member.
 
+use std::path::Path;
+
 use cetera_node::event::{Event, MigrationEvent, Rejection, Reply, Ticket};
 use cetera_node::history::History;
 use cetera_node::migration::{Agreement, Comparison};
+use cetera_node::salvage::{Options, salvage};
 use cetera_proto::ceterapb::{HistoryStamp, PeerMessage};
+use cetera_proto::etcdserverpb as pb;
 use cetera_proto::raftpb::ConfChangeType::{ConfChangeAddLearnerNode, ConfChangeRemoveNode};
 
 use crate::harness::{Cluster, seconds};
@@ -163,4 +167,45 @@ fn finalizing_loses_a_race_with_a_new_member() {
     cluster.change(0, ConfChangeRemoveNode, 3, false);
     cluster.tick(2);
     finalize(&mut cluster, &[1, 2, 3]);
+}
+
+/// L-13. An etcd leader never clears a record unless its feature gate is on.
+#[test]
+fn remaining_ttls_are_only_cleared_until_finalization() {
+    let recorded = |cluster: &Cluster, id| cluster.node(1).state().leases().get(id).expect("a lease").remaining_ttl;
+    let mut cluster = migrating(None);
+    cluster.grant(0, 8, 40);
+    cluster.grant(0, 9, 40);
+    let checkpoints = vec![pb::LeaseCheckpoint { id: 9, remaining_ttl: 35 }];
+    let lease_checkpoint = Some(pb::LeaseCheckpointRequest { checkpoints }.into());
+    cluster.propose(0, pb::InternalRaftRequest { lease_checkpoint, ..Default::default() });
+    cluster.settle();
+    for leader in [1, 0] {
+        cluster.transfer(1 - leader, Some(leader));
+        cluster.tick(seconds(2));
+    }
+    assert_eq!(recorded(&cluster, 9), 35);
+    let renewal = cluster.renew(0, 9);
+    cluster.tick(seconds(25));
+    assert!(matches!(cluster.reply(0, renewal), Some(Reply::Renewed { ttl: 40 })));
+    assert_eq!([8, 9].map(|id| recorded(&cluster, id)), [0, 0]);
+    finalize(&mut cluster, &[1, 2, 3]);
+    cluster.tick(seconds(3));
+    assert!([8, 9].iter().all(|id| (10..20).contains(&recorded(&cluster, *id))));
+}
+
+#[test]
+fn a_log_without_a_checkpoint_is_salvaged_under_etcds_rules() {
+    let mut cluster = migrating(None);
+    cluster.grant(0, 9, 1);
+    diverge(&mut cluster, 1, b"wrong");
+    compared(&mut cluster, 1, Agreement::Differs("has another hash".into()));
+    cluster.tick(2);
+    cluster.crash(1);
+    assert!(cluster.files(1, "checkpoint").is_empty());
+    let saved = cluster.files(1, "wrong-state").pop().expect("a quarantine directory");
+    for dir in [Path::new("/data"), &Path::new("/data/member/wrong-state").join(saved)] {
+        let salvaged = salvage(&cluster.hosts[1].vfs, dir, Options::default()).expect("a state");
+        assert_eq!(salvaged.state.leases().map(|lease| lease.ttl).collect::<Vec<_>>(), [2], "raised to the minimum");
+    }
 }
