@@ -33,7 +33,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         Some(true) => "The migration is finalized. etcd members can no longer join this cluster.",
         Some(false) => "Nothing to do: the cluster is already finalized, or never ran etcd.",
         None if findings.of(Blocker).any(|f| f.code == "outcome-unknown") => "The migration may not be finalized.",
-        None => "The migration was not finalized.",
+        None => "Refused. Nothing was changed.",
     });
     findings.write(&mut text);
     let json = json!({"ok": outcome.is_some(), "changed": outcome == Some(true), "findings": findings.json()});

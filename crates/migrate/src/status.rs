@@ -62,6 +62,13 @@ async fn observe(session: &Session, revision: &mut Option<i64>, always_hash: boo
         cluster.assess(revision.unwrap_or(0), &mut findings);
         cluster.assess_hashes(&mut findings);
     }
+    // After the last member, success also means that finalizing can follow at once.
+    if !findings.is_blocked() && !cluster.members.iter().any(Member::is_etcd) {
+        for reason in cluster.reports.iter().flat_map(|report| &report.blockers) {
+            let message = format!("Finalizing is not possible yet: {reason}.");
+            findings.add(Severity::Blocker, "not-finalizable", "", &message, "Run `cetera migrate status --wait`.");
+        }
+    }
     (cluster, findings)
 }
 
@@ -138,7 +145,6 @@ fn next_step(cluster: &Cluster, findings: &Findings) -> String {
     if findings.is_blocked() {
         return "Resolve the blockers before you stop any member.".to_owned();
     }
-    let refusals = cluster.reports.iter().map(|report| &report.blockers).find(|blockers| !blockers.is_empty());
     match (cluster.phase(), next_member(cluster)) {
         (Phase::Finalized, _) => "None.".to_owned(),
         (phase, Some(member)) => format!(
@@ -151,8 +157,8 @@ fn next_step(cluster: &Cluster, findings: &Findings) -> String {
         _ if cluster.members.iter().any(Member::is_etcd) => {
             "Run `cetera migrate check`, because these etcd releases cannot migrate one member at a time.".to_owned()
         }
-        _ => refusals.map(|blockers| format!("Finalizing is not possible yet: {}", blockers.join("; "))).unwrap_or(
-            "Run `cetera migrate finalize` when you no longer need a way back to etcd. It cannot be undone.".to_owned(),
-        ),
+        _ => {
+            "Run `cetera migrate finalize` when you no longer need a way back to etcd. It cannot be undone.".to_owned()
+        }
     }
 }

@@ -75,7 +75,7 @@ impl Member {
         let error = match (probe.map(|probe| &probe.status), attempt) {
             (Some(outcome), _) => outcome.as_ref().err().map_or("", |error| &error.message),
             (None, Some(_)) => "another member responds at its advertised client URL",
-            (None, None) => "its client URL is unknown",
+            (None, None) => "no Cetera member reaches it, and its client URL is unknown",
         };
         let mut member = Member {
             id: listed.id,

@@ -147,7 +147,9 @@ fn leases_are_listed_locally_and_linearizably_under_an_etcd_leader() {
     introduce_as_etcd(&mut cluster, leader, follower);
     grant_unseen(&mut cluster, leader, follower, 7);
     let listing = query(&mut cluster, follower, LeaseQuery::Leases);
-    assert!(!cluster.queue.iter().any(|it| matches!(&it.body, Some(Body::LeaseAsk(batch)) if !batch.questions.is_empty())));
+    assert!(
+        !cluster.queue.iter().any(|it| matches!(&it.body, Some(Body::LeaseAsk(batch)) if !batch.questions.is_empty()))
+    );
     cluster.tick(3);
     assert!(matches!(cluster.reply(follower, listing), Some(Reply::Leases(ids)) if ids == [7]));
 }
