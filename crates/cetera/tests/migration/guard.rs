@@ -6,18 +6,19 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_testbed::calls::Status;
 
 use crate::fixture::Implementation::{Cetera, Etcd};
-use crate::fixture::{Cluster, Member, eventually, until};
+use crate::fixture::{Client, Cluster, Member, eventually, until};
 
-const FAST_ELECTIONS: [&str; 3] =
-    ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false"];
+const FLAGS: [&str; 4] =
+    ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false", "--bcrypt-cost=4"];
 const ETCD_CHECKS: [&str; 3] = [
     "--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true",
     "--corrupt-check-time=200ms",
     "--compact-hash-check-time=200ms",
 ];
 
+/// Requests the status without logging in.
 fn status(member: &Member) -> Result<MigrationStatusResponse, Status> {
-    member.connect()?.call("/ceterapb.Migration/Status", &())
+    Client::connect(&member.launch.place.client)?.call("/ceterapb.Migration/Status", &())
 }
 
 fn finalize(member: &Member) -> Result<bool, Status> {
@@ -59,11 +60,17 @@ fn lift_fence(member: &mut Member) {
 #[test]
 #[ignore = "needs etcd: run ./scripts/test --all"]
 fn a_cetera_majority_yields_to_a_corrupt_etcd_member_until_the_operator_decides() {
-    let mut cluster = Cluster::new(3, &FAST_ELECTIONS);
+    let mut cluster = Cluster::new(3, &FLAGS);
     cluster.members[0].launch.flags.extend(ETCD_CHECKS.map(String::from));
     cluster.members.iter_mut().for_each(|member| member.start(Etcd));
     cluster.on_leader("a write", |client| client.put("victim", "original"));
     let etcd = cluster.id(0);
+    for command in ["user add root:secret", "role add root", "user grant-role root root", "auth enable"] {
+        cluster.members[0].etcdctl(&command.split(' ').collect::<Vec<_>>()).unwrap();
+    }
+    cluster.set_user("root", "secret");
+    let audit_log = cluster.dir.path().join("audit.log");
+    cluster.members[1].launch.flags.push(format!("--audit-log={}", audit_log.display()));
     cluster.members[1..].iter_mut().for_each(|member| member.restart(Cetera));
     cluster.members[1].await_log("run `cetera migrate finalize`");
 
@@ -90,14 +97,19 @@ fn a_cetera_majority_yields_to_a_corrupt_etcd_member_until_the_operator_decides(
     assert!(metrics.contains("cetera_migration_members{implementation=\"etcd\"} 1\n"), "{metrics}");
     let refusal = finalize(&cluster.members[1]).unwrap_err();
     assert!(refusal.message.contains(&format!("m1 ({etcd:x}): still running etcd")), "{refusal:?}");
+    let is_audited = |line: &str| line.contains("Migration/Finalize") && line.contains("\"user\":\"root\"");
+    until("the audit line", || std::fs::read_to_string(&audit_log).unwrap().lines().any(is_audited));
+    let anonymous = Client::connect(&cluster.members[1].launch.place.client).unwrap();
+    let denial = anonymous.call::<()>("/ceterapb.Migration/Finalize", &()).unwrap_err();
+    assert_eq!(denial.message, "etcdserver: user name is empty");
 
     // The etcd member returns with another value. It keeps serving, and the Cetera members stop.
     cluster.members[0].stop();
     corrupt(&cluster.members[0], b"original", b"modified");
-    cluster.members[0].launch.flags = FAST_ELECTIONS.map(String::from).to_vec();
+    cluster.members[0].launch.flags = FLAGS.map(String::from).to_vec();
     cluster.members[0].start(Etcd);
     cluster.members[1..].iter().for_each(|member| await_fenced(member, etcd));
-    assert!(cluster.members[1].client().get("victim").is_err());
+    assert_eq!(anonymous.get("victim").unwrap_err().message, "etcdserver: unhealthy cluster");
     cluster.members[1].stop();
     cluster.members[1].start(Cetera);
     await_fenced(&cluster.members[1], etcd);

@@ -145,8 +145,8 @@ impl PeerEndpoints {
         }
         // etcd would raise the CORRUPT alarm and stop all writes, or refuse to start, because of a member that no longer
         // serves. It skips a member that returns an error.
-        if published.migrating && published.fenced {
-            return error(StatusCode::SERVICE_UNAVAILABLE, "this member is fenced");
+        if published.migrating && published.withholds_state() {
+            return error(StatusCode::SERVICE_UNAVAILABLE, "this member does not serve its state");
         }
         let Some(revision) = revision_of(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "error unmarshalling request");

@@ -24,7 +24,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// The pause is at most [`PAUSE_MIN`] plus a second for this much data. A round that was slow because of a timeout or a
 /// stall then does not suspend the comparison of a small store.
 const PAUSE_BYTES_PER_SECOND: u64 = 1 << 20;
-/// The pause before a difference is checked again, or before the first comparison is retried.
+/// The pause before a difference is checked again, and while this member cannot compare.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The number of rounds that must find a difference, without an agreement in between. One round can be wrong if the etcd
 /// member restarts between its linearizable read and its hash, because it then replays its log.
@@ -54,12 +54,18 @@ impl Monitor {
              every member runs Cetera and you no longer need the way back"
         );
         self.restore_differences();
+        let mut was_fenced = true;
         while !self.node.has_ended() {
             let published = self.node.published();
             if !published.migrating {
                 return log::info!("the migration from etcd is finalized; etcd members can no longer join");
             }
-            let pause = if published.fenced { PAUSE_MIN } else { self.round(published) };
+            // Earlier differences concerned a state that has been replaced, or that the operator has accepted.
+            if std::mem::replace(&mut was_fenced, published.fenced) && !published.fenced {
+                self.suspicions = Suspicions::default();
+                drop(remove_if_present(&*self.vfs, &self.member_dir.join(DIFFERENCES_FILE)));
+            }
+            let pause = self.round(published);
             self.node.wait_for_end(pause);
         }
     }
@@ -68,18 +74,16 @@ impl Monitor {
     fn round(&mut self, published: Arc<Published>) -> Duration {
         let (members, own_id, db_bytes) = (Arc::clone(&published.members), published.member_id, published.db_bytes);
         let is_starting = published.leader == 0 || members.iter().all(|member| member.id != own_id);
+        let is_fenced = published.fenced;
+        // A published state keeps old segments on disk.
         drop(published);
-        if is_starting {
+        if is_starting || is_fenced {
             return RETRY_PAUSE;
         }
-        let (mut comparisons, mut busy) = (Vec::new(), Duration::ZERO);
-        for member in members.iter().filter(|member| member.id != own_id) {
-            let started = Instant::now();
-            if let Some(comparison) = compare(&self.node, member) {
-                comparisons.push(comparison);
-                busy += started.elapsed();
-            }
-        }
+        let (started, others) = (Instant::now(), members.iter().filter(|member| member.id != own_id));
+        let mut comparisons: Vec<_> = others.filter_map(|member| compare(&self.node, member)).collect();
+        // Failed requests count too, because an etcd member finishes a hash even after the request has timed out.
+        let busy = started.elapsed();
         let is_suspicious = comparisons.iter().any(|it| difference(it).is_some());
         self.suspicions.confirm(&mut comparisons);
         if !comparisons.is_empty() && !self.node.has_ended() {
@@ -101,10 +105,10 @@ impl Monitor {
 
     /// Tells the node why it was fenced before it restarted. The file is only an explanation, so errors are ignored.
     fn restore_differences(&self) {
-        let path = self.member_dir.join(DIFFERENCES_FILE);
         if !self.node.published().fenced {
-            return drop(remove_if_present(&*self.vfs, &path));
+            return;
         }
+        let path = self.member_dir.join(DIFFERENCES_FILE);
         let bytes = read_file(&*self.vfs, &path).ok().flatten().unwrap_or_default();
         let parse = |line: &str| {
             let (member, how) = line.split_once(' ')?;
