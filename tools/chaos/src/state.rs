@@ -17,9 +17,11 @@ const PATH: &str = "/cetera/state";
 const EQUAL_PATIENCE: Duration = Duration::from_secs(20);
 /// Pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// What a member logs when it finds that its state is not that of the majority. It is given another one then, so that
-/// nothing is to be seen in the end.
-const FENCED_LINE: &str = "the state of this member is damaged or not what a majority has";
+/// The messages that a member logs when it fences itself. A repair or a replacement may leave no other trace.
+const FENCED_LINES: [&str; 2] = [
+    "the state of this member is damaged or not what a majority has",
+    "the state of this member differs from that of an etcd member",
+];
 
 /// What one member told.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -113,7 +115,7 @@ fn are_equal(told: &[Told]) -> Result<bool, String> {
 /// # Errors
 /// If its log shows that it was fenced.
 pub fn never_fenced(member: &Member) -> Result<(), String> {
-    match logs::read(&member.launch.log)?.lines().find(|line| line.contains(FENCED_LINE)) {
+    match logs::read(&member.launch.log)?.lines().find(|line| FENCED_LINES.iter().any(|fenced| line.contains(fenced))) {
         Some(line) => Err(format!("{} had found that its state was wrong: {line}", member.launch.place.name)),
         None => Ok(()),
     }
@@ -171,8 +173,9 @@ mod tests {
     }
 
     #[test]
-    fn the_line_is_one_that_a_member_logs() {
-        assert!(include_str!("../../../crates/server/src/node_thread/notices.rs").contains(FENCED_LINE));
+    fn the_lines_are_ones_that_a_member_logs() {
+        let source = include_str!("../../../crates/server/src/node_thread/notices.rs");
+        assert!(FENCED_LINES.iter().all(|line| source.contains(line)));
     }
 
     #[test]

@@ -43,13 +43,16 @@ pub(super) async fn all(cluster: &Cluster, lease: &Lease) -> Result<(), String> 
     {
         return Err(format!("`cetera migrate status --wait` failed: {}", printed(&output)));
     }
-    let hashes = until("comparable hashes", async || hashes(cluster).await).await?;
+    let (hashes, tokens, lease, ()) = tokio::try_join!(
+        until("comparable hashes", async || hashes(cluster).await),
+        until("a conclusive token check", async || tokens_are_shared(cluster).await),
+        until("a conclusive lease check", async || lease_is_renewable(cluster, lease).await),
+        no_alarm(&cluster.stage),
+    )?;
     if hashes.iter().any(|hash| hash.hash != hashes[0].hash) {
         return Err(format!("HashKV differs among the members: {hashes:?}"));
     }
-    until("an unchanged auth revision", async || tokens_are_shared(cluster).await).await??;
-    until("an unchanged auth revision", async || lease_is_renewable(cluster, lease).await).await??;
-    no_alarm(&cluster.stage).await
+    tokens.and(lease)
 }
 
 pub(super) async fn dial(member: &Member) -> Result<Conn, String> {
