@@ -1,10 +1,10 @@
 //! A server as a process: started, looked at, killed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::mem::MaybeUninit;
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::ops::{Deref, DerefMut};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixDatagram;
@@ -305,6 +305,12 @@ impl DerefMut for Guarded {
 /// Ports that this process has dealt out: their servers may not listen yet, or be down for a while.
 static DEALT: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
+/// UDP sockets on the latest of those ports, which keep other test processes from choosing them.
+static RESERVED: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+
+/// Covers the servers that a process runs at once, and stays far below the limit on open files.
+const RESERVED_MAX: usize = 128;
+
 /// A free port below those the system deals out: while a server is down, no outgoing connection can take its port (one
 /// to the port itself would connect to itself).
 fn free_port() -> io::Result<u16> {
@@ -315,8 +321,13 @@ fn free_port() -> io::Result<u16> {
     let mut rng = Rng::new(u64::from(std::process::id()) ^ since_boot() ^ ((dealt.len() as u64) << 40));
     let tries = std::iter::repeat_with(|| rng.within(FIRST, PAST) as u16).take(TRIES);
     let free = |port: &u16| !dealt.contains(port) && TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    let port = tries.into_iter().find(free).ok_or_else(|| io::Error::new(io::ErrorKind::AddrInUse, "no free port"))?;
+    let reserve = |port| Some((port, UdpSocket::bind(("127.0.0.1", port)).ok()?));
+    let found = tries.filter_map(reserve).find(|(port, _)| free(port));
+    let (port, reservation) = found.ok_or_else(|| io::Error::new(io::ErrorKind::AddrInUse, "no free port"))?;
     dealt.insert(port);
+    let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    reserved.push_front(reservation);
+    reserved.truncate(RESERVED_MAX);
     Ok(port)
 }
 
