@@ -1,6 +1,7 @@
 //! Drives an etcd cluster through random maintenance, failures and membership changes, and then stops it.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+mod ending;
+mod membership;
 
 use cetera_proto::authpb::Permission;
 use cetera_proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
@@ -10,12 +11,11 @@ use tokio::net::TcpSocket;
 use super::files::{self, OldDatabase, text};
 use super::requests::{PASSWORDS, ROLES, USERS};
 use super::workload::{Session, Workload};
-use crate::fixture::{Client, Cluster, Implementation::Etcd, Member, etcdutl, until};
+use crate::fixture::{Cluster, Implementation::Etcd, Member, etcdutl};
 
 /// The flags of both implementations. The short timeouts make elections cheap.
 pub(super) const FLAGS: [&str; 4] =
     ["--heartbeat-interval=30", "--election-timeout=300", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
-const LOAD_THREADS: usize = 4;
 
 pub(super) struct Run {
     pub(super) cluster: Cluster,
@@ -184,48 +184,6 @@ impl Run {
         self.workload.note("start: restored snapshot");
     }
 
-    fn change_membership(&mut self) {
-        let situation = match self.learner.take() {
-            Some(learner) if self.rng.coin() => {
-                self.cluster.remove(learner);
-                "membership: learner removed"
-            }
-            Some(learner) => self.promote(learner),
-            None if self.voters.len() > 1 && self.rng.chance(45) => {
-                // The last voter might never learn that the removal of its leader was committed.
-                let any = self.voters[self.rng.below(self.voters.len() as u64) as usize];
-                let index = if self.voters.len() == 2 { self.follower() } else { any };
-                self.cluster.remove(index);
-                self.voters.retain(|&voter| voter != index);
-                "membership: voter removed"
-            }
-            None => {
-                let index = self.cluster.add(true);
-                self.start_members(&[index]);
-                if self.rng.coin() {
-                    self.promote(index)
-                } else {
-                    self.learner = Some(index);
-                    "membership: learner added"
-                }
-            }
-        };
-        self.workload.note(situation);
-        // The quorum that recovers must agree on the voters. Another entry makes each one persist its commit index.
-        for &index in &self.voters {
-            until("the membership change to spread", || {
-                let Ok(client) = self.cluster.members[index].connect() else { return false };
-                client.get("any").and_then(|_| client.call::<()>("Maintenance/Alarm", &())).is_ok()
-            });
-        }
-    }
-
-    fn promote(&mut self, learner: usize) -> &'static str {
-        self.cluster.promote(learner);
-        self.voters.push(learner);
-        "membership: learner promoted"
-    }
-
     /// Keeps a follower down until it needs a snapshot.
     fn lag(&mut self) {
         if self.voters.len() < 3 {
@@ -268,72 +226,6 @@ impl Run {
         let request = pb::AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
         self.cluster.on_leader("the alarm", |client| client.call::<()>("Maintenance/Alarm", &request));
     }
-
-    fn stop(&mut self) {
-        let leader = self.cluster.leader();
-        let order = (0..self.cluster.members.len()).filter(|&index| index != leader).chain([leader]);
-        order.for_each(|index| self.cluster.members[index].stop());
-        self.workload.note("end: clean stop");
-        self.inspect(false);
-    }
-
-    pub(super) fn kill_under_load(&mut self, changes_learners: bool) {
-        self.load_until_killed(changes_learners);
-        self.workload.note("end: kill -9");
-        for (old, member) in self.old_databases.iter().zip(&self.cluster.members) {
-            if old.put_back(member) {
-                self.workload.note("database: replaced with an earlier version");
-            }
-        }
-        self.inspect(true);
-    }
-
-    /// Kills the members in random order while clients send requests.
-    fn load_until_killed(&mut self, changes_learners: bool) {
-        let (addresses, sent, is_over) = (self.addresses(), AtomicU64::new(0), AtomicBool::new(false));
-        let admin = changes_learners.then(|| self.cluster.members[self.cluster.leader()].client());
-        let urls = self.absent.each_ref().map(|socket| format!("http://{}", socket.local_addr().expect("bound")));
-        std::thread::scope(|scope| {
-            for _ in 0..LOAD_THREADS {
-                let mut session = Session::new(&self.workload, &addresses, self.rng.next_u64());
-                let (sent, is_over) = (&sent, &is_over);
-                scope.spawn(move || {
-                    while !is_over.load(Relaxed) {
-                        session.step();
-                        sent.fetch_add(1, Relaxed);
-                    }
-                });
-            }
-            if let Some(admin) = &admin {
-                scope.spawn(|| while !is_over.load(Relaxed) && cycle_learner(admin, &urls).is_some() {});
-            }
-            let target = self.rng.within(10, 150);
-            // Unlike `until`, this cannot panic, which would leave the clients running.
-            while sent.load(Relaxed) < target {
-                std::thread::sleep(std::time::Duration::from_millis(1));
-            }
-            let mut members: Vec<&mut Member> = self.cluster.members.iter_mut().collect();
-            self.rng.shuffle(&mut members);
-            members.into_iter().for_each(Member::kill);
-            is_over.store(true, Relaxed);
-        });
-    }
-
-    fn inspect(&mut self, may_tear: bool) {
-        let logged = [
-            ("completed auto periodic compaction", "maintenance: automatic compaction"),
-            ("applied snapshot", "maintenance: snapshot received"),
-            ("saved snapshot", "maintenance: snapshot file"),
-        ];
-        for &index in self.voters.iter().chain(&self.learner) {
-            let member = &self.cluster.members[index];
-            let tear = (may_tear && self.rng.chance(20)).then_some(&mut self.rng);
-            files::inspect(member, tear).into_iter().for_each(|situation| self.workload.note(situation));
-            let log = std::fs::read_to_string(&member.launch.log).unwrap_or_default();
-            logged.iter().filter(|(line, _)| log.contains(line)).for_each(|(_, found)| self.workload.note(found));
-        }
-        self.workload.note(if self.voters.len() == 1 { "end: one voter" } else { "end: several voters" });
-    }
 }
 
 impl Drop for Run {
@@ -345,14 +237,6 @@ impl Drop for Run {
     }
 }
 
-/// Adds, updates and removes a learner that never starts. These changes do not affect the quorum.
-fn cycle_learner(client: &Client, urls: &[String; 2]) -> Option<()> {
-    let add = pb::MemberAddRequest { peer_urls: urls[..1].to_vec(), is_learner: true };
-    let id = client.call::<pb::MemberAddResponse>("Cluster/MemberAdd", &add).ok()?.member?.id;
-    client.call::<()>("Cluster/MemberUpdate", &pb::MemberUpdateRequest { id, peer_urls: urls.to_vec() }).ok()?;
-    client.call("Cluster/MemberRemove", &pb::MemberRemoveRequest { id }).ok()
-}
-
 /// Returns flags that vary how far the database, the snapshots and compactions lag behind the log.
 fn tuning(rng: &mut Rng, minor: u32) -> Vec<String> {
     let prefix = if minor == 5 { "experimental-" } else { "" };
@@ -362,7 +246,7 @@ fn tuning(rng: &mut Rng, minor: u32) -> Vec<String> {
         flags.extend((minor > 5).then(|| "--snapshot-catchup-entries=10".to_owned()));
     }
     flags.extend(rng.chance(60).then(|| "--backend-batch-interval=1m".to_owned()));
-    flags.extend(rng.chance(35).then(|| "--auto-compaction-retention=300ms".to_owned()));
+    flags.extend(rng.chance(35).then(|| "--auto-compaction-retention=1s".to_owned()));
     flags.extend(rng.chance(40).then(|| format!("--{prefix}compaction-batch-limit=5")));
     flags
 }
