@@ -28,8 +28,7 @@ use crate::quota;
 use crate::request::{self, Entry, Request};
 use crate::response::{Body, Deferred};
 use crate::state::State;
-use crate::version::Version;
-use crate::versions::Rules;
+use crate::version::{Rules, Version};
 use crate::wire;
 
 #[must_use]

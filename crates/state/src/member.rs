@@ -12,7 +12,7 @@ use cetera_proto::raftpb::{ConfChange, ConfChangeType, ConfState};
 
 use crate::error::ApplyError;
 use crate::hash::{Kind, fingerprint};
-use crate::versions::Rules;
+use crate::version::Rules;
 
 /// A member (etcd `membership.Member`).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]

@@ -1,4 +1,4 @@
-//! Defines server and cluster versions, downgrade jobs, and the feature levels that this build supports.
+//! Defines server and cluster versions, downgrade jobs, apply rules, and the feature levels that this build supports.
 
 use std::fmt;
 
@@ -43,6 +43,20 @@ pub struct DowngradeInfo {
     pub enabled: bool,
     /// The target version, or empty if there is no downgrade.
     pub target_version: String,
+}
+
+/// The behavior that apply follows where etcd and Cetera differ.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Rules {
+    Native,
+    Etcd,
+}
+
+impl Rules {
+    /// Returns how far the index in a simple token lies before the entry that assigns it.
+    pub(crate) fn token_lag(self) -> u64 {
+        u64::from(self == Rules::Etcd)
+    }
 }
 
 /// The highest feature level that this build can apply.

@@ -2,7 +2,7 @@
 //! the Cetera feature level. The leader makes these decisions; this module only records them.
 
 use crate::error::Fatal;
-use crate::version::{DowngradeInfo, Version};
+use crate::version::{DowngradeInfo, Rules, Version};
 
 /// The replicated version decisions.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -15,20 +15,6 @@ pub struct Versions {
     /// Whether etcd started the log. It stays set after finalization, because an entry that only a migrating cluster
     /// writes may still be in flight.
     pub(crate) from_etcd: bool,
-}
-
-/// The behavior that apply follows where etcd and Cetera differ.
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Rules {
-    Native,
-    Etcd,
-}
-
-impl Rules {
-    /// Returns how far the index in a simple token lies before the entry that assigns it.
-    pub(crate) fn token_lag(self) -> u64 {
-        u64::from(self == Rules::Etcd)
-    }
 }
 
 impl Versions {

@@ -17,7 +17,7 @@ use cetera_proto::etcdserverpb::{
 
 use super::store::{AuthStore, Role, User};
 use super::{AuthError, ROOT};
-use crate::versions::Rules;
+use crate::version::Rules;
 
 impl AuthStore {
     /// Enables auth. Does nothing if it is already enabled.
