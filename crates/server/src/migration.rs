@@ -13,6 +13,7 @@ use cetera_services::MigrationCall;
 use cetera_services::status::Error;
 use prost::Message as _;
 
+pub(crate) use self::compare::is_hash_unreliable;
 pub(crate) use self::finalize::{FINALIZE_PATH, finalize_as_leader};
 pub(crate) use self::monitor::start;
 pub(crate) use self::status::{STATUS_PATH, own_status};

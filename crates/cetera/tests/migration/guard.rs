@@ -116,6 +116,8 @@ fn a_cetera_majority_yields_to_a_corrupt_etcd_member_until_the_operator_decides(
     eventually("a write through etcd", || cluster.members[0].connect()?.put("while fenced", "kept"));
     // etcd's own checks skip fenced members, so they do not stop the cluster.
     cluster.members[0].launch.flags.extend(ETCD_CHECKS.map(String::from));
+    // A clean stop would wait for a fenced member to take over leadership.
+    cluster.members[0].kill();
     cluster.members[0].restart(Etcd);
     cluster.members[0].await_log("finished peer corruption check");
     assert_eq!(cluster.members[0].etcdctl(&["alarm", "list"]), Ok(String::new()));

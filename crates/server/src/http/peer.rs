@@ -27,7 +27,7 @@ use crate::peer::TRANSPORT_PATHS;
 use crate::peer::http::{PeerHttp, PendingResponse, json, text, typed};
 use crate::rpc::Settings;
 use crate::rpc::promote::{MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, promote_as_leader};
-use crate::rpc::status::Error;
+use crate::rpc::status::{Code, Error, other};
 use crate::versions;
 
 /// Includes the time spent queued behind other hashes.
@@ -151,7 +151,14 @@ impl PeerEndpoints {
         let Some(revision) = revision_of(request.body()) else {
             return error(StatusCode::BAD_REQUEST, "error unmarshalling request");
         };
-        let work = Box::new(move |view: &View| hash_json(view, revision).map(|json| (view.revision(), vec![json])));
+        let is_migrating = published.migrating;
+        drop(published);
+        let work = Box::new(move |view: &View| {
+            if is_migrating && migration::is_hash_unreliable(view, revision) {
+                return Err(other(Code::Unavailable, "the hash of a revision without keys is not comparable"));
+            }
+            hash_json(view, revision).map(|json| (view.revision(), vec![json]))
+        });
         match self.node.run_job_blocking(WorkKind::Hash, work, HASH_WAIT) {
             Some(Ok((_, found))) => json(found.concat()),
             Some(Err(status)) => {

@@ -112,8 +112,7 @@ fn judge(before: &Own, etcd: &Observed, after: &Own, is_membership_stable: bool)
     } else if own.hash == etcd.hash {
         // A member that is behind may agree on old data for as long as it stays behind.
         (etcd.revision >= before.view.revision()).then_some(Agreement::Agrees(etcd.revision))
-    } else if etcd.compacted > 0 && is_empty_at(view, etcd.revision) {
-        // Without live keys, etcd also hashes the records that a compaction in progress has yet to delete.
+    } else if is_hash_unreliable(view, etcd.revision) {
         None
     } else {
         let (revision, theirs, own) = (etcd.revision, etcd.hash, own.hash);
@@ -121,9 +120,11 @@ fn judge(before: &Own, etcd: &Observed, after: &Own, is_membership_stable: bool)
     }
 }
 
-fn is_empty_at(view: &View, revision: i64) -> bool {
+/// Returns whether healthy etcd members can compute different hashes at `revision`. If no key is live, etcd also hashes
+/// the compacted records that it has not deleted yet, so the result depends on the progress of compaction.
+pub(crate) fn is_hash_unreliable(view: &View, revision: i64) -> bool {
     let query = RangeQuery { key: b"\0", end: b"\0", revision, count_only: true, ..RangeQuery::default() };
-    view.range(&query, &mut bytes::BytesMut::new()).is_ok_and(|totals| totals.count == 0)
+    view.compacted() > 0 && view.range(&query, &mut bytes::BytesMut::new()).is_ok_and(|totals| totals.count == 0)
 }
 
 /// Lists the members and their roles, which determine the quorum.
