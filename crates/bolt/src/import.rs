@@ -81,8 +81,10 @@ fn load<S: ReadAt>(
 
 #[derive(Debug)]
 pub enum Error {
-    /// The snapshot could not be read or stored.
+    /// The snapshot is unreadable, corrupt or inconsistent.
     Snapshot(String),
+    /// The revision log could not be written.
+    Log(String),
     /// Raising the revision by this much overflows it.
     BumpTooHigh(u64),
 }
@@ -90,7 +92,7 @@ pub enum Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Snapshot(text) => f.write_str(text),
+            Self::Snapshot(text) | Self::Log(text) => f.write_str(text),
             Self::BumpTooHigh(bump) => write!(f, "--bump-revision={bump}: the resulting revision would overflow"),
         }
     }
@@ -106,6 +108,9 @@ impl From<ReadError> for Error {
 
 impl From<ImportError> for Error {
     fn from(error: ImportError) -> Self {
-        Self::Snapshot(error.to_string())
+        match error {
+            ImportError::Store(cetera_mvcc::ImportError::Log(error)) => Self::Log(error.to_string()),
+            error => Self::Snapshot(error.to_string()),
+        }
     }
 }

@@ -165,7 +165,7 @@ fn directories_of_others_are_left_alone() {
     std::fs::create_dir_all(etcds.join("member/snap")).expect("made");
     std::fs::create_dir_all(etcds.join("member/wal")).expect("made");
     std::fs::write(etcds.join("member/snap/db"), b"theirs").expect("written");
-    refused(&etcds, &["not a Cetera data directory", "nothing was changed", "To migrate from etcd"]);
+    refused(&etcds, &["cannot convert the etcd data directory", "no write-ahead log", "files were not changed"]);
     let mut names: Vec<_> = std::fs::read_dir(etcds.join("member"))
         .expect("there")
         .map(|entry| entry.expect("an entry").file_name())

@@ -18,7 +18,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use cetera_proto::etcdserverpb::Metadata;
-use cetera_proto::raftpb::{ConfState, Entry, HardState};
+use cetera_proto::raftpb::{ConfState, Entry, EntryType, HardState};
 use cetera_storage::vfs::{Vfs, list_if_present};
 use prost::Message;
 
@@ -109,7 +109,9 @@ impl Log {
             let corrupt = |reason| records.corrupt(place, reason);
             match record.kind {
                 ENTRY => {
-                    let entry = Entry::decode(record.data).ok().filter(|entry| (1..u64::MAX).contains(&entry.index));
+                    let is_valid =
+                        |it: &Entry| (1..u64::MAX).contains(&it.index) && EntryType::try_from(it.r#type).is_ok();
+                    let entry = Entry::decode(record.data).ok().filter(is_valid);
                     add(&mut runs, is_open, place, &entry.ok_or_else(|| corrupt("invalid entry"))?);
                     is_open = true;
                     if runs.len() > RUNS_MAX {

@@ -43,6 +43,8 @@ To save a running member, run `etcdctl snapshot save <file>`.
 ";
 /// Name of the directory in which a restore builds a member: in `member` if that exists, or else next to it.
 pub const RESTORE_DIR: &str = ".cetera-restore";
+/// Name of the file that is in `member` while an etcd data directory is being converted.
+pub const CONVERSION_FILE: &str = "converting";
 
 #[derive(Debug)]
 pub enum DataDirError {

@@ -145,7 +145,7 @@ fn what_cannot_be_is_refused_and_says_why() {
     std::fs::create_dir_all(foreign.path().join("member/snap/db")).expect("created");
     for (options, why) in [
         (Options::new().port(port), "Address already in use"),
-        (Options::new().directory(&foreign), "not a Cetera data directory (found member/snap)"),
+        (Options::new().directory(&foreign), "cannot convert the etcd data directory"),
         (Options::new().flag("data-dir", "/x"), "--data-dir cannot be set"),
         (Options::new().flag("max-txn-ops", "many"), "invalid value \"many\" for flag -max-txn-ops"),
         (Options::new().flag("nonsense", "1"), "flag provided but not defined: -nonsense"),

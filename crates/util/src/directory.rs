@@ -42,11 +42,16 @@ fn defrag(invocation: &Invocation) -> Result<(), Exit> {
         return misused(invocation, &error);
     }
     let dir = invocation.flags.text("data-dir");
-    ours(Path::new(dir)).map_err(|why| Exit::error(format!("Failed to defragment etcd data[{dir}] ({why})")))?;
+    let failed = |why| Exit::error(format!("Failed to defragment etcd data[{dir}] ({why})"));
+    // A script may defragment before every start, including the one that converts the directory.
+    let detail = match is_ours(Path::new(dir)).map_err(failed)? {
+        true => "nothing to defragment: the server reclaims space automatically",
+        false => "this etcd data directory was not changed: the server drops its free pages when it converts it",
+    };
     // Scripts wait for etcdutl's two messages.
     let path = ("path", json_string(dir.as_bytes()));
     log::line("info", None, "defragmenting", std::slice::from_ref(&path));
-    let detail = json_string(b"nothing to defragment: the server reclaims space automatically");
+    let detail = json_string(detail.as_bytes());
     let fields = [path, ("current-db-size-bytes-diff", "0".to_owned()), ("detail", detail)];
     log::line("info", None, "finished defragmenting directory", &fields);
     Ok(())
@@ -66,7 +71,12 @@ fn migrate(invocation: &Invocation) -> Result<(), Exit> {
     if version < (3, 5) {
         return Err(Exit::bad_args(format!("target version {target:?} not supported. Minimal \"3.5\"")));
     }
-    ours(Path::new(dir)).map_err(Exit::error)?;
+    if !is_ours(Path::new(dir)).map_err(Exit::error)? {
+        return Err(Exit::error(format!(
+            "{dir}: this is an etcd data directory; start the server on it to convert it, or use etcd's own etcdutl to \
+             change its version"
+        )));
+    }
     if version != STORAGE {
         return Err(Exit::error(format!(
             "{dir}: the data is in Cetera's own format, which etcd cannot read; save a snapshot from the running \
@@ -84,14 +94,11 @@ fn missing(invocation: &Invocation, required: &[&str]) -> Option<String> {
     (!missing.is_empty()).then(|| format!("required flag(s) {} not set", missing.join(", ")))
 }
 
-/// Checks that `dir` is a Cetera data directory.
-fn ours(dir: &Path) -> Result<(), String> {
+/// Returns whether `dir` is a Cetera data directory rather than etcd's. Fails if it is neither.
+fn is_ours(dir: &Path) -> Result<bool, String> {
     if dir.join("member/format").exists() {
-        return Ok(());
+        return Ok(true);
     }
     let database = dir.join("member/snap/db");
-    match std::fs::metadata(&database) {
-        Ok(_) => Err("this is an etcd data directory; use etcd's own etcdutl".to_owned()),
-        Err(error) => Err(failed("stat", &database, &error)),
-    }
+    std::fs::metadata(&database).map(|_| false).map_err(|error| failed("stat", &database, &error))
 }

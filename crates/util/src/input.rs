@@ -19,7 +19,7 @@ use cetera_go::json_string;
 use cetera_log::tool as log;
 use cetera_node::salvage::{Options, Salvaged, is_member_directory, salvage};
 use cetera_services::snapshot_tables;
-use cetera_storage::datadir::LOCK_FILE;
+use cetera_storage::datadir::{CONVERSION_FILE, LOCK_FILE};
 use cetera_storage::vfs::{RealVfs, Vfs as _};
 
 use crate::{failed, file_of};
@@ -51,14 +51,31 @@ pub(crate) fn open(invocation: &Invocation, verb: &str, scratch: &Path) -> Resul
 /// or `snap/db` in one.
 ///
 /// # Errors
-/// `snap/db` has data of its own, so the path is ambiguous.
+/// The directory is etcd's or is being converted, or `snap/db` has data of its own, so that the path is ambiguous.
 pub(crate) fn member_of(path: &Path) -> Result<Option<PathBuf>, String> {
+    let is_converting = |member: &Path| member.join(CONVERSION_FILE).exists();
     if path.is_dir() {
-        return Ok([path.join("member"), path.to_owned()].into_iter().find(|dir| is_member_directory(&RealVfs, dir)));
+        let candidates = [path.join("member"), path.to_owned()];
+        if candidates.iter().any(|dir| is_converting(dir)) {
+            return Err(format!(
+                "{}: the conversion of this etcd data directory has not finished; start the server on it to finish",
+                path.display()
+            ));
+        }
+        let member = candidates.iter().find(|dir| is_member_directory(&RealVfs, dir));
+        return match candidates.iter().map(|dir| dir.join("snap/db")).find(|file| file.exists()) {
+            Some(file) if member.is_none() => Err(format!(
+                "{}: this is an etcd data directory; start the server on it to convert it, or pass {}, which may lack \
+                 the latest writes (restoring it needs --skip-hash-check)",
+                path.display(),
+                file.display()
+            )),
+            _ => Ok(member.cloned()),
+        };
     }
     let absolute = std::path::absolute(path).unwrap_or_default();
     let Some(member) = absolute.ancestors().nth(2).filter(|_| absolute.ends_with("snap/db")) else { return Ok(None) };
-    if !is_member_directory(&RealVfs, member) {
+    if is_converting(member) || !is_member_directory(&RealVfs, member) {
         return Ok(None);
     }
     // etcd leaves a database without keys when it is started on a Cetera directory by mistake.
@@ -137,16 +154,7 @@ fn open_file(path: &Path, verb: &str, scratch: &Path) -> Result<File, String> {
         failed(verb, path, &error) + hint
     })?;
     if metadata.is_dir() {
-        let database = ["member/snap/db", "snap/db"].map(|name| path.join(name)).into_iter().find(|file| file.exists());
-        return Err(match database {
-            Some(file) => format!(
-                "{}: this is an etcd data directory, whose write-ahead log Cetera cannot read; pass {} (restoring it \
-                 needs --skip-hash-check)",
-                path.display(),
-                file.display()
-            ),
-            None => format!("{}: not a snapshot, a data directory or a member directory", path.display()),
-        });
+        return Err(format!("{}: not a snapshot, a data directory or a member directory", path.display()));
     }
     let kind = metadata.file_type();
     if !kind.is_fifo() && !kind.is_socket() {

@@ -20,6 +20,8 @@ const TIME_LIMIT: &str = "8m";
 const INIT: &str = r#"PATH=$PATH:/usr/sbin:/sbin ip link set lo up && "$@"; exit"#;
 /// How many lines of a failed test's log are printed.
 const EXCERPT_LINES: usize = 30;
+/// These tests read the files that `etcdutl` writes, so they run with etcd's own.
+const WITH_STOCK_ETCDUTL: [&str; 1] = ["TestRestoreCompactionRevBump"];
 
 pub(super) struct Sandbox {
     /// The directory of the compiled suites.
@@ -102,6 +104,10 @@ impl Sandbox {
         let pattern: Vec<_> = test.name.split('/').map(|part| format!("^{part}$")).collect();
         let mut command = self.command(test.suite);
         command.args(["-test.v", "-test.timeout", TIME_LIMIT, "-test.run", &pattern.join("/")]);
+        if !self.is_real_etcd && WITH_STOCK_ETCDUTL.contains(&test.name.as_str()) {
+            // The last occurrence of a flag counts.
+            command.arg("-bin-dir").arg(self.link_stock_etcdutl(dir)?);
+        }
         if test.suite == Suite::Robustness {
             command.arg(format!("-control={}", self.is_real_etcd)).arg("-histories").arg(&self.logs);
             // A random failure may not recur, so always record the servers' output.
@@ -110,6 +116,18 @@ impl Sandbox {
         let log = File::create(self.log(test))?;
         command.current_dir(dir).env("TMPDIR", dir).stdout(log.try_clone()?).stderr(log).status()?;
         Ok(Outcome::parse(&test.name, &String::from_utf8_lossy(&fs::read(self.log(test))?)))
+    }
+
+    /// Creates a directory in `dir` with the server under test and etcd's `etcdutl`.
+    fn link_stock_etcdutl(&self, dir: &Path) -> io::Result<PathBuf> {
+        let stock = shell::output(&mut Command::new(shell::root().join("scripts/etcd"))).map_err(io::Error::other)?;
+        let bin = dir.join("bin");
+        fs::create_dir(&bin)?;
+        for program in ["etcd", "etcdctl"] {
+            symlink(self.scratch.join("bin").join(program), bin.join(program))?;
+        }
+        symlink(Path::new(stock.trim()).join("etcdutl"), bin.join("etcdutl"))?;
+        Ok(bin)
     }
 
     fn log(&self, test: &Test) -> PathBuf {

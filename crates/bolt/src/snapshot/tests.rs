@@ -6,7 +6,7 @@ use cetera_storage::revlog::Record;
 
 use super::*;
 use crate::file::{Database, ReadError};
-use crate::schema::Tables;
+use crate::schema::{Meta, Tables};
 
 /// Builds a snapshot with random puts and deletes. Returns it with the number of live keys.
 fn snapshot(keys: u64, changes: i64) -> (Vec<u8>, u64) {
@@ -24,7 +24,8 @@ fn snapshot(keys: u64, changes: i64) -> (Vec<u8>, u64) {
             (Revision::new(main, 0), tombstone, [&[10, 4][..], &key.to_le_bytes()].concat())
         })
         .collect();
-    let mut planner = Planner::new(Tables::default()).unwrap();
+    let meta = Meta { scheduled_compact: Some(changes * 2 / 3), ..Meta::default() };
+    let mut planner = Planner::new(Tables { meta, ..Tables::default() }).unwrap();
     for (revision, tombstone, payload) in &records {
         planner.record(*revision, *tombstone, payload.len()).unwrap();
     }
@@ -42,6 +43,16 @@ fn live_keys_are_counted_in_any_memory() {
     let database = Database::open(&file[..]).unwrap();
     for keys_max in [usize::MAX, 1_000, 37] {
         assert_eq!(Status::read_with(&database, keys_max).unwrap().total_keys, live, "{keys_max} keys at a time");
+    }
+}
+
+#[test]
+fn the_hash_does_not_depend_on_the_memory_limit() {
+    let (file, _) = snapshot(300, 900);
+    let database = Database::open(&file[..]).unwrap();
+    let hash = |revision, keys_max| HashKv::read_with(&database, revision, keys_max).unwrap().unwrap();
+    for revision in [0, 700] {
+        assert_eq!(hash(revision, 37), hash(revision, usize::MAX));
     }
 }
 

@@ -71,7 +71,7 @@ fn data_is_never_mistaken_for_an_empty_directory() {
     site.assert_refused("new", Some("taken"), "unrelated file");
     for (dir, reason) in [
         ("no-format", "there is no write-ahead log"),
-        ("etcd", "To migrate from etcd"),
+        ("etcd", "cannot convert the etcd data directory"),
         ("etcd/member", "directory that contains `member`"),
         ("data/member", "directory that contains `member`"),
         ("wal", "not a Cetera data directory"),

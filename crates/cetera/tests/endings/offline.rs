@@ -67,6 +67,11 @@ fn incomplete_or_ambiguous_data_is_rejected() {
     site.sh("grep -q 'snapshot salvage' data/member/snap/README; ! cp data/member/snap/db copy.db");
     site.sh("mkdir -p etcd/member/snap; cp saved.db etcd/member/snap/db");
     assert_fails(&site, "util snapshot status etcd", "pass etcd/member/snap/db");
+    assert_fails(&site, "util snapshot salvage etcd out.db", "start the server on it to convert it");
+    site.sh("$CETERA util defrag --data-dir etcd; cmp saved.db etcd/member/snap/db");
+    site.sh("mkdir etcd/member/log etcd/member/checkpoint; touch etcd/member/converting");
+    assert_fails(&site, "util snapshot status etcd", "has not finished");
+    site.sh("$CETERA util snapshot status etcd/member/snap/db");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! `DIRECTORY_RUNS` and `DIRECTORY_SEED` set the number of runs and the first seed. A seed repeats the run's choices,
 //! but not the machine's timing, so a failed run keeps its directories.
 
+mod conversion;
 mod files;
 mod recorded;
 mod requests;

@@ -5,15 +5,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cetera_node::recovery::ownership::{OWNER_FILE, WAL_ID_FILE};
-use cetera_storage::datadir::{FORMAT_FILE, LOCK_FILE};
+use cetera_storage::datadir::{CONVERSION_FILE, FORMAT_FILE, LOCK_FILE};
 use cetera_storage::vfs::{Lock, Vfs, list_if_present};
-use rustix::process::{Flock, FlockType, fcntl_getlk};
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
 
 use super::Blocker;
 use crate::wal;
 
-/// A file in `member` that exists throughout a conversion. It holds the name of the backup directory.
-pub(super) const MARKER: &str = "converting";
 /// A directory in the WAL directory that stops etcd, which takes it for its newest log file and cannot read it.
 pub(super) const FENCE: &str = "ffffffffffffffff-ffffffffffffffff.wal.converted-to-cetera.wal";
 /// The files that a conversion writes to `member` before it switches.
@@ -48,7 +47,7 @@ impl Layout {
         let (snap, inner) = (member.join("snap"), member.join("wal"));
         let mut layout =
             Layout { data_dir: data_dir.to_owned(), member, snap, wal: inner.clone(), unused_wal_dir: None };
-        let is_converting = has(vfs, &layout.member, MARKER);
+        let is_converting = has(vfs, &layout.member, CONVERSION_FILE);
         let has_database = has(vfs, &layout.snap, "db");
         let has_inner_log = has_etcd_log(vfs, &inner);
         if !is_converting && !has_database && !has_inner_log {
@@ -94,7 +93,7 @@ impl Layout {
         })?;
         // etcd briefly unlocks its database to replace it, and a copied data directory may share its --wal-dir.
         let segments = wal::segments(vfs, &self.wal).map_err(Blocker::io(&self.wal))?;
-        match segments.iter().map(|name| self.wal.join(name)).find(|path| has_record_lock(path)) {
+        match segments.last().map(|name| self.wal.join(name)).filter(|path| has_record_lock(path)) {
             Some(path) => Err(Blocker::Locked(path)),
             None => Ok(lock),
         }
@@ -139,8 +138,8 @@ fn is_same(one: &Path, other: &Path) -> bool {
     one == other || id(one).is_some_and(|one| Some(one) == id(other))
 }
 
-/// etcd locks its log files with `fcntl`, which `flock` does not see.
+/// etcd locks its log files with `fcntl`, which `flock` does not see. Closing the file releases the trial lock.
 fn has_record_lock(path: &Path) -> bool {
-    let holder = |file| fcntl_getlk(file, &Flock::from(FlockType::ReadLock));
-    std::fs::File::open(path).is_ok_and(|file| matches!(holder(file), Ok(Some(_))))
+    let try_lock = |file| fcntl_lock(file, FlockOperation::NonBlockingLockShared);
+    std::fs::File::open(path).is_ok_and(|file| matches!(try_lock(file), Err(Errno::AGAIN | Errno::ACCESS)))
 }

@@ -1,7 +1,8 @@
 //! Hands a data directory from etcd to Cetera, so that a crash at any point leaves it with exactly one of them.
 //!
-//! 1. [`begin`] creates the marker. Cetera's files are then written in their final places, where etcd ignores them. If
-//!    the conversion stops here, etcd starts as before, and the next conversion discards those files.
+//! 1. [`begin`] creates the marker, which names the backup. Cetera's files are then written in their final places,
+//!    where etcd ignores them. If the conversion stops here, etcd starts as before, and the next conversion discards
+//!    those files.
 //! 2. [`commit`] creates the fence. From then on, etcd fails at startup, and Cetera only goes forward.
 //! 3. [`finish`] writes the format file, which also records the commit. It moves etcd's files to the backup, and removes
 //!    the fence and the marker. etcd still fails, because it finds a `.wal` file but none of its own.
@@ -12,11 +13,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cetera_storage::datadir::{self, is_wal_file};
+use cetera_storage::datadir::{self, CONVERSION_FILE, is_wal_file};
 use cetera_storage::vfs::{Vfs, read_file, remove_if_present, replace_file};
 
 use super::Blocker;
-use super::layout::{FENCE, Layout, MARKER, OWN_DIRS, OWN_FILES, is_own_wal_file, list};
+use super::layout::{FENCE, Layout, OWN_DIRS, OWN_FILES, is_own_wal_file, list};
 
 /// Name of the backup directory in `member`. It gets a numeric suffix if an earlier backup exists.
 const BACKUP: &str = "etcd-backup";
@@ -29,7 +30,7 @@ pub(super) fn begin(vfs: &dyn Vfs, layout: &Layout) -> Result<(), Blocker> {
         name = format!("{BACKUP}.{number}");
     }
     let member = &layout.member;
-    replace_file(vfs, member, MARKER, format!("{name}\n").as_bytes()).map_err(Blocker::io(member))?;
+    replace_file(vfs, member, CONVERSION_FILE, format!("{name}\n").as_bytes()).map_err(Blocker::io(member))?;
     for dir in OWN_DIRS.map(|name| member.join(name)) {
         vfs.create_dir_all(&dir).map_err(Blocker::io(&dir))?;
     }
@@ -52,7 +53,7 @@ pub(super) fn abandon(vfs: &dyn Vfs, layout: &Layout) -> Result<(), Blocker> {
         // An empty directory is harmless, and this one may be missing or a mount point.
         let _ = vfs.remove_dir(&layout.member.join(name));
     }
-    remove(vfs, &layout.member, &[MARKER])
+    remove(vfs, &layout.member, &[CONVERSION_FILE])
 }
 
 /// Stops etcd from using the directory. Cetera's files must be complete and durable.
@@ -65,7 +66,7 @@ pub(super) fn commit(vfs: &dyn Vfs, layout: &Layout) -> Result<(), Blocker> {
 pub(super) fn finish(vfs: &dyn Vfs, layout: &Layout) -> Result<Vec<PathBuf>, Blocker> {
     let Layout { member, snap, wal, .. } = layout;
     sync(vfs, wal)?;
-    let marker = read_file(vfs, &member.join(MARKER)).map_err(Blocker::io(member))?.unwrap_or_default();
+    let marker = read_file(vfs, &member.join(CONVERSION_FILE)).map_err(Blocker::io(member))?.unwrap_or_default();
     let name = String::from_utf8_lossy(&marker);
     let name = Some(name.trim()).filter(|name| name.starts_with(BACKUP) && !name.contains('/')).unwrap_or(BACKUP);
     datadir::write_format(vfs, member).map_err(|error| Blocker::io(member)(io::Error::other(error)))?;
@@ -93,7 +94,7 @@ pub(super) fn finish(vfs: &dyn Vfs, layout: &Layout) -> Result<Vec<PathBuf>, Blo
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(Blocker::io(wal)(error)),
         _ => sync(vfs, wal)?,
     }
-    remove(vfs, member, &[MARKER])?;
+    remove(vfs, member, &[CONVERSION_FILE])?;
     Ok(places)
 }
 

@@ -91,7 +91,10 @@ fn import(
         true => import::read(log, &database, tables, summary.members.clone(), 0),
         false => import::resume(log, &database, tables, (summary.applied_index, summary.applied_term), start.limits),
     };
-    Ok(state.map_err(|error| Blocker::database(&summary.database, error))?)
+    state.map_err(|error| match error {
+        import::Error::Log(error) => not_written(error),
+        error => Blocker::database(&summary.database, error).into(),
+    })
 }
 
 /// Copies the entries with their original encoding, followed by the hard state.

@@ -1,0 +1,223 @@
+//! Starts Cetera on directories that real etcd and `etcdutl` wrote, and etcd on directories that Cetera touched.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use cetera_proto::etcdserverpb as pb;
+
+use crate::fixture::Implementation::{self, Cetera, Etcd};
+use crate::fixture::{Cluster, Member, etcd_minor, etcd_program, etcdutl, eventually, run};
+
+const FAST: [&str; 3] = ["--heartbeat-interval=20", "--election-timeout=200", "--strict-reconfig-check=false"];
+
+/// Starts etcd members that hold the key `a`.
+fn etcd_cluster(size: usize, flags: &[&str]) -> Cluster {
+    let cluster = Cluster::start(Etcd, size, &[&FAST, flags].concat());
+    cluster.on_leader("a write", |client| client.put("a", "1"));
+    cluster
+}
+
+#[track_caller]
+fn assert_serves(member: &mut Member, implementation: Implementation, value: &str) {
+    member.restart(implementation);
+    assert_eq!(eventually("a read", || member.connect()?.get("a")).as_deref(), Some(value));
+}
+
+#[track_caller]
+fn assert_fails(member: &mut Member, implementation: Implementation, reason: &str) {
+    member.stop();
+    member.start(implementation);
+    assert!(!member.await_exit().success());
+    assert!(member.log().contains(reason), "no {reason:?} in the log");
+}
+
+fn sh(dir: &Path, script: &str) -> String {
+    run(Path::new("sh"), &["-ec", &format!("cd '{}'; {script}", dir.display())]).expect(script)
+}
+
+fn first_segment(wal_dir: &Path) -> PathBuf {
+    wal_dir.join("0000000000000000-0000000000000000.wal")
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn etcd_fails_on_a_converted_directory_and_starts_on_a_copy_of_the_backup() {
+    let mut cluster = Cluster::new(1, &FAST);
+    let (member, wal_dir) = (&mut cluster.members[0], cluster.dir.path().join("wal"));
+    let data_dir = member.launch.data_dir.clone();
+    member.launch.flags.push(format!("--wal-dir={}", wal_dir.display()));
+    member.restart(Etcd);
+    member.client().put("a", "1").unwrap();
+    member.kill();
+
+    // The state right after the point of no return, as far as etcd is concerned.
+    let fence = wal_dir.join("ffffffffffffffff-ffffffffffffffff.wal.converted-to-cetera.wal");
+    fs::create_dir(&fence).unwrap();
+    assert_fails(member, Etcd, "converted-to-cetera");
+    fs::remove_dir(&fence).unwrap();
+
+    assert_serves(member, Cetera, "1");
+    assert!(member.await_log("converted the etcd data directory").contains("member/etcd-backup"));
+    member.client().put("a", "2").unwrap();
+    assert_fails(member, Etcd, "file not found");
+    assert_serves(member, Cetera, "2");
+    member.stop();
+
+    sh(cluster.dir.path(), &format!("mkdir old; mv '{}/member/etcd-backup' old/member", data_dir.display()));
+    member.launch.flags.pop();
+    member.launch.data_dir = cluster.dir.path().join("old");
+    assert_serves(member, Etcd, "1");
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn a_refused_directory_still_starts_under_etcd() {
+    let mut cluster = etcd_cluster(1, &[]);
+    let mut second = Cluster::new(1, &FAST);
+    let (member, intruder) = (&mut cluster.members[0], &mut second.members[0]);
+    let wal_dir = member.launch.data_dir.join("member/wal");
+    intruder.launch.data_dir = member.launch.data_dir.clone();
+    assert_fails(intruder, Cetera, "member/snap/db is locked by a running process");
+    intruder.launch.data_dir = second.dir.path().join("copy");
+    sh(second.dir.path(), &format!("mkdir -p copy/member; cp -r '{}/../snap' copy/member", wal_dir.display()));
+    intruder.launch.flags.push(format!("--wal-dir={}", wal_dir.display()));
+    assert_fails(intruder, Cetera, ".wal is locked by a running process");
+
+    let old_peer = TcpListener::bind("127.0.0.1:0").unwrap();
+    let peer_urls = vec![format!("http://{}", old_peer.local_addr().unwrap())];
+    member.client().call::<()>("Cluster/MemberAdd", &pb::MemberAddRequest { peer_urls, is_learner: true }).unwrap();
+    member.stop();
+    let responder = std::thread::spawn(move || {
+        // etcd's own connections come first.
+        for mut socket in old_peer.incoming().flatten() {
+            let mut buffer = [0; 1024];
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n")
+                && let Ok(count @ 1..) = socket.read(&mut buffer)
+            {
+                request.extend(&buffer[..count]);
+            }
+            if request.starts_with(b"GET /version") && !String::from_utf8_lossy(&request).contains("Go-http") {
+                return socket.write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"etcdserver\":\"3.5.33\"}").unwrap();
+            }
+        }
+    });
+    assert_fails(member, Cetera, "etcd 3.5.33 is too old");
+    responder.join().unwrap();
+    assert_serves(member, Etcd, "1");
+    member.stop();
+
+    sh(&wal_dir, "dd if=$(ls 0*.wal) of=good bs=64 count=1");
+    sh(&wal_dir, "printf '!!' | dd of=$(ls 0*.wal) bs=1 seek=40 conv=notrunc");
+    assert_fails(member, Cetera, "the write-ahead log is corrupt");
+    sh(&wal_dir, "dd if=good of=$(ls 0*.wal) conv=notrunc; rm good");
+    // The unreachable peer does not block the conversion.
+    assert_serves(member, Cetera, "1");
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn force_new_cluster_continues_alone_on_an_etcd_directory() {
+    let mut cluster = etcd_cluster(2, &[]);
+    cluster.members[0].await_ready();
+    cluster.members.iter_mut().for_each(Member::kill);
+    cluster.members[0].launch.flags.push("--force-new-cluster".to_owned());
+    assert_serves(&mut cluster.members[0], Cetera, "1");
+    assert_eq!(cluster.member_list().len(), 1);
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn a_joiner_that_received_nothing_catches_up() {
+    if etcd_minor() == 5 {
+        return eprintln!("etcd 3.5 cannot share a cluster with Cetera");
+    }
+    let mut cluster = etcd_cluster(1, &[]);
+    let at = cluster.add(true);
+    let id = cluster.id(at);
+    let joiner = &mut cluster.members[at];
+    joiner.start(Etcd);
+    joiner.await_log("starting local member");
+    let segment = first_segment(&joiner.launch.data_dir.join("member/wal"));
+    eventually("etcd's log", || segment.metadata());
+    joiner.kill();
+    // Keep the checksum, metadata and snapshot records that start every log, and a database without commits.
+    let bytes = fs::read(&segment).unwrap();
+    let end = (0..3).fold(0, |at, _| at + 8 + usize::from(bytes[at]).next_multiple_of(8));
+    fs::write(&segment, &bytes[..end]).unwrap();
+    sh(&joiner.launch.data_dir, "rm -f member/snap/*; touch member/snap/db");
+    etcdutl(&["defrag", "--data-dir", joiner.launch.data_dir.to_str().unwrap()]).unwrap();
+    // The leader must forget what the joiner acknowledged.
+    cluster.members[0].restart(Etcd);
+
+    cluster.members[at].start(Cetera);
+    cluster.promote(at);
+    assert_serves(&mut cluster.members[at], Cetera, "1");
+    assert_eq!(cluster.id(at), id);
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
+    let source = etcd_cluster(1, &[]);
+    let file = source.dir.path().join("saved.db");
+    fs::write(&file, source.members[0].client().snapshot().unwrap()).unwrap();
+    drop(source.members);
+    let mut cluster = Cluster::new(3, &FAST);
+    let restore = |member: &Member, tool: &[&str], flags: &[String]| {
+        let own = [
+            format!("--name={}", member.name()),
+            format!("--data-dir={}", member.launch.data_dir.display()),
+            format!("--initial-cluster={}", member.launch.place.cluster),
+            format!("--initial-advertise-peer-urls={}", member.peer_url()),
+        ];
+        let common = ["snapshot", "restore", file.to_str().unwrap(), "--bump-revision=100", "--mark-compacted"];
+        let arguments = tool[1..].iter().copied().chain(common).chain(own.iter().chain(flags).map(String::as_str));
+        run(Path::new(tool[0]), &arguments.collect::<Vec<_>>()).unwrap();
+    };
+    let (stock, own) = (etcd_program("etcdutl"), Cetera.program());
+    let (stock, own) = ([stock.to_str().unwrap()], [own.to_str().unwrap(), "util"]);
+    let wal_dirs = [0, 1].map(|at| [format!("--wal-dir={}/wal{at}", cluster.dir.path().display())]);
+    cluster.members.iter_mut().zip(&wal_dirs).for_each(|(member, flag)| member.launch.flags.extend(flag.clone()));
+    // A script may restore into the same place again. The second member gets --wal-dir only when it starts.
+    for _ in 0..2 {
+        restore(&cluster.members[0], &stock, &wal_dirs[0]);
+        restore(&cluster.members[1], &stock, &[]);
+        restore(&cluster.members[2], &own, &[]);
+        cluster.members.iter_mut().for_each(|member| member.start(Cetera));
+        cluster.members.iter_mut().for_each(Member::await_ready);
+        let histories: Vec<_> = cluster.members.iter().map(|member| member.state()["history"].clone()).collect();
+        assert!(histories.iter().all(|history| *history == histories[2] && !history.is_null()), "{histories:?}");
+        assert_eq!(cluster.on_leader("a write", |client| client.put("b", "2")), 103);
+        cluster.members.iter_mut().for_each(Member::kill);
+        cluster.members.iter().for_each(|member| drop(sh(&member.launch.data_dir, "rm -r member")));
+        sh(cluster.dir.path(), "rm -r wal0 wal1");
+    }
+}
+
+#[test]
+#[ignore = "needs etcd and root: run ./scripts/test --all"]
+fn every_directory_may_be_a_mount_point() {
+    let mut cluster = etcd_cluster(1, &[]);
+    let member = &mut cluster.members[0];
+    member.stop();
+    // Bind mounts refuse links and renames across them, like separate file systems.
+    let (wrapper, data_dir) = (cluster.dir.path().join("mounted"), member.launch.data_dir.clone());
+    let script = format!(
+        "#!/bin/sh\nexec unshare -m sh -ec 'for d in . member member/snap member/wal; do mount --bind {0}/$d {0}/$d; \
+         done; exec \"$@\"' sh {1} \"$@\"\n",
+        data_dir.display(),
+        Cetera.program().display()
+    );
+    fs::write(wrapper.with_extension("txt"), script).unwrap();
+    sh(cluster.dir.path(), "install mounted.txt mounted");
+    member.launch.program = wrapper;
+    member.server = Some(member.launch.start().unwrap());
+    member.await_ready();
+    let line = member.await_log("converted the etcd data directory");
+    assert!(line.contains("member/snap/etcd-backup") && line.contains("member/wal/etcd-backup"), "{line}");
+    assert!(first_segment(&data_dir.join("member/wal/etcd-backup")).exists());
+    assert_serves(member, Cetera, "1");
+}
