@@ -28,6 +28,10 @@ impl Cluster {
             let remedy = "Restore a quorum: start the stopped members, and check the network between them.";
             findings.add(Blocker, "no-leader", "", "No member that responded is the leader.", remedy);
         }
+        if self.unlisted.is_none() && self.statuses().next().is_none() {
+            let message = "No member returned its status, so alarms and downgrades were not checked.";
+            findings.add(Unchecked, "no-status", "", message, "Pass credentials, and a voter in --endpoints.");
+        }
         if let Some(target) = self.downgrade_target() {
             let message = format!("A downgrade to {target} is in progress.");
             findings.add(Blocker, "downgrade", "", &message, "Finish it, or run `etcdctl downgrade cancel`.");
@@ -73,7 +77,7 @@ impl Cluster {
             match is_denied(error) {
                 true => findings.add(Blocker, "permission", "", &message, "Correct --user and --password."),
                 false => {
-                    let remedy = "Logins need a quorum. Add a healthy voter to --endpoints.";
+                    let remedy = "Only a voter with a quorum accepts logins. Add one to --endpoints.";
                     findings.add(Warning, "login", "", &message, remedy);
                 }
             }

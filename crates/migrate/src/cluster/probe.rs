@@ -1,5 +1,7 @@
 //! Asks one endpoint which member it is, what it runs and how it is doing.
 
+use std::time::Duration;
+
 use cetera_etcd::raw::Status;
 use cetera_etcd::{Client, Code};
 use cetera_proto::ceterapb::{MigrationStatusRequest, MigrationStatusResponse};
@@ -9,6 +11,10 @@ use serde_json::Value;
 
 use super::Implementation;
 use crate::session::{Session, call, is_denied};
+
+/// A follower rejects a new token until it has applied the login, which normally takes less than a heartbeat.
+const TOKEN_RETRIES: usize = 20;
+const TOKEN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Probe {
     pub(super) endpoint: String,
@@ -89,7 +95,15 @@ impl Probe {
 }
 
 pub(super) async fn status(client: &Client) -> Result<StatusResponse, Status> {
-    call(client, MethodId::Status, StatusRequest {}).await
+    let mut outcome = call(client, MethodId::Status, StatusRequest {}).await;
+    for _ in 0..TOKEN_RETRIES {
+        if !outcome.as_ref().is_err_and(|error: &Status| error.message.contains("invalid auth token")) {
+            break;
+        }
+        tokio::time::sleep(TOKEN_RETRY_INTERVAL).await;
+        outcome = call(client, MethodId::Status, StatusRequest {}).await;
+    }
+    outcome
 }
 
 async fn report(client: &Client) -> Result<MigrationStatusResponse, Status> {

@@ -1,0 +1,117 @@
+//! Tests `cetera migrate check`, `status` and `finalize` against running clusters.
+
+use std::process::{Command, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::fixture::Implementation::{Cetera, Etcd};
+use crate::fixture::{Cluster, Member, etcd_minor};
+
+const FAST: [&str; 2] = ["--heartbeat-interval=20", "--election-timeout=200"];
+
+/// Runs a command with `member` as its only endpoint. Returns the report, after checking it against the exit code.
+fn migrate(member: &Member, arguments: &[&str]) -> Value {
+    let mut command = Command::new(Cetera.program());
+    command.args(["migrate", "-w", "json"]).args(arguments).stdin(Stdio::null());
+    let output = command.env_clear().env("ETCDCTL_ENDPOINTS", member.launch.address()).output().unwrap();
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!(output.status.code(), Some(i32::from(report["ok"] != true)), "{report:#}");
+    let is_actionable = |finding: &Value| finding["severity"] == "note" || finding["remedy"] != "";
+    assert!(report["findings"].as_array().unwrap().iter().all(is_actionable), "{report:#}");
+    report
+}
+
+#[track_caller]
+fn succeed(member: &Member, arguments: &[&str]) -> Value {
+    let report = migrate(member, arguments);
+    assert_eq!(report["ok"], true, "{report:#}");
+    report
+}
+
+fn codes<'a>(report: &'a Value, severity: &str) -> Vec<&'a str> {
+    let findings = report["findings"].as_array().unwrap().iter().filter(|finding| finding["severity"] == severity);
+    findings.map(|finding| finding["code"].as_str().unwrap()).collect()
+}
+
+fn column(members: &Value, name: &str) -> Value {
+    members.as_array().unwrap().iter().map(|member| member[name].clone()).collect()
+}
+
+fn enable_auth(cluster: &mut Cluster) {
+    let member = &cluster.members[0];
+    for line in ["user add root:pw", "user grant-role root root", "user add guest:pw", "put a b", "auth enable"] {
+        member.ctl(&line.split(' ').collect::<Vec<_>>()).unwrap();
+    }
+    cluster.set_user("root", "pw");
+}
+
+#[test]
+fn a_cluster_that_never_ran_etcd_has_nothing_to_migrate() {
+    let cluster = Cluster::start(Cetera, 1, &FAST);
+    let member = &cluster.members[0];
+    let report = succeed(member, &["check", member.launch.data_dir.to_str().unwrap()]);
+    assert_eq!((&report["procedure"], &report["directory"]["contents"]), (&json!("none"), &json!("cetera")));
+    assert_eq!(succeed(member, &["status", "--wait"])["finalized"], true);
+    assert_eq!(succeed(member, &["finalize"])["changed"], false);
+}
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn check_reports_what_it_can_about_an_etcd_cluster() {
+    let mut cluster = Cluster::start(Etcd, 3, &["--bcrypt-cost=4"]);
+    enable_auth(&mut cluster);
+    let leader = cluster.leader();
+    let member = &cluster.members[leader];
+    let dir = member.launch.data_dir.to_str().unwrap().to_owned();
+    succeed(member, &["status", "--wait", "--user=root:pw"]);
+    let report = succeed(member, &["check", "--user=root:pw", "--data-dir", &dir]);
+    assert_eq!(report["procedure"], if etcd_minor() == 5 { "stop_all" } else { "rolling" });
+    assert_eq!(column(&report["cluster"]["members"], "implementation"), json!(["etcd", "etcd", "etcd"]));
+    for fact in ["auth_enabled", "hashes_agree", "tolerates_one_down"] {
+        assert_eq!(report["cluster"][fact], true, "{fact}");
+    }
+    assert_eq!((&report["directory"]["in_use"], &report["directory"]["name"]), (&json!(true), &json!(member.name())));
+
+    let report = migrate(member, &["check", "--user=guest:pw", "--", "--enable-v2"]);
+    assert_eq!(codes(&report, "blocker"), ["flag-rejected", "permission"]);
+    assert_eq!(report["cluster"]["hashes_agree"], Value::Null);
+    assert_eq!(codes(&migrate(member, &["check"]), "blocker"), ["permission"]);
+
+    let stopped = (leader + 1) % 3;
+    cluster.members[stopped].kill();
+    let report = migrate(&cluster.members[leader], &["check", "--user=root:pw", "--dial-timeout=1s"]);
+    assert_eq!(codes(&report, "blocker"), ["unreachable"]);
+    assert_eq!(report["cluster"]["members"][stopped]["reachable"], false);
+    assert_eq!(report["cluster"]["tolerates_one_down"], false);
+    let report = migrate(&cluster.members[leader], &["status", "--user=root:pw", "--wait", "--timeout=100ms"]);
+    assert_eq!(codes(&report, "blocker").last(), Some(&"timeout"));
+}
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn status_leads_through_a_rolling_migration_and_finalize_ends_it() {
+    if etcd_minor() == 5 {
+        return;
+    }
+    let mut cluster = Cluster::start(Etcd, 3, &[]);
+    cluster.members[0].client().put("a", "b").unwrap();
+    let mut report = succeed(&cluster.members[0], &["status", "--wait"]);
+    assert_eq!(report["phase"], "not_started");
+    for remaining in (1..=3).rev() {
+        let at = cluster.members.iter().position(|member| report["next_member"] == member.name()).unwrap();
+        if remaining == 1 {
+            let refusal = migrate(&cluster.members[at], &["finalize"]);
+            assert_eq!(refusal["findings"][0]["subjects"], json!([cluster.members[at].name()]));
+        }
+        cluster.members[at].stop();
+        cluster.members[at].start(Cetera);
+        report = succeed(&cluster.members[0], &["status", "--wait", "--timeout=60s"]);
+        assert_eq!(
+            (&report["phase"], &report["members"][at]["implementation"]),
+            (&json!("migrating"), &json!("cetera"))
+        );
+        assert_eq!(column(&report["members"], "hash"), json!(["agrees", "agrees", "agrees"]));
+    }
+    assert_eq!(succeed(&cluster.members[0], &["finalize"])["changed"], true);
+    assert_eq!(succeed(&cluster.members[0], &["status", "--wait"])["finalized"], true);
+}
