@@ -12,7 +12,7 @@ mod publish;
 
 use std::fs::File;
 use std::io::Read as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use cetera_state::StateLimits;
 use cetera_state::member::Member;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::revlog::RevLogOptions;
-use cetera_storage::vfs::{Vfs, real::RealVfs};
+use cetera_storage::vfs::{Vfs, list_if_present, real::RealVfs};
 use cetera_storage::wal::WalOptions;
 
 use cetera_config::{found, urls};
@@ -131,6 +131,10 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         // An inactive member then needs a snapshot as soon as it misses a checkpoint.
         (start.keep.entries, start.silent_log_bytes) = (entries as usize, Some(0));
     }
+    // A refused join leaves an empty directory untouched, because an etcd member may use it instead.
+    let is_empty = |dir: &Path| list_if_present(vfs.as_ref(), dir).is_ok_and(|names| names.is_empty());
+    let joins = config.join_existing && is_empty(&dir) && config.wal_dir.as_deref().is_none_or(is_empty);
+    let joined = joins.then(|| first_start(config)).transpose()?;
     etcd::convert(config, vfs, &dir, &start)?;
     wal_dir::settle(vfs, &dir, config.wal_dir.as_deref())?;
     let text = |error: recovery::StartError| error.to_string();
@@ -140,7 +144,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
             (opened, Vec::new())
         }
         None => {
-            let first = first_start(config)?;
+            let first = joined.map_or_else(|| first_start(config), Ok)?;
             let start = Start {
                 initial_members: first.initial_members,
                 member_id: first.member_id,
@@ -255,7 +259,7 @@ fn first_request_id(member_id: u64, unix_ms: u64) -> u64 {
     (member_id << 48) | FRONTEND_REQUEST_BIT | ((unix_ms & 0x7f_ffff_ffff) << 8)
 }
 
-fn log_recovery(report: &Report, dir: &std::path::Path) {
+fn log_recovery(report: &Report, dir: &Path) {
     if let Some(torn) = &report.torn {
         log::warning!(
             "truncated a torn write at the end of the write-ahead log",
