@@ -27,6 +27,7 @@ pub mod seeds;
 mod services;
 mod start;
 mod store;
+mod stream;
 mod tls;
 mod wal;
 
@@ -52,6 +53,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "apply", about: "log entries of any bytes, on two states", run: apply::run, max_len: 4096 },
     Target { name: "services", about: "calls of any bytes to every service", run: services::run, max_len: 4096 },
     Target { name: "peer", about: "messages of any bytes from other members", run: peer::run, max_len: 2048 },
+    Target { name: "stream", about: "the streams of an etcd member", run: stream::run, max_len: 1024 },
     Target { name: "store", about: "operations on the store against a plain model", run: store::run, max_len: 2048 },
     Target {
         name: "hub",

@@ -30,6 +30,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
             let all = peer();
             all.iter().map(|seed| to(0, seed)).chain(all.iter().map(|seed| to(1, seed))).collect()
         }
+        "stream" => crate::stream::seeds(),
         "store" => named(vec![("some", any(600, 1)), ("more", any(900, 2))]),
         "hub" => named(vec![("some", any(300, 3)), ("more", any(500, 4))]),
         "config" => named(config()),

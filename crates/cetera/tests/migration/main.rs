@@ -9,3 +9,4 @@ mod directories;
 #[allow(dead_code, unused_imports)]
 mod fixture;
 mod guard;
+mod transport;
