@@ -9,4 +9,6 @@ mod directories;
 #[allow(dead_code, unused_imports)]
 mod fixture;
 mod guard;
+mod leases;
+mod snapshots;
 mod transport;
