@@ -13,6 +13,7 @@ mod config;
 mod ctl;
 mod datadir;
 mod disk;
+mod etcd_wal;
 mod framing;
 mod front;
 mod gateway;
@@ -68,6 +69,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gateway", about: "requests and answers of the JSON gateway", run: gateway::run, max_len: 2048 },
     Target { name: "script", about: "recorded scripts and their requests", run: script::run, max_len: 2048 },
     Target { name: "bolt", about: "edited database files of etcd, and any rows", run: bolt::run, max_len: 512 },
+    Target { name: "etcd-wal", about: "edited write-ahead logs of etcd", run: etcd_wal::run, max_len: 1024 },
     Target { name: "tls", about: "certificates, keys and revocation lists", run: tls::run, max_len: 2048 },
     Target { name: "ctl", about: "etcdctl's transactions and output formats", run: ctl::run, max_len: 2048 },
 ];

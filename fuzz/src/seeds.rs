@@ -41,6 +41,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
         "script" => named(script()),
         "ctl" => named(ctl()),
         "bolt" => named(bolt()),
+        "etcd-wal" => named(crate::etcd_wal::seeds()),
         "tls" => named(tls()),
         _ => Vec::new(),
     }
