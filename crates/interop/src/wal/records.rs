@@ -3,12 +3,13 @@
 //! A frame is a little-endian length, a `walpb.Record` and padding to a multiple of 8 bytes. A zero length ends a file.
 //!
 //! As in etcd, a bad frame is a torn write only if it is in the last file, and it either extends beyond that file or
-//! covers a sector of zeros. Every other flaw is corruption.
+//! covers a sector of zeros. Every other flaw is corruption. Unlike etcd, the reader also looks past the apparent end
+//! of the log, because a flipped bit or a lost sector in acknowledged data can look the same.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use cetera_storage::crc::crc32c_append;
 use cetera_storage::vfs::{File, Vfs};
 use prost::Message as _;
@@ -24,6 +25,10 @@ pub(super) const SNAPSHOT: i64 = 5;
 
 const LENGTH_BYTES: u64 = 8;
 const SECTOR_BYTES: u64 = 512;
+/// The first byte of an encoded [`Record`].
+const KIND_TAG: u8 = 8;
+/// The step by which a search crosses the zeros of a preallocated file.
+const SKIP_BYTES: usize = 4 << 10;
 /// Size of one read. It holds hundreds of typical records.
 const READ_BYTES: u64 = 256 << 10;
 /// Maximum size of a frame. etcd recommends at most 10 MiB per request, and starts a new file after 64 MB.
@@ -73,21 +78,18 @@ impl<'a> Records<'a> {
         loop {
             let place = self.place;
             let left = self.len.saturating_sub(place.offset);
-            let length = match left {
-                0 => 0,
+            let (bytes, frame_bytes) = match left {
+                0 => (0, LENGTH_BYTES),
                 1..LENGTH_BYTES => return self.end_if_torn(true, "incomplete record"),
-                _ => self.peek(LENGTH_BYTES)?.iter().rev().fold(0, |length, byte| length << 8 | u64::from(*byte)),
+                _ => self.frame_size()?,
             };
-            if length == 0 {
+            if frame_bytes == LENGTH_BYTES {
                 if self.is_last_file() {
-                    return Ok(None);
+                    return self.end();
                 }
                 *self = Self::new(self.vfs, self.files, Place { file: place.file + 1, offset: 0, ..place })?;
                 continue;
             }
-            // If the top bit is set, the top byte holds the length of the padding.
-            let (bytes, padding) = (length & (u64::MAX >> 8), if length >> 63 == 1 { length >> 56 & 7 } else { 0 });
-            let frame_bytes = LENGTH_BYTES + bytes + padding;
             if frame_bytes > left {
                 return self.end_if_torn(true, "incomplete record");
             }
@@ -105,8 +107,8 @@ impl<'a> Records<'a> {
             if record.kind != CRC && crc32c_append(place.crc, &record.data) != record.crc {
                 return self.end_if_torn(has_hole(), "checksum mismatch");
             }
-            self.buffer = self.buffer.slice(frame_bytes as usize..);
-            self.place = Place { offset: place.offset + frame_bytes, crc: record.crc, ..place };
+            self.skip(frame_bytes);
+            self.place.crc = record.crc;
             if record.kind != CRC {
                 return Ok(Some((place, record)));
             }
@@ -128,7 +130,66 @@ impl<'a> Records<'a> {
 
     fn end_if_torn<T>(&mut self, looks_torn: bool, reason: &'static str) -> Result<Option<T>, Error> {
         self.is_torn = looks_torn && self.is_last_file();
-        if self.is_torn { Ok(None) } else { Err(self.corrupt(self.place, reason)) }
+        if self.is_torn { self.end() } else { Err(self.corrupt(self.place, reason)) }
+    }
+
+    /// Ends the log at the current place, unless later records prove that etcd had synced it.
+    fn end<T>(&self) -> Result<Option<T>, Error> {
+        let reader = || Records { file: Arc::clone(&self.file), buffer: Bytes::new(), ..*self };
+        // A running etcd may have written here since the buffer was read.
+        if reader().has_later_sync()? && reader().peek(self.buffer.len() as u64)? == self.buffer {
+            return Err(self.corrupt(self.place, "a damaged record is followed by records that were synced"));
+        }
+        Ok(None)
+    }
+
+    /// Searches the rest of the file for an entry, a hard state and then any record, all intact. etcd writes entries
+    /// and the hard state together, and syncs them before it writes anything else, so a torn write cannot contain that.
+    fn has_later_sync(mut self) -> Result<bool, Error> {
+        let (mut has_entry, mut is_synced) = (false, false);
+        while self.place.offset + LENGTH_BYTES <= self.len {
+            let (bytes, frame_bytes) = self.frame_size()?;
+            if frame_bytes == LENGTH_BYTES {
+                let is_preallocated = self.buffer.starts_with(&[0; SKIP_BYTES]);
+                self.skip(if is_preallocated { SKIP_BYTES as u64 } else { LENGTH_BYTES });
+                continue;
+            }
+            let fits = frame_bytes <= FRAME_BYTES_MAX.min(self.len - self.place.offset);
+            // Frames are aligned, and a record starts with the tag of its first field.
+            let is_frame = fits && frame_bytes.is_multiple_of(LENGTH_BYTES) && {
+                self.peek(2 * LENGTH_BYTES)?[LENGTH_BYTES as usize] == KIND_TAG
+            };
+            let body = if is_frame { Some(self.peek(frame_bytes)?.split_off(LENGTH_BYTES as usize)) } else { None };
+            let Some(record) = body.and_then(|body| Record::decode(body.slice(..bytes as usize)).ok()) else {
+                self.skip(LENGTH_BYTES);
+                continue;
+            };
+            // The first record after a gap cannot be verified, but it supplies the checksum for the next one.
+            if crc32c_append(self.place.crc, &record.data) == record.crc {
+                if is_synced {
+                    return Ok(true);
+                }
+                is_synced = has_entry && record.kind == STATE;
+                has_entry |= record.kind == ENTRY;
+            }
+            self.place.crc = record.crc;
+            self.skip(frame_bytes);
+        }
+        Ok(false)
+    }
+
+    /// Returns the size of the next record, and the size of its frame.
+    fn frame_size(&mut self) -> Result<(u64, u64), Error> {
+        let length = self.peek(LENGTH_BYTES)?.get_u64_le();
+        // If the top bit is set, the top byte holds the length of the padding.
+        let (bytes, padding) = (length & (u64::MAX >> 8), if length >> 63 == 1 { length >> 56 & 7 } else { 0 });
+        Ok((bytes, LENGTH_BYTES + bytes + padding))
+    }
+
+    /// Moves past bytes that have been peeked.
+    fn skip(&mut self, bytes: u64) {
+        self.buffer.advance(bytes as usize);
+        self.place.offset += bytes;
     }
 
     /// Returns the next `bytes` bytes, which must be within the file.

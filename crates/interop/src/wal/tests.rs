@@ -145,6 +145,28 @@ fn only_a_torn_last_record_is_tolerated() {
 }
 
 #[test]
+fn damage_before_a_later_sync_is_not_a_torn_write() {
+    let mut unsynced = Writer::new();
+    let start = unsynced.entries(1..=1, 1, 1).state(1, 0, 0).files[0].len();
+    // The sectors of one write can reach the disk in any order.
+    unsynced.entries(2..=2, 1, 2_000).entries(3..=5, 1, 9).state(1, 0, 1);
+    let mut synced = unsynced.clone();
+    synced.state(1, 0, 5);
+    let edits: [&dyn Fn(&mut Vec<u8>); 3] =
+        [&|file| file[start..512].fill(0), &|file| file[512..1024].fill(0), &|file| file[start + 4] ^= 1];
+    for edit in edits {
+        let [unsynced, synced] = [&unsynced, &synced].map(|writer| {
+            let mut writer = writer.clone();
+            writer.files[0].resize(20_000, 0);
+            edit(&mut writer.files[0]);
+            writer
+        });
+        assert_eq!(unsynced.read().unwrap().1, [(1, 1)]);
+        assert_eq!(synced.flaw(), "a damaged record is followed by records that were synced");
+    }
+}
+
+#[test]
 fn missing_and_foreign_files_are_detected() {
     let mut writer = Writer::new();
     writer.entries(1..=1, 1, 1).cut().entries(2..=2, 1, 1).cut().entries(3..=3, 1, 1).files.remove(1);
