@@ -22,7 +22,7 @@ pub(crate) fn run(data: &[u8]) {
     let mut encoded = BytesMut::new();
     whole.0.iter().for_each(|message| kind.encode(message, &mut encoded));
     assert_eq!(decode(kind, &encoded, chunk), (whole.0.clone(), None));
-    for message in whole.0.into_iter().filter_map(|message| inbound(message, PEER, History::ETCD)) {
+    for message in whole.0.into_iter().filter_map(|message| inbound(message, PEER)) {
         assert_eq!((message.from, History::of(message.history.as_ref())), (PEER, History::ETCD));
         assert!(outbound(message).is_none_or(|message| message.r#type() != MessageType::MsgSnap));
     }

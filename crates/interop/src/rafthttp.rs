@@ -14,7 +14,7 @@ mod translate;
 pub use self::client::{Caller, Connection, Inlet, Refusal};
 pub use self::codec::{DecodeError, Decoder, MESSAGE_BYTES_MAX, StreamKind};
 pub use self::outlet::{Outlet, OutletBody};
-pub use self::translate::{history_for, inbound, outbound, stamp_for};
+pub use self::translate::{inbound, outbound, stamp};
 
 /// The path of the pipeline endpoint.
 pub const PIPELINE_PATH: &str = "/raft";

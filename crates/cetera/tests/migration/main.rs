@@ -9,6 +9,7 @@ mod directories;
 #[allow(dead_code, unused_imports)]
 mod fixture;
 mod guard;
+mod histories;
 mod leases;
 mod snapshots;
 mod transport;

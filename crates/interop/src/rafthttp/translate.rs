@@ -18,20 +18,14 @@ const READ_ID_BYTES: usize = 8;
 /// leader does not keep its term across a restart.
 static READS: AtomicU64 = AtomicU64::new(0);
 
-/// Returns the history of etcd members, as seen by a member whose history is `own`. They know nothing of branches, so
-/// only membership separates them from a cluster that was forced.
-pub fn history_for(own: History) -> History {
-    History { branch: own.branch, ..History::ETCD }
-}
-
 /// Returns the stamp for anything that arrives from an etcd member.
-pub fn stamp_for(own: History) -> HistoryStamp {
-    let History { origin, id, branch } = history_for(own);
+pub fn stamp() -> HistoryStamp {
+    let History { origin, id, branch } = History::ETCD;
     HistoryStamp { origin, id, branch, ..Default::default() }
 }
 
 /// Translates a message that arrived from the etcd member `peer`. Returns `None` if it must be dropped.
-pub fn inbound(mut message: Message, peer: u64, own: History) -> Option<PeerMessage> {
+pub fn inbound(mut message: Message, peer: u64) -> Option<PeerMessage> {
     match message.r#type() {
         // An etcd follower relays proposals and reads to the leader under the name of their first sender.
         MessageType::MsgProp => message.from = peer,
@@ -47,8 +41,7 @@ pub fn inbound(mut message: Message, peer: u64, own: History) -> Option<PeerMess
         _ if message.from != peer => return None,
         _ => {}
     }
-    let history = Some(stamp_for(own));
-    Some(PeerMessage { from: peer, to: message.to, body: Some(Body::Raft(message)), history })
+    Some(PeerMessage { from: peer, to: message.to, body: Some(Body::Raft(message)), history: Some(stamp()) })
 }
 
 /// Translates a message for an etcd member. Returns `None` if etcd has no equivalent or would not survive it.
@@ -106,7 +99,7 @@ mod tests {
     }
 
     fn received(message: Message, peer: u64) -> Option<Message> {
-        match inbound(message, peer, History::ETCD)?.body {
+        match inbound(message, peer)?.body {
             Some(Body::Raft(message)) => Some(message),
             other => panic!("{other:?}"),
         }

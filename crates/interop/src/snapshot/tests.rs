@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cetera_node::event::{Event, Implementation};
-use cetera_node::history::History;
 use cetera_node::recovery::{self, Opened, Start};
 use cetera_node::snapshot::{PreparedSnapshot, SnapshotError};
 use cetera_proto::raftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
@@ -72,7 +71,7 @@ fn receive(joiner: &mut Opened, mut body: BytesMut) -> Result<PreparedSnapshot, 
     let mut spool = joiner.snapshots.begin_import()?.unwrap();
     assert!(joiner.snapshots.begin_import()?.is_none(), "only one transfer at a time");
     spool.write(&body, database_bytes(&body).unwrap())?;
-    import(spool, message, crate::rafthttp::stamp_for(History::ETCD))
+    import(spool, message, crate::rafthttp::stamp())
 }
 
 fn install(joiner: &mut Opened, snapshot: PreparedSnapshot) -> Result<(), String> {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use cetera_interop::rafthttp::{self, MESSAGE_BYTES_MAX, Outlet, OutletBody, SENDER_REMOVED, StreamKind};
+use cetera_interop::rafthttp::{MESSAGE_BYTES_MAX, Outlet, OutletBody, SENDER_REMOVED, StreamKind};
 use cetera_net::timeout::within;
-use cetera_node::event::Implementation;
+use cetera_node::event::{Event, Implementation};
+use cetera_node::history::History;
 use cetera_proto::raftpb;
 use cetera_state::version::Version;
 use http::header::{ALLOW, HeaderMap, HeaderValue};
@@ -112,11 +113,15 @@ pub(crate) fn check(
     let from = check_cluster(headers, net).map_err(owned)?;
     // A removed member must learn of its removal, even after the migration was finalized.
     if !(net.knows(from).0 && net.history().is_from_etcd()) {
+        if net.is_bootstrapping() {
+            // The sender may have the only copy of the data, so the empty members must not elect a leader while it runs.
+            net.tell(Event::PeerForeign(from));
+        }
         let version = Version::parse(header(headers, "x-server-version"));
         let version = version.ok_or_else(|| owned(INCOMPATIBLE_VERSION))?;
         net.admit_etcd(from, version).map_err(|why| (StatusCode::PRECONDITION_FAILED, why))?;
     }
-    check_sender(headers, from, rafthttp::history_for(net.history()), is_for_me, ip, net).map_err(owned)?;
+    check_sender(headers, from, History::ETCD, is_for_me, ip, net).map_err(owned)?;
     // A request from a process that has since been replaced can arrive late, so only a dial changes what is known.
     if net.implementation(from).is_none() {
         net.identified(from, Implementation::Etcd);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use cetera_interop::rafthttp::stamp_for;
+use cetera_interop::rafthttp::stamp;
 use cetera_interop::snapshot::{database_bytes, import, take_message};
 use cetera_log as log;
 use cetera_net::timeout::within;
@@ -65,7 +65,6 @@ async fn take(body: &mut Incoming, from: u64, net: &Net) -> io::Result<()> {
     let mut buffer = BytesMut::new();
     let message = read_message(body, &mut buffer, (from, net.options.member_id)).await?;
     let index = message.snapshot.as_ref().and_then(|it| it.metadata.as_ref()).map_or(0, |metadata| metadata.index);
-    let stamp = stamp_for(net.history());
     if index <= net.node.published().committed_index {
         // The node's response tells the sender how far this member has advanced.
         net.deliver_from_etcd(from, vec![message], 0).await;
@@ -81,7 +80,7 @@ async fn take(body: &mut Incoming, from: u64, net: &Net) -> io::Result<()> {
     let node = Arc::clone(&net.node);
     // This continues if the connection closes.
     blocking(move || {
-        node.send(Event::Snapshot(Box::new(import(spool, message, stamp).map_err(io::Error::other)?)));
+        node.send(Event::Snapshot(Box::new(import(spool, message, stamp()).map_err(io::Error::other)?)));
         Ok(())
     })
     .await?;

@@ -1,7 +1,7 @@
 //! Decides whether this member exchanges messages with etcd members.
 //!
-//! Invariant: etcd members check no history, so a member speaks their protocol only if its own log came from etcd and
-//! the migration is not finalized, or if it has no data yet.
+//! Invariant: etcd members check no history, so a member speaks their protocol only if it is an empty joiner, or if its
+//! own log came from etcd and has been neither finalized nor branched with `--force-new-cluster`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use cetera_interop::support::check_peer;
 use cetera_log as log;
 use cetera_node::history::History;
 use cetera_proto::raftpb;
+use cetera_state::EMPTY_ORIGIN;
 use cetera_state::version::Version;
 
 use super::Net;
@@ -34,6 +35,11 @@ impl Refusals {
     }
 }
 
+/// Returns whether a member of this history is an empty initial member.
+fn is_bootstrapping(history: History) -> bool {
+    history.origin == EMPTY_ORIGIN && !history.is_decided()
+}
+
 /// Returns why a member refuses all etcd members, and the remedy.
 fn objection(history: History, migrating: bool) -> Option<(&'static str, &'static str)> {
     const REPLACE: &str = "Remove that member with member remove, add it again, and start Cetera on an empty data \
@@ -43,6 +49,17 @@ fn objection(history: History, migrating: bool) -> Option<(&'static str, &'stati
             "this member was restored from a snapshot, and etcd members cannot be part of its cluster",
             "Stop that member, and start Cetera there on a restore of the same snapshot",
         ))
+    } else if is_bootstrapping(history) {
+        // etcd's messages do not say whether the cluster remembers this member with data that it has lost.
+        Some((
+            "this member is bootstrapping a new cluster on an empty data directory, but an etcd member of that cluster \
+             is running",
+            "If the cluster already exists, stop this member and start it on its original data directory, or remove it \
+             and add it again. To bootstrap a new cluster, run Cetera on all members",
+        ))
+    } else if history.is_from_etcd() && history.branch != 0 {
+        // A member that the old cluster added after the survivor's last entry is not among the removed members.
+        Some(("this cluster was recovered with --force-new-cluster, so etcd members cannot join it", REPLACE))
     } else if migrating || !history.is_decided() {
         None
     } else if history.is_from_etcd() {
@@ -53,6 +70,10 @@ fn objection(history: History, migrating: bool) -> Option<(&'static str, &'stati
 }
 
 impl Net {
+    pub(crate) fn is_bootstrapping(&self) -> bool {
+        is_bootstrapping(self.history())
+    }
+
     pub(crate) fn speaks_etcd(&self) -> bool {
         let published = self.node.published();
         objection(published.history.history, published.migrating).is_none()
@@ -90,8 +111,7 @@ impl Net {
 
     /// Delivers messages from the etcd member `peer`, and waits until the node can accept more.
     pub(crate) async fn deliver_from_etcd(&self, peer: u64, messages: Vec<raftpb::Message>, bytes: usize) {
-        let history = self.history();
-        let messages: Vec<_> = messages.into_iter().filter_map(|it| rafthttp::inbound(it, peer, history)).collect();
+        let messages: Vec<_> = messages.into_iter().filter_map(|it| rafthttp::inbound(it, peer)).collect();
         if !messages.is_empty() {
             self.deliver(messages, bytes).await;
         }
@@ -100,17 +120,16 @@ impl Net {
 
 #[cfg(test)]
 mod tests {
-    use cetera_state::EMPTY_ORIGIN;
-
     use super::*;
 
     #[test]
-    fn only_migrating_and_empty_members_speak_to_etcd() {
+    fn only_unforced_migrating_members_and_empty_joiners_speak_to_etcd() {
         let history = |origin, id| History { origin, id, branch: 0 };
         for (history, migrating, speaks) in [
             (History::ETCD, true, true),
             (history(0, 0), false, true),
-            (history(EMPTY_ORIGIN, 0), false, true),
+            (history(EMPTY_ORIGIN, 0), false, false),
+            (History { branch: 5, ..History::ETCD }, true, false),
             (History::ETCD, false, false),
             (History::LEGACY, false, false),
             (history(EMPTY_ORIGIN, 7), false, false),

@@ -107,7 +107,7 @@ impl Shared {
             let reply = self.send(call).await.unwrap_or(Reply::NotPrimary(true));
             let answer = LeaseAnswer { replies: vec![LeaseReply { number, reply: Some(reply) }] };
             let bytes = answer.encoded_len();
-            let (from, to, history) = (self.hello.to, self.hello.from, Some(rafthttp::stamp_for(self.net.history())));
+            let (from, to, history) = (self.hello.to, self.hello.from, Some(rafthttp::stamp()));
             self.net
                 .deliver(vec![PeerMessage { from, to, body: Some(Body::LeaseAnswer(answer)), history }], bytes)
                 .await;
