@@ -298,13 +298,17 @@ impl StateRestore {
                 Version::parse(&meta.cluster_version).ok_or(RestoreError::Malformed("invalid cluster version"))?;
             versions.set_cluster(cluster, limits.server_version).map_err(RestoreError::Fatal)?;
         }
+        let mut auth = read_records(self.auth).map_err(RestoreError::Malformed)?;
+        if meta.from_etcd {
+            auth.inherit();
+        }
         let state = State {
             store: self.store.finish(open).map_err(RestoreError::Store)?,
             leases: self.leases,
             members: Membership::restore(members, removed, &meta.conf_state.unwrap_or_default()),
             alarms: Alarms::from_list(&meta.alarms),
             versions,
-            auth: Arc::new(read_records(self.auth).map_err(RestoreError::Malformed)?),
+            auth: Arc::new(auth),
             applied_index: meta.applied_index,
             applied_term: meta.applied_term,
             epochs: Epochs(meta.epochs),

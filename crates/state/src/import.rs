@@ -112,6 +112,7 @@ impl StateImport {
     /// may have deleted any number of the records.
     pub fn resume(mut self, mut facts: Facts, position: Position, limits: StateLimits) -> Result<State, ImportError> {
         self.leases.inherit(limits.lease_ttl_min);
+        facts.auth.inherit();
         if !facts.downgrade.enabled {
             facts.downgrade = DowngradeInfo::default();
         }

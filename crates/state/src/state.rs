@@ -172,6 +172,7 @@ impl State {
     pub fn begin_migration(&mut self) {
         self.versions.from_etcd = true;
         self.versions.migrating = self.versions.feature_level == 0;
+        Arc::make_mut(&mut self.auth).inherit();
     }
 
     /// Returns a snapshot of users and roles for readers. Publish it together with [`State::view`], so that a read is

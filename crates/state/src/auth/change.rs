@@ -143,7 +143,7 @@ impl AuthStore {
         let (key, range_end) = (Bytes::copy_from_slice(&granted.key), Bytes::copy_from_slice(&granted.range_end));
         let granted = Permission { perm_type: granted.perm_type, key, range_end };
         match rules {
-            Rules::Native => grant(&mut role, granted),
+            Rules::Native => grant(&mut role, granted, self.from_etcd),
             Rules::Etcd => grant_as_etcd(&mut role, granted),
         }
         self.changed().put_role(&request.name, role);
@@ -178,12 +178,16 @@ impl AuthStore {
     }
 }
 
-/// Adds a permission, or replaces all that have the same range.
-fn grant(role: &mut Role, granted: Permission) {
-    let place = role.iter().position(|there| has_same_range(there, &granted));
-    let place = place.unwrap_or_else(|| role.partition_point(|there| there.key <= granted.key));
-    role.retain(|there| !has_same_range(there, &granted));
-    role.insert(place, granted);
+/// Adds a permission, or replaces the first one with the same range. `replaces_all` also removes its duplicates.
+fn grant(role: &mut Role, granted: Permission, replaces_all: bool) {
+    match role.iter().position(|there| has_same_range(there, &granted)) {
+        None => role.insert(role.partition_point(|there| there.key <= granted.key), granted),
+        Some(first) if replaces_all => {
+            role.retain(|there| !has_same_range(there, &granted));
+            role.insert(first, granted);
+        }
+        Some(first) => role[first] = granted,
+    }
 }
 
 /// Adds a permission, unless it replaces the first one with the same key. That makes the order of permissions with equal

@@ -27,6 +27,9 @@ pub struct AuthStore {
     roles: BTreeMap<Arc<str>, Arc<Role>>,
     /// Sum of the fingerprints of all users and roles.
     sum: u64,
+    /// Whether etcd started the cluster's log. Permissions that only etcd writes then keep the meaning that they have
+    /// there. In a restored cluster, they keep the meaning that older releases give them, which may run beside this one.
+    pub(super) from_etcd: bool,
 }
 
 #[derive(Default)]
@@ -72,7 +75,7 @@ impl fmt::Debug for AuthStore {
 impl Default for AuthStore {
     fn default() -> Self {
         let (users, roles) = (BTreeMap::new(), BTreeMap::new());
-        Self { enabled: false, revision: FIRST_REVISION, users, roles, sum: 0 }
+        Self { enabled: false, revision: FIRST_REVISION, users, roles, sum: 0, from_etcd: false }
     }
 }
 
@@ -104,6 +107,14 @@ impl AuthStore {
                 .put_user(name, User { password: user.password, no_password, roles, key_permissions: OnceLock::new() });
         }
         Ok(store)
+    }
+
+    /// Records that etcd started the cluster's log, and resets the cached permissions.
+    pub(crate) fn inherit(&mut self) {
+        self.from_etcd = true;
+        for user in self.users.values_mut() {
+            *user = Arc::new(user.with_roles(user.roles.clone()));
+        }
     }
 
     pub fn is_enabled(&self) -> bool {
@@ -161,7 +172,7 @@ impl AuthStore {
         user.key_permissions.get_or_init(|| {
             let granted = |access| {
                 // Old etcd releases stored permissions without a key, which grant nothing there.
-                let valid = self.granted(user, access).filter(|granted| !granted.key.is_empty());
+                let valid = self.granted(user, access).filter(|granted| !(self.from_etcd && granted.key.is_empty()));
                 Intervals::union(valid.map(|granted| (&granted.key, &granted.range_end)))
             };
             KeyPermissions { read: granted(permission::Type::Read), write: granted(permission::Type::Write) }

@@ -7,7 +7,7 @@ use cetera_proto::authpb::{self, Permission, permission::Type};
 use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest, RangeRequest, RequestHeader};
 use cetera_proto::membershippb::ClusterVersionSetRequest;
 use cetera_proto::raftpb::{self, ConfChange, ConfChangeType};
-use cetera_state::auth::{AuthError, AuthStore, Identity, Requirement, system_header};
+use cetera_state::auth::{AuthError, AuthStore, system_header};
 use cetera_state::member::{Member, write_addition};
 use cetera_state::{ApplyError, StateLimits};
 use prost::Message;
@@ -119,15 +119,6 @@ fn an_inverted_range_is_authorized_as_in_etcd() {
     assert_eq!(read(&mut m, "alice", "c"), Some(DENIED));
     m.finalize();
     assert_eq!(read(&mut m, "alice", "c"), None);
-}
-
-#[test]
-fn a_stored_permission_without_a_key_grants_nothing() {
-    let key_permission = vec![Permission { perm_type: Type::Readwrite as i32, key: bytes(""), range_end: bytes("\0") }];
-    let user = authpb::User { name: bytes("u"), roles: vec!["r".into()], ..Default::default() };
-    let store = AuthStore::import(true, 5, [user], [authpb::Role { name: bytes("r"), key_permission }]).unwrap();
-    let checked = store.check(Identity { user: "u", revision: 5 }, Requirement::Write { key: b"k", range_end: b"" });
-    assert_eq!(checked, Err(AuthError::PermissionDenied));
 }
 
 /// A-9.

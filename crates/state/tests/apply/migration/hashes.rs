@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use cetera_mvcc::KeptRecords;
 use cetera_proto::leasepb::Lease;
-use cetera_state::import::{Facts, Position, StateImport};
+use cetera_state::State;
+use cetera_state::import::{Facts, ImportError, Position, StateImport};
 use cetera_state::version::DowngradeInfo;
 use cetera_storage::revision::Revision;
 use cetera_storage::revlog::{Record, RevLog, RevLogOptions};
@@ -36,13 +37,17 @@ impl Database {
     }
 
     fn convert(self, limits: StateLimits) -> Machine {
+        self.import(|import, facts| import.resume(facts, Position { applied_term: 1, ..Position::default() }, limits))
+    }
+
+    fn import(self, finish: impl FnOnce(StateImport, Facts) -> Result<State, ImportError>) -> Machine {
         let vfs = Machine::new().vfs.crash(0);
         let log = RevLog::create(Arc::new(vfs.clone()), Path::new(LOG_DIR), RevLogOptions::default()).unwrap();
         let mut import = StateImport::new(log, self.leases).unwrap();
         for (revision, tombstone, payload) in &self.records {
             import.record(&Record { revision: *revision, tombstone: *tombstone, payload }).unwrap();
         }
-        let state = import.resume(self.facts, Position { applied_term: 1, ..Position::default() }, limits).unwrap();
+        let state = finish(import, self.facts).unwrap();
         Machine { vfs, state, events: Vec::new() }
     }
 }
@@ -64,6 +69,35 @@ fn stay_equal(members: &mut [Machine; 2], step: impl Fn(&mut Machine)) {
 fn record(m: &mut Machine, id: i64, remaining_ttl: i64) {
     let checkpoints = vec![pb::LeaseCheckpoint { id, remaining_ttl }];
     m.apply(request!(lease_checkpoint, pb::LeaseCheckpointRequest { checkpoints }.into())).unwrap();
+}
+
+/// A restored cluster may have members of older releases, so it must treat these permissions as they do.
+#[test]
+fn permissions_that_only_etcd_writes_follow_etcd_only_in_its_own_cluster() {
+    let database = |ranges: &[(&str, &str)]| {
+        let perm_type = Type::Readwrite as i32;
+        let permission = |(key, end): &(&str, &str)| Permission { perm_type, key: bytes(key), range_end: bytes(end) };
+        let role = authpb::Role { name: bytes("r"), key_permission: ranges.iter().map(permission).collect() };
+        let user = |(name, role): (&str, &str)| authpb::User {
+            name: bytes(name),
+            roles: vec![role.into()],
+            ..Default::default()
+        };
+        let auth = AuthStore::import(true, 5, [("root", "root"), ("alice", "r")].map(user), [role]).unwrap();
+        Database { facts: Facts { auth, ..Facts::default() }, ..Database::default() }
+    };
+    for ranges in [&[("", "\0")][..], &[("a", "c"), ("a", "c")]] {
+        let mut converted = database(ranges).convert(StateLimits::default());
+        converted.finalize();
+        let restored = database(ranges).import(|import, facts| import.finish(facts, StateLimits::default()));
+        for (mut m, expected) in [(converted, Some(DENIED)), (restored, None)] {
+            let chunks = m.checkpoint();
+            for mut m in [m.restored(&chunks, 1), m] {
+                m.root(grant("r", Type::Read, "a", "c"));
+                assert_eq!(m.apply_as("alice", request_put(put("b", ""))).err(), expected, "{ranges:?}");
+            }
+        }
+    }
 }
 
 #[test]
