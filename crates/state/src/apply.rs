@@ -20,7 +20,7 @@ use cetera_proto::raftpb::{self, ConfChange, ConfState, EntryType};
 use prost::Message;
 use std::sync::Arc;
 
-use crate::auth::{Identity, TokenEffect};
+use crate::auth::{Identity, Requirement, TokenEffect};
 use crate::error::{ApplyError, Failure, Fatal, split};
 use crate::kv::{OpResult, WriteContext, compact, delete, put, range, txn};
 use crate::member::{Member, MemberChange, Rejection};
@@ -115,7 +115,7 @@ impl State {
     ) -> Result<Outcome, Fatal> {
         self.advance(index, term);
         self.epochs.mark(request);
-        let entry = self.decode(index, request)?;
+        let entry = self.decode(index, request).or_else(|fatal| self.denied_by_etcd(request).ok_or(fatal))?;
         let needs_response = is_awaited(entry.request_id);
         let mut side_effects = SideEffects::default();
         let (caller, op) = (Identity::from(&entry.header), entry.request.op());
@@ -178,6 +178,14 @@ impl State {
 
     fn decode(&self, index: u64, data: &Bytes) -> Result<Entry, Fatal> {
         if self.versions.from_etcd { request::etcd::decode(index, data) } else { request::decode(index, data) }
+    }
+
+    /// Returns a no-op for an auth request that cannot be decoded, if it has no effect because its caller is not root.
+    /// etcd logs such a request before it checks the caller, even an anonymous one.
+    fn denied_by_etcd(&self, data: &Bytes) -> Option<Entry> {
+        let header = request::etcd::auth_header(data).filter(|_| self.versions.from_etcd)?;
+        self.auth.check(Identity::from(&header), Requirement::Root).err()?;
+        Some(Entry { request_id: header.id, header, request: Request::NoOp("AuthDenied") })
     }
 
     fn advance(&mut self, index: u64, term: u64) {

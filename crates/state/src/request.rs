@@ -2,6 +2,7 @@
 //! the decoding of the one request that it contains. Keys and values share the entry's buffer.
 
 pub(crate) mod etcd;
+mod lenient;
 mod v2;
 
 use bytes::Bytes;

@@ -2,10 +2,11 @@
 //! and fields that Cetera does not know.
 
 use bytes::Bytes;
-use cetera_proto::etcdserverpb::{Compare, RequestHeader, RequestOp, TxnRequest, request_op::Request as Op};
+use cetera_proto::etcdserverpb::{RequestHeader, RequestOp, TxnRequest, request_op::Request as Op};
 use cetera_proto::wire::raft_request;
 use prost::Message;
 
+use super::lenient::{flat, next_delimited};
 use super::v2::{self, V2};
 use super::{Entry, Request, decode_request};
 use crate::auth::AuthRequest;
@@ -85,11 +86,35 @@ pub(crate) fn decode(index: u64, data: &Bytes) -> Result<Entry, Fatal> {
     }
 }
 
+/// Returns the header of an entry that holds an auth request, without decoding the request.
+pub(crate) fn auth_header(data: &Bytes) -> Option<RequestHeader> {
+    let (mut input, mut header, mut is_auth) = (data.clone(), RequestHeader::default(), false);
+    while let Some(field) = next_field(&mut input).ok()? {
+        match field {
+            (raft_request::HEADER, Field::Message(bytes)) => header = message(bytes).ok()?,
+            (raft_request::AUTH_ENABLE..=raft_request::AUTH_ROLE_REVOKE_PERMISSION, _) => is_auth = true,
+            _ => return None,
+        }
+    }
+    is_auth.then_some(header)
+}
+
 /// Decodes the request in field `number`. Returns `None` for an unknown field.
 fn request(number: u32, bytes: Bytes) -> Result<Option<Request>, String> {
-    if number == raft_request::TXN {
-        return Ok(Some(txn_request(txn(bytes, TXN_DEPTH_MAX)?)));
-    }
+    Ok(Some(match number {
+        raft_request::PUT => Request::Put(flat(bytes)?),
+        raft_request::DELETE_RANGE => Request::DeleteRange(flat(bytes)?),
+        raft_request::TXN => txn_request(txn(bytes, TXN_DEPTH_MAX)?),
+        raft_request::COMPACTION => Request::Compaction(flat(bytes)?),
+        raft_request::LEASE_GRANT => Request::LeaseGrant(flat(bytes)?),
+        raft_request::LEASE_REVOKE => Request::LeaseRevoke(flat(bytes)?),
+        raft_request::ALARM => Request::Alarm(flat(bytes)?),
+        _ => return administrative_request(number, bytes),
+    }))
+}
+
+/// Decodes an auth request or a request that members make themselves.
+fn administrative_request(number: u32, bytes: Bytes) -> Result<Option<Request>, String> {
     if let Some(request) = decode_request(number, bytes.clone()).map_err(|error| error.to_string())? {
         return Ok(Some(request));
     }
@@ -134,36 +159,30 @@ fn txn_request(mut outer: TxnRequest) -> Request {
 fn txn(mut input: Bytes, depth_left: usize) -> Result<TxnRequest, String> {
     let depth_left = depth_left.checked_sub(1).ok_or("its transactions are nested too deeply")?;
     let mut request = TxnRequest::default();
-    while let Some(field) = next_field(&mut input)? {
+    while let Some(field) = next_delimited(&mut input)? {
         match field {
-            (1, Field::Message(bytes)) => request.compare.push(message::<Compare>(bytes)?),
-            (2, Field::Message(bytes)) => request.success.push(op(bytes, depth_left)?),
-            (3, Field::Message(bytes)) => request.failure.push(op(bytes, depth_left)?),
-            (number @ 1..=3, _) => return Err(format!("field {number} of a transaction is not a message")),
+            (1, bytes) => request.compare.push(flat(bytes)?),
+            (2, bytes) => request.success.push(op(bytes, depth_left)?),
+            (3, bytes) => request.failure.push(op(bytes, depth_left)?),
             _ => {}
         }
     }
     Ok(request)
 }
 
-fn op(bytes: Bytes, depth_left: usize) -> Result<RequestOp, String> {
-    /// `RequestOp.request_txn`.
-    const REQUEST_TXN: u32 = 4;
-
-    let mut input = bytes.clone();
-    let mut nested = None;
+fn op(mut input: Bytes, depth_left: usize) -> Result<RequestOp, String> {
+    let mut request = None;
     // As with any oneof, the last variant counts.
-    while let Some((number, field)) = next_field(&mut input)? {
-        match (number, field) {
-            (REQUEST_TXN, Field::Message(bytes)) => nested = Some(bytes),
-            (..=REQUEST_TXN, _) => nested = None,
-            _ => {}
-        }
+    while let Some(field) = next_delimited(&mut input)? {
+        request = Some(match field {
+            (1, bytes) => Op::RequestRange(flat(bytes)?),
+            (2, bytes) => Op::RequestPut(flat(bytes)?),
+            (3, bytes) => Op::RequestDeleteRange(flat(bytes)?),
+            (4, bytes) => Op::RequestTxn(txn(bytes, depth_left)?),
+            _ => continue,
+        });
     }
-    match nested {
-        Some(nested) => Ok(RequestOp { request: Some(Op::RequestTxn(txn(nested, depth_left)?)) }),
-        None => message(bytes),
-    }
+    Ok(RequestOp { request })
 }
 
 fn message<M: Message + Default>(bytes: Bytes) -> Result<M, String> {

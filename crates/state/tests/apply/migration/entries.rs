@@ -85,6 +85,69 @@ fn unknown_fields_and_invalid_names_are_harmless() {
     assert_eq!(m.state.leases().len(), 1);
 }
 
+/// etcd logs these fields as a client sent them, although the generated decoder rejects them.
+#[test]
+fn unknown_fields_that_only_go_accepts_are_ignored() {
+    let deep_group = [[0x7b; 200], [0x7c; 200]].concat();
+    let tails: [&[u8]; 6] = [
+        b"\x21........",
+        b"\x0d....\x15....\x2d....",
+        b"\x7b\x12\x01x\x74",
+        b"\x78\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f",
+        b"\xf8\x80\x80\x80\x80\x01\x00",
+        &deep_group,
+    ];
+    let is_v = pb::Compare {
+        key: bytes("k"),
+        target: pb::compare::CompareTarget::Value as i32,
+        target_union: Some(pb::compare::TargetUnion::Value(bytes("v"))),
+        ..Default::default()
+    };
+    let apply_all = |tail: &[u8]| {
+        let with = |number, known: &[u8]| field(number, &[known, tail].concat().into());
+        let op = with(2, &with(2, &put("t", "v").encode_to_vec()));
+        let mut m = Machine::migrating(StateLimits::default());
+        for data in [
+            with(4, &put("k", "v").encode_to_vec()),
+            with(6, &[with(1, &is_v.encode_to_vec()), op].concat()),
+            with(5, &pb::DeleteRangeRequest { key: bytes("k"), ..Default::default() }.encode_to_vec()),
+            with(7, &pb::CompactionRequest { revision: 2, physical: false }.encode_to_vec()),
+            with(8, &pb::LeaseGrantRequest { id: 1, ttl: 5 }.encode_to_vec()),
+            with(9, &pb::LeaseRevokeRequest { id: 1 }.encode_to_vec()),
+            with(10, b""),
+        ] {
+            m.entry(&data).unwrap().result.unwrap();
+        }
+        assert_eq!(m.state.revision(), 4);
+        m.state.hash()
+    };
+    for tail in tails {
+        assert!(pb::PutRequest::decode(tail).is_err());
+        assert_eq!(apply_all(tail), apply_all(b""), "{tail:?}");
+    }
+    for malformed in ["\x0a\x09", "\x7b", "\x7c", "\x78", "\x0f"] {
+        assert!(!is_applicable(&field(4, &bytes(malformed))) && !is_applicable(&field(6, &bytes(malformed))));
+    }
+}
+
+/// etcd 3.6 logs these requests for any client, and rejects them at apply unless the caller is root.
+#[test]
+fn only_root_can_stop_a_member_with_an_invalid_name() {
+    for number in [1100, 1103, 1200] {
+        let entry = |user: &str| -> Bytes {
+            let header = RequestHeader { id: 1, username: user.into(), auth_revision: 0 };
+            let header = encoded(InternalRaftRequest { header: Some(header), ..Default::default() });
+            [header, field(number, &field(1, &Bytes::from_static(b"\xff")))].concat().into()
+        };
+        let mut m = Machine::migrating_with_users();
+        let before = m.state.hash();
+        assert!(m.entry(&entry("")).is_ok() && m.entry(&entry("alice")).is_ok());
+        assert_eq!(m.state.hash(), before);
+        assert!(m.entry(&entry("root")).is_err());
+        assert!(Machine::migrating(StateLimits::default()).entry(&entry("")).is_err(), "auth is disabled");
+    }
+}
+
 /// TX-1. An entry that was proposed before finalization may be applied after it.
 #[test]
 fn deeply_nested_transactions_apply() {
