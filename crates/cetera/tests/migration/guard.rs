@@ -30,7 +30,7 @@ fn await_fenced(member: &Member, etcd: u64) {
     eventually("a fence with its reason", || {
         let status = status(member).map_err(|error| error.message)?;
         let own = status.members.iter().find(|it| it.name == member.name()).expect("it lists itself");
-        let is_explained = own.problem.starts_with(&format!("etcd member {etcd:x} has hash"));
+        let is_explained = own.problem.starts_with(&format!("etcd member {etcd:x} has a different hash"));
         (own.fenced && is_explained).then_some(()).ok_or(format!("{status:?}"))
     });
     member.await_log("differs from that of an etcd member");

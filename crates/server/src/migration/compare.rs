@@ -115,8 +115,8 @@ fn judge(before: &Own, etcd: &Observed, after: &Own, is_membership_stable: bool)
     } else if is_hash_unreliable(view, etcd.revision) {
         None
     } else {
-        let (revision, theirs, own) = (etcd.revision, etcd.hash, own.hash);
-        Some(Agreement::Differs(format!("has hash {theirs} at revision {revision} where this member has {own}")))
+        // Only root may read a hash, and this text appears in the status, which needs no login.
+        Some(Agreement::Differs(format!("has a different hash at revision {}", etcd.revision)))
     }
 }
 

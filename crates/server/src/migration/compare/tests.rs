@@ -75,7 +75,7 @@ fn a_write_or_compaction_on_one_side_is_a_difference() {
     assert_eq!(difference(&LOG[..2], &LOG[..1]), "has revision 2 where this member has 3");
     assert_eq!(difference(&LOG[..2], &LOG[..3]), "has compaction revision 3 where this member has 0");
     assert_eq!(difference(&LOG[..3], &LOG[..2]), "has compaction revision 0 where this member has 3");
-    assert!(difference(&[Put("a")], &[Put("b")]).starts_with("has hash"));
+    assert_eq!(difference(&[Put("a")], &[Put("b")]), "has a different hash at revision 2");
 }
 
 #[test]
