@@ -83,7 +83,7 @@ pub struct Shared {
     pub has_users: Cell<bool>,
     /// Whether a compaction canceled the watcher that records every revision.
     pub lost_events: Cell<bool>,
-    /// Multiplies the pauses of users between requests, and of their watchers between connections.
+    /// Multiplies the pauses of users and their administrator between requests, and of their watchers between connections.
     pub slowdown: u32,
 }
 

@@ -93,7 +93,7 @@ async fn ask(
             continue;
         };
         let (request, pause_ms) = next(&mut Numbers(&mut rng, &shared.recorder), last.as_ref());
-        sleep(Duration::from_millis(rng.within(0, pause_ms + 20 * u64::from(shared.slowdown)))).await;
+        sleep(Duration::from_millis(rng.within(0, (pause_ms + 20) * u64::from(shared.slowdown)))).await;
         let (outcome, broken) = call(&shared.recorder, client, *member as u32, conn, &request, patience).await;
         timeouts = if matches!(outcome, Outcome::Unknown(_)) { timeouts + 1 } else { 0 };
         if broken || timeouts >= TIMEOUTS_MAX {

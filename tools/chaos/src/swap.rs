@@ -34,11 +34,11 @@ pub struct Options {
     pub server: PathBuf,
     /// Where to create data directories.
     pub dir: PathBuf,
-    /// The number of clusters to swap. Odd rounds begin with a Cetera learner, and every third round uses JWTs.
+    /// The number of clusters to swap. Every second round begins with a Cetera learner, and every third uses JWTs.
     pub rounds: u64,
     /// How long the load continues after each step.
     pub hold: Duration,
-    /// The seed for the load and for the order of the members.
+    /// The seed for the load, the order of the members and the variant of the first round.
     pub seed: u64,
     /// Whether each round ends by migrating again and finalizing.
     pub finalize: bool,
@@ -78,7 +78,8 @@ async fn swap(
     certificates: &Rc<Certificates>,
     rng: &mut Rng,
 ) -> Result<Duration, String> {
-    let jwt = number.is_multiple_of(3);
+    let variant = options.seed.wrapping_add(number - 1);
+    let (rehearse, jwt) = (!options.short && !variant.is_multiple_of(2), variant.is_multiple_of(3));
     println!("round {number}: etcd {}, {}", options.etcd.version, if jwt { "JWTs" } else { "simple tokens" });
     let cluster = Cluster::start(options, dir, Rc::clone(certificates), jwt).await?;
     let Cluster { stage, shared, .. } = &cluster;
@@ -97,7 +98,7 @@ async fn swap(
 
     let mut operator = Operator::new(&cluster, options, lease, Rng::new(rng.next_u64()));
     let outcome = async {
-        operator.run(!options.short && !number.is_multiple_of(2)).await?;
+        operator.run(rehearse).await?;
         ending::drain(stage, shared, &mut load).await?;
         state::equal_states(stage).await
     };

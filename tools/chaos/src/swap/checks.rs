@@ -43,16 +43,16 @@ pub(super) async fn all(cluster: &Cluster, lease: &Lease) -> Result<(), String> 
     {
         return Err(format!("`cetera migrate status --wait` failed: {}", printed(&output)));
     }
-    let (hashes, tokens, lease, ()) = tokio::try_join!(
+    let (hashes, (), lease, ()) = tokio::try_join!(
         until("comparable hashes", async || hashes(cluster).await),
-        until("a conclusive token check", async || tokens_are_shared(cluster).await),
+        tokens_are_shared(cluster),
         until("a conclusive lease check", async || lease_is_renewable(cluster, lease).await),
         no_alarm(&cluster.stage),
     )?;
     if hashes.iter().any(|hash| hash.hash != hashes[0].hash) {
         return Err(format!("HashKV differs among the members: {hashes:?}"));
     }
-    tokens.and(lease)
+    lease
 }
 
 pub(super) async fn dial(member: &Member) -> Result<Conn, String> {
@@ -78,29 +78,37 @@ async fn hashes(cluster: &Cluster) -> Result<Vec<pb::HashKvResponse>, String> {
     if comparable { Ok(hashes) } else { Err(format!("the compaction revisions differ: {hashes:?}")) }
 }
 
-/// Uses each member's token on every member. The outer error asks for a retry, and the inner one is a violation.
-async fn tokens_are_shared(cluster: &Cluster) -> Result<Result<(), String>, String> {
+/// Uses each member's token on every other member.
+async fn tokens_are_shared(cluster: &Cluster) -> Result<(), String> {
     let members = &cluster.stage.members;
-    let mut logins = Vec::new();
-    for issuer in members {
-        logins.push((&issuer.launch.place.name, log_in(issuer).await?));
+    for (n, member) in members.iter().enumerate() {
+        let accepts = async |offset| {
+            let issuer = &members[(n + offset) % members.len()];
+            until("a conclusive token check", async || accepts_token(member, issuer).await).await?
+        };
+        tokio::try_join!(accepts(1), accepts(2))?;
     }
-    let read = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
-    for member in members {
-        // A login goes through the log, so after this one the member has applied the earlier ones.
-        let conn = log_in(member).await?;
-        for (issuer, login) in &logins {
-            match conn.with_token_of(login).call::<_, pb::RangeResponse>(MethodId::Range, &read, CALL_TIMEOUT).await {
-                Answer::Done(_) => {}
-                Answer::Refused(text) if text.contains(AUTH_CHANGED) => return Err(text),
-                other => {
-                    let name = &member.launch.place.name;
-                    return Ok(Err(format!("{name} does not accept a token that {issuer} issued: {other:?}")));
-                }
-            }
+    Ok(())
+}
+
+/// Uses a token from `issuer` on `member`. The outer error asks for a retry, and the inner one is a violation.
+async fn accepts_token(member: &Member, issuer: &Member) -> Result<Result<(), String>, String> {
+    let (conn, login) = tokio::try_join!(dial(member), log_in(issuer))?;
+    let read = pb::RangeRequest { key: "k".into(), ..Default::default() };
+    // After a linearizable read with the certificate, the member has applied the login.
+    let synced: Answer<pb::RangeResponse> = conn.call(MethodId::Range, &read, CALL_TIMEOUT).await;
+    if !matches!(synced, Answer::Done(_)) {
+        return Err(format!("{synced:?}"));
+    }
+    let read = pb::RangeRequest { serializable: true, ..read };
+    match conn.with_token_of(&login).call::<_, pb::RangeResponse>(MethodId::Range, &read, CALL_TIMEOUT).await {
+        Answer::Done(_) => Ok(Ok(())),
+        Answer::Refused(text) if text.contains(AUTH_CHANGED) => Err(text),
+        other => {
+            let (name, issuer) = (&member.launch.place.name, &issuer.launch.place.name);
+            Ok(Err(format!("{name} does not accept a token that {issuer} issued: {other:?}")))
         }
     }
-    Ok(Ok(()))
 }
 
 /// Renews the lease and reads its TTL and key through every member. Followers forward both requests to the leader.

@@ -40,7 +40,6 @@ impl<'a> Operator<'a> {
     }
 
     pub(super) async fn run(&mut self, rehearse: bool) -> Result<(), String> {
-        until("etcd's first automatic compaction", async || self.has_compacted(Member::etcd_log)).await?;
         self.complete("three etcd members".to_owned()).await?;
         if rehearse {
             self.rehearse().await?;
@@ -80,6 +79,7 @@ impl<'a> Operator<'a> {
         for (done, n) in self.leader_last().await?.into_iter().enumerate() {
             let (member, is_last) = (&stage.members[n], done == MEMBERS - 1);
             if is_last {
+                until("etcd's first automatic compaction", async || self.has_compacted(Member::etcd_log)).await?;
                 self.finalize_is_refused().await?;
             }
             let handling = member.handle();
