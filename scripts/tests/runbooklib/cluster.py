@@ -4,25 +4,14 @@ import copy
 import re
 import signal
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 
 from .data import PASSWORDS, Client, Contents
-from .hosts import Host, Site, eventually
+from .hosts import Host, Programs, Site, eventually
 from .pages import Block, shows
 
 FENCING = re.compile("state of this member|fenced member|repair complete")
 CONFLICT = re.compile("different cluster history|no quorum within its cluster history")
-
-
-@dataclass
-class Programs:
-    """Values of PATH. Both have only the programs that the documentation uses."""
-
-    # `etcdctl` and `etcdutl` are Cetera.
-    cetera: str
-    # `etcd`, `etcdctl` and `etcdutl` are etcd's own.
-    etcd: str
 
 
 class Procedure:
@@ -45,6 +34,14 @@ class Procedure:
         for host in hosts:
             for command in block.commands():
                 host.run(command)
+            block.used = True
+
+    def install(self, keyword: str, path: str, *hosts: Host) -> None:
+        """Writes the block to a file on each host."""
+        block = self.next(keyword)
+        for host in hosts:
+            host.path(path).parent.mkdir(parents=True, exist_ok=True)
+            host.path(path).write_text(block.text, encoding="utf-8")
             block.used = True
 
     def await_log(self, keyword: str, *hosts: Host) -> None:
@@ -86,7 +83,7 @@ class Cluster:
             "ETCDCTL_COMMAND_TIMEOUT": "20s",
         }
         usual_start = self.follow("cluster.md#bootstrap-a-cluster").next("cetera --name").commands()[0].text
-        host = Host(self.site, number, environment, usual_start)
+        host = Host(self.site, number, self.programs, environment, usual_start)
         self.hosts.append(host)
         self.follow("cluster.md#set-up-the-shell").run("NAME=", host)
         host.variables.update(NAME=host.name, IP=host.ip)
@@ -123,7 +120,8 @@ class Cluster:
         """Checks that the members are the cluster's only members, are all voters, and have the same state."""
         listed = Client(self.members[0], "root").call("cluster/member/list", linearizable=True)["members"]
         voters = sorted((member.get("name"), member["peerURLs"], "isLearner" in member) for member in listed)
-        assert voters == [(it.name, [it.localize("http://$IP:2380")], False) for it in self.members], listed
+        peer_url = f"{self.site.scheme}://$IP:2380"
+        assert voters == [(it.name, [it.localize(peer_url)], False) for it in self.members], listed
 
         def check() -> None:
             states = [Client(member).request("/cetera/state") for member in self.members]

@@ -33,7 +33,12 @@ class Client:
             self.headers["Authorization"] = self.call("auth/authenticate", name=user, password=PASSWORDS[user])["token"]
 
     def request(self, path: str, body: Json | None = None) -> Json:
-        connection = http.client.HTTPConnection(self.host.ip, self.host.site.client_port, timeout=DEADLINE_S)
+        ip, site = self.host.ip, self.host.site
+        connection = (
+            http.client.HTTPSConnection(ip, site.client_port, timeout=DEADLINE_S, context=site.tls)
+            if site.tls
+            else http.client.HTTPConnection(ip, site.client_port, timeout=DEADLINE_S)
+        )
         try:
             if body is None:
                 connection.request("GET", path)

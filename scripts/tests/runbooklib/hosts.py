@@ -1,12 +1,13 @@
 """Runs documented commands on simulated hosts, each with its own loopback address and scratch directory.
 
-Commands run as printed, apart from their addresses, ports and paths. `systemctl start` and `systemctl stop` are
-emulated as cluster.md defines them. A command that could reach anything outside its runbook fails before it runs.
+Commands run as printed, apart from their addresses, ports and paths. `systemctl` is emulated as cluster.md and
+from-etcd.md define it. A command that could reach anything outside its runbook fails before it runs.
 """
 
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import threading
 import time
@@ -26,6 +27,12 @@ SERVER = re.compile("(cetera|etcd) --")
 # Each of these flags defaults to localhost.
 URL_FLAGS = ("--listen-client-urls", "--advertise-client-urls", "--listen-peer-urls", "--initial-advertise-peer-urls")
 
+# A `sed` expression that replaces the value of one YAML key, and so cannot name a file or run a command.
+SUBSTITUTION = r" -e '(/\w+:/,/\w+:/ )?s\|\w+: \.\*\|\w+: [\w./:]+\|'"
+
+# The file that overrides the command of etcd's systemd unit.
+DROP_IN = "/etc/systemd/system/etcd.service.d/cetera.conf"
+
 cancelled = threading.Event()
 
 
@@ -42,6 +49,18 @@ def eventually(check: Callable[[], object], interval_s: float = 0.2) -> None:
 
 
 @dataclass
+class Programs:
+    """Values of PATH. They have only the programs that the documentation uses."""
+
+    # `etcdctl` and `etcdutl` are Cetera.
+    cetera: str
+    # `etcd`, `etcdctl` and `etcdutl` are etcd's own.
+    etcd: str
+    # `etcd` is Cetera, as in the package's /usr/lib/cetera/bin and in the image.
+    replacement: str
+
+
+@dataclass
 class Site:
     """The addresses and files of one runbook."""
 
@@ -50,20 +69,27 @@ class Site:
     network: str
     client_port: int
     peer_port: int
+    # The client's configuration, if the members use TLS.
+    tls: ssl.SSLContext | None = None
+
+    @property
+    def scheme(self) -> str:
+        return "https" if self.tls else "http"
 
     def confine(self, command: str) -> None:
         """Fails unless every address and path in the expanded `command` belongs to this site."""
-        own_address = rf"(http://)?{re.escape(self.network)}\d+:({self.client_port}|{self.peer_port})\b[\w/]*"
+        own_address = rf"(https?://)?{re.escape(self.network)}\d+:({self.client_port}|{self.peer_port})\b[\w/]*"
         own_path = rf"{re.escape(str(self.root))}(/\w[\w.-]*)*"
         rest = re.sub(f"{own_address}|{own_path}", "OWN", command)
         rest = re.sub(r" put /\S+| --exclude='[\w/*]+'", "", rest)  # a key, and a pattern for `tar`
+        rest = re.sub(rf"^sed -i\.orig({SUBSTITUTION})+", "sed", rest)
         stray = re.search(r"\S*([.:/~$`;|&]|localhost|--discovery-srv)\S*", rest)
         if stray:
             raise ValueError(f"`{stray[0]}` is not mapped to this runbook in: {command}")
         required = list(URL_FLAGS) if SERVER.match(rest) else ["--discovery-endpoints"] * ("--discovery" in rest)
         required += [word for word in ("curl -s", "make-mirror") if word.split()[0] in rest]
         for before in required:
-            if f"{before} OWN" not in rest:
+            if not re.search(f"{before}[ =]OWN", rest):
                 raise ValueError(f"`{before}` needs a mapped address in: {command}")
 
     def note(self, text: str) -> None:
@@ -74,8 +100,9 @@ class Site:
 class Host:
     """The machine that the documentation calls 10.0.0.N, with a shell and at most one background process."""
 
-    def __init__(self, site: Site, number: int, environment: dict[str, str], unit: str) -> None:
+    def __init__(self, site: Site, number: int, programs: Programs, environment: dict[str, str], unit: str) -> None:
         self.site = site
+        self.programs = programs
         self.name = f"m{number}"
         self.ip = f"{site.network}{number}"
         self.root = site.root / self.name
@@ -84,6 +111,8 @@ class Host:
         self.variables: dict[str, str] = {}
         # The command that `systemctl start` runs.
         self.unit = unit
+        # The PATH in which etcd's unit finds `etcd`, as of the last `systemctl daemon-reload`.
+        self.etcd_unit_path = programs.etcd
         self.wal_dir: str | None = None
         self.process: subprocess.Popen[bytes] | None = None
         # The output of the last command.
@@ -94,11 +123,11 @@ class Host:
 
     def localize(self, text: str) -> str:
         """Expands the shell variables in `text`, and maps the documented addresses, ports and paths."""
-        roots = {"/var/lib/": self.root, "/wal/": self.root, "/backup/": self.site.root}
+        roots = {"/var/lib/": self.root, "/wal/": self.root, "/etc/": self.root, "/backup/": self.site.root}
         text = re.sub(r"\b10\.0\.0\.", self.site.network, text)
         text = re.sub(r":2379\b", f":{self.site.client_port}", text)
         text = re.sub(r":2380\b", f":{self.site.peer_port}", text)
-        text = re.sub(rf"(?<!\S)({'|'.join(roots)})", lambda path: f"{roots[path[0]]}{path[0]}", text)
+        text = re.sub(rf"(?<![^\s=])({'|'.join(roots)})", lambda path: f"{roots[path[0]]}{path[0]}", text)
         return re.sub(r"\$(\w+)", lambda name: self.variables[name[1]], text)
 
     def path(self, documented: str) -> Path:
@@ -110,6 +139,12 @@ class Host:
             self.stop()
         elif text == "systemctl start cetera":
             self.start(self.unit)
+        elif text == "systemctl daemon-reload":
+            self.reload_etcd_unit()
+        elif re.fullmatch("systemctl (restart|start --no-block) etcd", text):
+            if "restart" in text:
+                self.stop()
+            self.start(self.unit, self.etcd_unit_path)
         elif SERVER.match(text) or "make-mirror" in text:
             if "--force-new-cluster" not in text:
                 self.unit = text
@@ -125,6 +160,18 @@ class Host:
             for line in command.output:
                 assert shows(self.output, self.localize(line)), f"`{text}` did not print `{line}`"
             self.discard_old_data()
+
+    def reload_etcd_unit(self) -> None:
+        """Applies the drop-in file as systemd does: `ExecStart` adds a command, and an empty one clears the list."""
+        section, *settings = self.path(DROP_IN).read_text(encoding="utf-8").splitlines()
+        assert section == "[Service]"
+        commands = ["/usr/bin/etcd"]
+        for name, command in (setting.split("=", 1) for setting in settings):
+            assert name == "ExecStart", f"{name} is not emulated"
+            commands = [*commands, command] if command else []
+        assert len(commands) == 1, f"a service needs exactly one command: {commands}"
+        installed = {"/usr/bin/etcd": self.programs.etcd, "/usr/lib/cetera/bin/etcd": self.programs.replacement}
+        self.etcd_unit_path = installed[commands[0]]
 
     def prepare(self, text: str) -> list[str]:
         if self.wal_dir and (SERVER.match(text) or "snapshot restore" in text):
@@ -162,8 +209,7 @@ class Host:
 
     def discard_old_data(self) -> None:
         """Deletes a data directory that was moved aside, and its WAL, so that the step can be repeated."""
-        old = self.path("/var/lib/cetera.old")
-        if old.exists():
+        for old in list(self.path("/var/lib/").glob("*.old")):
             shutil.rmtree(old)
             if self.wal_dir:
                 shutil.rmtree(self.path(self.wal_dir))
@@ -174,13 +220,13 @@ class Host:
         assert match, f"no value for {variable} in: {self.output}"
         self.variables[variable] = match[1]
 
-    def start(self, text: str) -> None:
+    def start(self, text: str, path: str | None = None) -> None:
         assert self.process is None, f"{self.name} is already running"
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 self.prepare(text),
                 cwd=self.root,
-                env=self.environment,
+                env={**self.environment, "PATH": path or self.environment["PATH"]},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

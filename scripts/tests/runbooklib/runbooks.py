@@ -1,25 +1,29 @@
 """Defines the runbooks. Each one follows sections of the documentation and leaves a running cluster."""
 
+import json
 import shutil
 import signal
 from collections.abc import Callable
 from pathlib import Path
 
+from . import kubeadm
 from .cluster import CONFLICT, FENCING, Cluster, Procedure
-from .data import Client, encode, populate
-from .hosts import DEADLINE_S, Host, eventually
+from .data import Client, Json, encode, populate
+from .hosts import DEADLINE_S, DROP_IN, Host, eventually
 
 RESTORE = "backup.md#restore-a-cluster-from-a-snapshot"
 GROW = "backup.md#restore-one-member-then-grow-to-three"
 SALVAGE = "backup.md#salvage-a-quarantined-state-or-a-stopped-member"
 MIRROR = "backup.md#mirror-the-keys"
 RESOLVE = "cluster.md#resolve-a-history-conflict"
-TO_ETCD = "from-etcd.md#move-the-data-back-to-etcd"
+PREFLIGHT = "from-etcd.md#check-the-cluster"
+SYSTEMD = "from-etcd.md#swap-members-under-systemd"
+KUBEADM = "from-etcd.md#swap-members-under-kubeadm"
+TO_ETCD = "from-etcd.md#with-a-snapshot"
 
 # Sections whose blocks cannot run on one machine without root.
 NOT_RUN = {
     "cluster.md#discover-the-initial-members-through-dns": "SRV records need a DNS server behind the system resolver",
-    "from-etcd.md#replace-the-program": "a unit file needs systemd and the installed package",
 }
 
 RUNBOOKS: dict[str, Callable[[Cluster], None]] = {}
@@ -73,13 +77,21 @@ def replace(cluster: Cluster, host: Host) -> None:
     join(cluster, steps, host)
 
 
-def add_learner(cluster: Cluster, host: Host) -> None:
-    steps = cluster.follow("cluster.md#add-a-member")
-    steps.run("member add", host)
+def read_added_learner(host: Host) -> None:
     host.read_output("ID", r"Member +(\w+) added")
     host.read_output("MEMBERS", 'ETCD_INITIAL_CLUSTER="(.*)"')
+
+
+def start_learner(cluster: Cluster, host: Host) -> Procedure:
+    steps = cluster.follow("cluster.md#add-a-member")
+    steps.run("member add", host)
+    read_added_learner(host)
     steps.run("cetera --name", host)
-    steps.run("member promote", host)
+    return steps
+
+
+def add_learner(cluster: Cluster, host: Host) -> None:
+    start_learner(cluster, host).run("member promote", host)
 
 
 def force_new_cluster(steps: Procedure, host: Host) -> None:
@@ -105,13 +117,6 @@ def start_standalone_server(cluster: Cluster) -> Host:
     cluster.follow(MIRROR).run("cetera --name", host)
     cluster.await_health(host)
     return host
-
-
-def start_etcd(cluster: Cluster, steps: Procedure) -> None:
-    steps.run("snapshot restore", *cluster.members)
-    steps.run("etcd --name", *cluster.members)
-    cluster.await_health(*cluster.members)
-    steps.run("endpoint health", cluster.members[0])
 
 
 # docs/operations/cluster.md
@@ -381,32 +386,139 @@ def mirror(cluster: Cluster) -> None:
 # docs/operations/from-etcd.md
 
 
-def migrate_to_cetera(cluster: Cluster) -> None:
-    cluster.write(f"written to etcd at {cluster.expected.revision}")
-    steps = cluster.follow("from-etcd.md#move-the-data-to-cetera")
-    steps.run("snapshot save", cluster.members[0])
-    steps.run("snapshot restore", *cluster.members)
-    steps.run("cetera --name", *cluster.members)
+def restore_with_etcdutl(cluster: Cluster) -> None:
+    """Gives each host etcd's own tools, a unit for etcd, and a data directory that etcd's `etcdutl` restored."""
+    publish(cluster, cluster.seed, "cetera.db")
+    steps = cluster.follow(TO_ETCD)
+    command, unit = (steps.next(keyword).commands()[0].text for keyword in ("snapshot restore", "etcd --name"))
+    for host in cluster.members:
+        # etcd's check rejects membership changes for five seconds after each restart.
+        host.environment.update(PATH=cluster.programs.etcd, ETCD_STRICT_RECONFIG_CHECK="false")
+        host.execute(command.replace("http:", f"{cluster.site.scheme}:"))
+        host.unit = unit
+
+
+def start_etcd(cluster: Cluster) -> None:
+    restore_with_etcdutl(cluster)
+    for host in cluster.members:
+        host.start(host.unit)
     cluster.await_health(*cluster.members)
-    steps.run("endpoint health", cluster.members[0])
+    cluster.write("written to etcd")
+
+
+def migration_status(cluster: Cluster, phase: str, *running_cetera: Host) -> Json:
+    """Checks the phase, and that exactly the given members run Cetera."""
+    host = cluster.members[0]
+    host.execute("cetera migrate status --wait -w json")
+    status: Json = json.loads(host.output[host.output.index("{") :])
+    found = {member["name"] for member in status["members"] if member["implementation"] == "cetera"}
+    assert (status["phase"], found) == (phase, {it.name for it in running_cetera}), status
+    return status
+
+
+def swap_members(cluster: Cluster, swap: Callable[[Host], None]) -> None:
+    """Swaps the members in the order that `cetera migrate status` suggests."""
+    swapped: list[Host] = []
+    while name := migration_status(cluster, "migrating" if swapped else "not_started", *swapped)["next_member"]:
+        swapped += [host for host in cluster.members if host.name == name]
+        swap(swapped[-1])
+        cluster.write(f"after the swap of {name}")
+    assert len(swapped) == len(cluster.members)
+
+
+def finalize(cluster: Cluster) -> None:
+    steps = cluster.follow("from-etcd.md#finalize")
+    steps.run("migrate finalize", cluster.members[0])
+    steps.run("rm -r", *cluster.members)
+    migration_status(cluster, "finalized", *cluster.members)
+
+
+def start_all_as_cetera(cluster: Cluster) -> Procedure:
+    steps = cluster.follow("from-etcd.md#stop-all-members")
+    steps.run("systemctl stop", *cluster.members)
+    cluster.follow(SYSTEMD).install("ExecStart", DROP_IN, *cluster.members)
+    steps.run("systemctl start", *cluster.members)
+    return steps
 
 
 @runbook
-def from_etcd_and_back(cluster: Cluster) -> None:
-    for member in cluster.members:
-        member.environment["PATH"] = cluster.programs.etcd
-    publish(cluster, cluster.seed, "cetera.db")
-    start_etcd(cluster, cluster.follow(TO_ETCD))
-    migrate_to_cetera(cluster)
-    cluster.check_contents()
+def swap_under_systemd(cluster: Cluster) -> None:
+    start_etcd(cluster)
+    steps = cluster.follow(PREFLIGHT)
+    steps.run("migrate check", cluster.members[0])
+    steps.run("snapshot save", cluster.members[0])
+
+    def swap(host: Host) -> None:
+        steps = cluster.follow(SYSTEMD)
+        steps.install("ExecStart", DROP_IN, host)
+        steps.run("systemctl restart", host)
+
+    swap_members(cluster, swap)
+    finalize(cluster)
+
+
+@runbook
+def swap_under_kubeadm(cluster: Cluster) -> None:
+    kubeadm.create_certificates(cluster.site, cluster.members)
+    restore_with_etcdutl(cluster)
+    kubelets = {host: kubeadm.Kubelet(host) for host in cluster.members}
+    for kubelet in kubelets.values():
+        kubelet.sync()
+    cluster.follow(KUBEADM).run("export ", *cluster.members)
+    for kubelet in kubelets.values():
+        kubelet.await_probes()
+    cluster.write("written to etcd")
+    cluster.follow(PREFLIGHT).run("migrate check", cluster.members[0])
+
+    def swap(host: Host) -> None:
+        steps, kubelet = cluster.follow(KUBEADM), kubelets[host]
+        steps.run("sed ", host)
+        assert kubelet.changed_lines() == [f"image: {kubeadm.CETERA_IMAGE}", "failureThreshold: 360"]
+        kubelet.sync()
+        assert kubelet.probe("startupProbe")["failureThreshold"] == "360"
+        steps.run("migrate status", host)
+        kubelet.await_probes()
+
+    swap_members(cluster, swap)
+    finalize(cluster)
+
+
+@runbook
+def rehearse_migrate_and_go_back(cluster: Cluster) -> None:
+    start_etcd(cluster)
+    learner = cluster.add_host(4)
+    start_learner(cluster, learner)
+    cluster.write("during the rehearsal")
+    steps = cluster.follow("from-etcd.md#rehearse-with-a-learner")
+    steps.run("migrate status", learner)
+    steps.run("member remove", learner)
+    shutil.rmtree(learner.path("/var/lib/cetera"))
+
+    start_all_as_cetera(cluster).run("migrate status", cluster.members[0])
+    migration_status(cluster, "migrating", *cluster.members)
+    for host in cluster.members:
+        cluster.write(f"before {host.name} goes back")
+        steps = cluster.follow("from-etcd.md#before-finalizing")
+        steps.run("member list", host)
+        host.read_output("ID", rf"(\w+), started, {host.name},")
+        steps.run("member remove", host)
+        read_added_learner(host)
+        steps.run("etcd --name", host)
+        steps.run("member promote", host)
+    migration_status(cluster, "not_started")
+
+
+@runbook
+def stock_restore_and_back(cluster: Cluster) -> None:
+    restore_with_etcdutl(cluster)
+    start_all_as_cetera(cluster)
+    migration_status(cluster, "finalized", *cluster.members)
     cluster.write("written to Cetera")
-    for member in cluster.members:
-        shutil.rmtree(member.path("/var/lib/etcd-restored"))
+    cluster.check_states()
     steps = cluster.follow(TO_ETCD)
     steps.run("snapshot save", cluster.members[0])
-    start_etcd(cluster, steps)
-    cluster.check_contents()
-    # Migrate once more, so that the members that get replaced are Cetera's.
-    for member in cluster.members:
-        shutil.rmtree(member.path("/var/lib/cetera"))
-    migrate_to_cetera(cluster)
+    for keyword in ("mv ", "snapshot restore", "etcd --name"):
+        steps.run(keyword, *cluster.members)
+    cluster.await_health(*cluster.members)
+    steps.run("endpoint health", cluster.members[0])
+    migration_status(cluster, "not_started")
