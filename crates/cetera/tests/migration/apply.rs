@@ -1,0 +1,181 @@
+//! Tests that an etcd member and a Cetera member apply each other's entries alike, and accept each other's tokens.
+
+use cetera_proto::authpb::Permission;
+use cetera_proto::etcdserverpb::{self as pb, request_op::Request};
+use cetera_rng::Rng;
+use cetera_testbed::process::Place;
+
+use crate::fixture::{Client, Cluster, Implementation, Member, cetera, etcd_minor, etcdutl, eventually, until};
+
+/// Starts an etcd member that leads, and a Cetera member that joins it.
+fn mixed(flags: &[&str]) -> Cluster {
+    let flags = [&["--bcrypt-cost=4", "--strict-reconfig-check=false"], flags].concat();
+    let mut cluster = Cluster::start(Implementation::Etcd, 1, &flags);
+    let joiner = cluster.add(true);
+    cluster.members[joiner].start(Implementation::Cetera);
+    cluster.members[joiner].await_ready();
+    cluster.promote(joiner);
+    eventually("the promotion to be applied", || cluster.members[joiner].client().get("ready"));
+    cluster
+}
+
+/// Enables auth with the users `root` and `alice`, whose role is `r`. Each password is the user's name.
+fn enable_auth(client: &Client) {
+    client.call::<()>("Auth/RoleAdd", &pb::AuthRoleAddRequest { name: "r".into() }).expect("a role");
+    for (user, role) in [("root", "root"), ("alice", "r")] {
+        let add = pb::AuthUserAddRequest { name: user.into(), password: user.into(), ..Default::default() };
+        client.call::<()>("Auth/UserAdd", &add).expect("a user");
+        let grant = pb::AuthUserGrantRoleRequest { user: user.into(), role: role.into() };
+        client.call::<()>("Auth/UserGrantRole", &grant).expect("a grant");
+    }
+    client.call::<()>("Auth/AuthEnable", &()).expect("auth is enabled");
+}
+
+/// Logs in on the first member, and returns a client with that token for each member.
+fn clients(cluster: &Cluster, first: usize, user: &str) -> [Client; 2] {
+    let token = cluster.members[first].client().login(user, user).expect("a login").token;
+    [0, 1].map(|at| {
+        let mut client = cluster.members[at].client();
+        // A linearizable read applies the login, which etcd does not wait for. It needs no valid user to do so.
+        drop(client.get("ready"));
+        client.token.clone_from(&token);
+        client
+    })
+}
+
+fn assert_same_keys(root: &[Client; 2]) {
+    let all = pb::RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
+    let [etcd, cetera] =
+        root.each_ref().map(|client| client.call::<pb::RangeResponse>("KV/Range", &all).expect("keys"));
+    assert_eq!(etcd.kvs, cetera.kvs);
+}
+
+fn put_and_read(key: &str, read: pb::RangeRequest) -> pb::TxnRequest {
+    let put = pb::PutRequest { key: key.to_owned().into(), ..Default::default() };
+    let ops = [Request::RequestPut(put), Request::RequestRange(read)];
+    pb::TxnRequest { success: ops.map(|op| pb::RequestOp { request: Some(op) }).into(), ..Default::default() }
+}
+
+/// A-5, A-6, A-9. Roles with many equal keys exercise etcd's unstable sort and the shape of its interval tree.
+#[test]
+#[ignore = "needs etcd"]
+fn random_permissions_and_inverted_ranges() {
+    let cluster = mixed(&[]);
+    enable_auth(&cluster.members[1].client());
+    let (root, alice) = (clients(&cluster, 0, "root"), clients(&cluster, 1, "alice"));
+    let mut rng = Rng::new(1);
+    let mut below = |bound: u64| (rng.next_u64() % bound) as u8;
+    let key = |number: u8| bytes::Bytes::from(vec![b'A' + number]);
+    let grant = |at: usize, perm_type, key, range_end| {
+        let perm = Some(Permission { perm_type, key, range_end });
+        let request = pb::AuthRoleGrantPermissionRequest { name: "r".into(), perm };
+        root[at].call::<()>("Auth/RoleGrantPermission", &request).expect("a grant");
+    };
+    grant(0, 1, "w".into(), "x".into());
+    let mut accepted = 0;
+    for step in 0..70 {
+        let (start, at) = (2 * below(12), step % 2);
+        grant(at, below(3).into(), key(start), key(start + 1 + below(6)));
+        for attempt in 0..2 {
+            let start = below(25);
+            let read =
+                pb::RangeRequest { key: key(start), range_end: key(below(u64::from(start) + 1)), ..Default::default() };
+            // A transaction that etcd 3.6 proposes is checked in full only on that member, which is the only one here.
+            let written = alice[at].call::<()>("KV/Txn", &put_and_read(&format!("w{step}.{attempt}"), read));
+            accepted += usize::from(written.is_ok());
+        }
+    }
+    assert!((10..130).contains(&accepted), "{accepted}");
+    assert_same_keys(&root);
+    let role = pb::AuthRoleGetRequest { role: "r".into() };
+    let [etcd, cetera] =
+        root.map(|it| it.call::<pb::AuthRoleGetResponse>("Auth/RoleGet", &role).expect("the role").perm);
+    assert!(etcd.len() > 40, "only long roles are sorted unstably: {}", etcd.len());
+    assert_eq!(etcd, cetera);
+}
+
+/// A `DeleteRangeRequest` whose range end is encoded even if it is empty.
+#[derive(Clone, PartialEq, prost::Message)]
+struct ExplicitDelete {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, optional, tag = "2")]
+    range_end: Option<String>,
+}
+
+/// A-10, A-19, A-20, L-2, TX-1, TX-7.
+#[test]
+#[ignore = "needs etcd"]
+fn signed_tokens_and_unusual_requests() {
+    let secret = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&secret, "a secret that both members share").expect("the secret");
+    let jwt = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.path().display());
+    let cluster = mixed(&[&jwt, "--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]);
+    enable_auth(&cluster.members[0].client());
+    for (issuer, key) in [(0, "a"), (1, "b")] {
+        for client in clients(&cluster, issuer, "root") {
+            client.put(key, "v").expect("the token is valid on both members");
+        }
+    }
+    let root @ [etcd, cetera] = &clients(&cluster, 0, "root");
+    let delete = ExplicitDelete { key: "a".into(), range_end: Some(String::new()) };
+    cetera.call::<()>("KV/DeleteRange", &delete).expect("a deletion");
+    let future = pb::RangeRequest { key: "a".into(), revision: 99, ..Default::default() };
+    let rejected = cetera.call::<()>("KV/Txn", &put_and_read("never", future)).expect_err("a future revision");
+    assert!(rejected.message.contains("future revision"), "{rejected:?}");
+    let nest = |inner| {
+        let success = vec![pb::RequestOp { request: Some(Request::RequestTxn(inner)) }];
+        pb::TxnRequest { success, ..Default::default() }
+    };
+    let deep = put_and_read("deep", pb::RangeRequest { key: "a".into(), ..Default::default() });
+    etcd.call::<()>("KV/Txn", &(0..100).fold(deep, |inner, _| nest(inner))).expect("a deep transaction");
+    assert_same_keys(root);
+    assert_eq!(etcd.get("b").expect("a read").as_deref(), Some("v"));
+
+    let first = pb::RangeRequest { key: "a".into(), revision: 1, ..Default::default() };
+    eventually("etcd's anonymous compaction to be applied", || {
+        let read = cetera.call::<()>("KV/Range", &first);
+        read.as_ref().is_err_and(|status| status.message.contains("compacted")).then_some(()).ok_or(read)
+    });
+    // Cetera revokes the lease with its own header.
+    let target_id = cetera.status().expect("a status").header.expect("a header").member_id;
+    etcd.call::<()>("Maintenance/MoveLeader", &pb::MoveLeaderRequest { target_id }).expect("a transfer");
+    eventually("a leased key", || {
+        let lease = etcd.call::<pb::LeaseGrantResponse>("Lease/LeaseGrant", &())?;
+        cetera.call::<()>("KV/Put", &pb::PutRequest { key: "leased".into(), lease: lease.id, ..Default::default() })
+    });
+    until("the lease to expire on etcd", || matches!(etcd.get("leased"), Ok(None)));
+    assert_same_keys(root);
+}
+
+/// V-1, M-6.
+#[test]
+#[ignore = "needs etcd"]
+fn the_cluster_version_is_held_and_etcd_restores_a_snapshot() {
+    let mut cluster = Cluster::start(Implementation::Etcd, 1, &[]);
+    let member = &mut cluster.members[0];
+    let held = format!("\"etcdcluster\":\"3.{}.0\"", etcd_minor());
+    let has_version = |member: &Member, version: &str| member.http_get("/version").is_ok_and(|it| it.contains(version));
+    until("etcd to decide its version", || has_version(member, &held));
+    member.restart(Implementation::Cetera);
+    member.client().put("k", "v").expect("a write");
+    let (snapshot, dir) = (cluster.dir.path().join("snapshot.db"), cluster.dir.path().join("restored"));
+    std::fs::write(&snapshot, member.client().snapshot().expect("a snapshot")).expect("a file");
+    let mut restored = Member::new(&dir, Place::alone().expect("free ports"), &[]);
+    let (name, url) = (restored.name().to_owned(), restored.peer_url());
+    let flags = [
+        format!("--data-dir={}", restored.launch.data_dir.display()),
+        format!("--name={name}"),
+        format!("--initial-cluster={name}={url}"),
+        format!("--initial-advertise-peer-urls={url}"),
+    ];
+    let command = ["snapshot", "restore", snapshot.to_str().expect("a path")];
+    etcdutl(&[&command[..], &flags.each_ref().map(String::as_str)].concat()).expect("a restore");
+    restored.start(Implementation::Etcd);
+    restored.await_ready();
+    assert_eq!(restored.client().get("k").expect("a read").as_deref(), Some("v"));
+    assert!(has_version(member, &held));
+    let endpoints = format!("--endpoints={}", member.launch.place.client);
+    eventually("finalization", || cetera(&["migrate", "finalize", &endpoints]));
+    until("the version to rise", || has_version(member, "\"etcdcluster\":\"3.7.0\""));
+}
