@@ -61,6 +61,7 @@ fn all() -> Result {
     tool("crash", &["--server", &server, "--rounds", "6"])?;
     tool("clients", &["--server", &server, "--seconds", "15"])?;
     tool("clients", &["--server", &server, "--seconds", "15", "--proxy", "--tokens", "jwt", "--seed", "3"])?;
+    tool("swap", &["--server", &server, "--etcd", &etcd, "--short"])?;
     // These steps run one at a time: each saturates two cores, and a starved client loses its leases.
     let go_tests = shell::root().join("conformance/go");
     shell::run(Command::new("go").args(["test", "-count=1", "./..."]).current_dir(go_tests).env("CETERA", &server))?;

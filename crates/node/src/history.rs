@@ -108,9 +108,8 @@ impl History {
             one.is_restored() && !one.is_decided() && other.is_legacy() && !other.has_known_origin()
         };
         let replaces_etcd = |one: History, other: History| one.is_restored() && other.is_from_etcd();
-        if replaces_etcd(self, other) || replaces_etcd(other, self) {
-            Some(Conflict::Origin)
-        } else if self.origin != other.origin && self.has_known_origin() && other.has_known_origin() {
+        let origins_differ = self.origin != other.origin && self.has_known_origin() && other.has_known_origin();
+        if origins_differ || replaces_etcd(self, other) || replaces_etcd(other, self) {
             Some(Conflict::Origin)
         } else if cannot_verify(self, other) || cannot_verify(other, self) {
             Some(Conflict::OlderRelease)

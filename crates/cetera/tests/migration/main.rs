@@ -4,9 +4,11 @@
 //! selects another build of Cetera, such as a release build for long runs.
 
 #![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "only tests call these functions")]
 
+mod apply;
+mod commands;
 mod directories;
-#[allow(dead_code, unused_imports)]
 mod fixture;
 mod guard;
 mod histories;

@@ -46,7 +46,13 @@ impl Run {
                 });
             }
             if let Some(admin) = &admin {
-                scope.spawn(|| while !is_over.load(Relaxed) && cycle_learner(admin, &urls).is_some() {});
+                scope.spawn(|| {
+                    while cycle_learner(admin, &urls).is_some() {
+                        if is_over.load(Relaxed) {
+                            break;
+                        }
+                    }
+                });
             }
             let target = self.rng.within(10, 150);
             // Unlike `until`, this cannot panic, which would leave the clients running.
