@@ -152,7 +152,8 @@ fn damage_before_a_later_sync_is_not_a_torn_write() {
     unsynced.entries(2..=2, 1, 2_000).entries(3..=5, 1, 9).state(1, 0, 1);
     let mut synced = unsynced.clone();
     synced.state(1, 0, 5);
-    let edits: [&dyn Fn(&mut Vec<u8>); 3] =
+    type Edit<'a> = &'a dyn Fn(&mut [u8]);
+    let edits: [Edit<'_>; 3] =
         [&|file| file[start..512].fill(0), &|file| file[512..1024].fill(0), &|file| file[start + 4] ^= 1];
     for edit in edits {
         let [unsynced, synced] = [&unsynced, &synced].map(|writer| {
