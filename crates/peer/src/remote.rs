@@ -21,6 +21,8 @@ pub(crate) const HEADERS_MAX: usize = 100;
 
 /// The `/version` response header that carries the member's highest supported feature level.
 pub const FEATURE_LEVEL_HEADER: &str = "x-cetera-feature-level";
+/// The `/version` response header that is present while the member's cluster is migrating from etcd.
+pub const MIGRATING_HEADER: &str = "x-cetera-migrating";
 
 static PEER_CLIENT: OnceLock<Tls> = OnceLock::new();
 
@@ -112,6 +114,12 @@ pub fn feature_level_at(url: &str, cluster_id: u64, timeout: Duration) -> Option
     let answer = get(url, "/version", timeout).ok()?;
     let is_ours = answer.header("X-Etcd-Cluster-ID")? == format!("{cluster_id:x}");
     answer.header(FEATURE_LEVEL_HEADER).filter(|_| is_ours)?.parse().ok()
+}
+
+/// Returns whether an etcd member or a migrating Cetera member of this cluster responds at `url`.
+pub fn is_etcd_or_migrating(url: &str, cluster_id: u64, timeout: Duration) -> bool {
+    let matches = |it: Answer| it.header(FEATURE_LEVEL_HEADER).is_none() || it.header(MIGRATING_HEADER).is_some();
+    get(url, "/version", timeout).is_ok_and(matches) && members(url, timeout).is_ok_and(|(id, _)| id == cluster_id)
 }
 
 /// Asks a member whether a downgrade is in progress (P-13).

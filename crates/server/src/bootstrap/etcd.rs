@@ -1,5 +1,6 @@
-//! Converts etcd's data directory before the first start on it, unless an incompatible etcd member is still running.
+//! Converts etcd's data directory before the first start on it, unless incompatible members are still running.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -24,7 +25,11 @@ pub(super) fn convert(config: &Config, vfs: &Arc<dyn Vfs>, dir: &Path, start: &S
     directory::convert(vfs, dir, config.wal_dir.as_deref(), start, |summary| {
         wal_dir::check_location(dir, config.wal_dir.as_deref().unwrap_or(&summary.wal_dir))?;
         // This flag removes all other members.
-        if config.force_new_cluster { Ok(()) } else { check_peers(peer_urls(config, summary)) }
+        if config.force_new_cluster {
+            return Ok(());
+        }
+        check_peers(peer_urls(config, summary))?;
+        if summary.is_restore { check_restored_quorum(summary) } else { Ok(()) }
     })
 }
 
@@ -38,23 +43,52 @@ fn peer_urls(config: &Config, summary: &Summary) -> Vec<String> {
 
 /// Fails if an etcd member that must not share a cluster with Cetera responds at one of `urls`.
 fn check_peers(urls: Vec<String>) -> Result<(), String> {
-    let (sender, responses) = mpsc::channel();
-    for url in urls {
-        let sender = sender.clone();
-        let ask = move || {
-            let member = Member { peer_urls: vec![url.clone()], ..Member::default() };
-            let _ = sender.send((url, remote::version_of(&member, VERSION_TIMEOUT)));
-        };
-        // The thread is detached, because a DNS lookup can hang.
-        std::thread::Builder::new().name("version".into()).spawn(ask).map_err(|error| error.to_string())?;
-    }
-    drop(sender);
-    let deadline = Instant::now() + VERSION_TIMEOUT;
-    while let Ok((url, versions)) = responses.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+    let version = |url: &str| {
+        remote::version_of(&Member { peer_urls: vec![url.to_owned()], ..Member::default() }, VERSION_TIMEOUT)
+    };
+    for (url, versions) in ask_all(urls, version)? {
         let of_etcd = versions.filter(|versions| versions.feature_level.is_none());
         if let Some(Err(problem)) = of_etcd.and_then(|versions| Version::parse(&versions.server)).map(check_peer) {
             return Err(format!("the member at {url} is still running, and {problem}. {}", problem.remedy()));
         }
     }
     Ok(())
+}
+
+/// Fails if the restored members could not form a quorum, because the others continue etcd's log. A minority of those
+/// must not prevent a restore, because it may be left over from the cluster that the restore replaces.
+fn check_restored_quorum(summary: &Summary) -> Result<(), String> {
+    let cluster_id = summary.cluster_id;
+    let ask = move |url: &str| remote::is_etcd_or_migrating(url, cluster_id, VERSION_TIMEOUT);
+    let responses = ask_all(summary.peer_urls.clone(), ask)?;
+    let urls: BTreeSet<String> = responses.filter_map(|(url, matches)| matches.then_some(url)).collect();
+    let others = summary.members.iter().filter(|member| member.peer_urls.iter().any(|url| urls.contains(url)));
+    if 2 * others.count() < summary.members.len() {
+        return Ok(());
+    }
+    Err(format!(
+        "this directory was just restored, so Cetera would start a new cluster on it, but etcd or migrating members are \
+         running at {}. If they were restored from the same snapshot, start etcd on this directory first, and then \
+         switch it to Cetera. Otherwise, stop and restore those members too",
+        Vec::from_iter(urls).join(", ")
+    ))
+}
+
+/// Calls `ask` for all `urls` concurrently, and yields the results that arrive within [`VERSION_TIMEOUT`].
+fn ask_all<T: Send + 'static>(
+    urls: Vec<String>,
+    ask: impl Fn(&str) -> T + Copy + Send + 'static,
+) -> Result<impl Iterator<Item = (String, T)>, String> {
+    let (sender, responses) = mpsc::channel();
+    for url in urls {
+        let sender = sender.clone();
+        let run = move || {
+            let response = ask(&url);
+            let _ = sender.send((url, response));
+        };
+        // The thread is detached, because a DNS lookup can hang.
+        std::thread::Builder::new().name("version".into()).spawn(run).map_err(|error| error.to_string())?;
+    }
+    let deadline = Instant::now() + VERSION_TIMEOUT;
+    Ok(std::iter::from_fn(move || responses.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()))
 }

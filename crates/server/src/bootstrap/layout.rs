@@ -16,7 +16,8 @@ pub(super) fn complete(vfs: &dyn Vfs, dir: &Path, is_first_start: bool) {
     let has = |parent: &Path, wanted: &str| vfs.list(parent).is_ok_and(|names| names.iter().any(|name| name == wanted));
     if has(&snap, "db") {
         log::warning!(
-            "ignoring etcd's database file; to use it, restore it into a new directory with `etcdutl snapshot restore`",
+            "ignoring etcd's database file, which Cetera never reads; if you copied it here to restore it, restore it \
+             into a new directory with `etcdutl snapshot restore`",
             "path" = log::Shown(snap.join("db").display()),
         );
     }

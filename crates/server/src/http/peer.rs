@@ -109,8 +109,12 @@ impl PeerEndpoints {
 
     /// P-9.
     fn version(&self) -> Response<Bytes> {
-        let mut response = json(versions::json(&self.published()));
+        let published = self.published();
+        let mut response = json(versions::json(&published));
         response.headers_mut().insert(FEATURE_LEVEL, HeaderValue::from(KNOWN_FEATURE_LEVEL));
+        if published.migrating {
+            response.headers_mut().insert(crate::remote::MIGRATING_HEADER, HeaderValue::from_static("true"));
+        }
         response
     }
 

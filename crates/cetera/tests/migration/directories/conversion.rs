@@ -37,6 +37,19 @@ fn sh(dir: &Path, script: &str) -> String {
     run(Path::new("sh"), &["-ec", &format!("cd '{}'; {script}", dir.display())]).expect(script)
 }
 
+/// Restores `file` into the data directory of `member`. `tool` is the program and its leading arguments.
+fn restore(file: &Path, member: &Member, tool: &[&str], flags: &[String]) {
+    let own = [
+        format!("--name={}", member.name()),
+        format!("--data-dir={}", member.launch.data_dir.display()),
+        format!("--initial-cluster={}", member.launch.place.cluster),
+        format!("--initial-advertise-peer-urls={}", member.peer_url()),
+    ];
+    let common = ["snapshot", "restore", file.to_str().unwrap(), "--bump-revision=100", "--mark-compacted"];
+    let arguments = tool[1..].iter().copied().chain(common).chain(own.iter().chain(flags).map(String::as_str));
+    run(Path::new(tool[0]), &arguments.collect::<Vec<_>>()).unwrap();
+}
+
 fn first_segment(wal_dir: &Path) -> PathBuf {
     wal_dir.join("0000000000000000-0000000000000000.wal")
 }
@@ -166,17 +179,7 @@ fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
     fs::write(&file, source.members[0].client().snapshot().unwrap()).unwrap();
     drop(source.members);
     let mut cluster = Cluster::new(3, &FAST);
-    let restore = |member: &Member, tool: &[&str], flags: &[String]| {
-        let own = [
-            format!("--name={}", member.name()),
-            format!("--data-dir={}", member.launch.data_dir.display()),
-            format!("--initial-cluster={}", member.launch.place.cluster),
-            format!("--initial-advertise-peer-urls={}", member.peer_url()),
-        ];
-        let common = ["snapshot", "restore", file.to_str().unwrap(), "--bump-revision=100", "--mark-compacted"];
-        let arguments = tool[1..].iter().copied().chain(common).chain(own.iter().chain(flags).map(String::as_str));
-        run(Path::new(tool[0]), &arguments.collect::<Vec<_>>()).unwrap();
-    };
+    let restore = |member: &Member, tool: &[&str], flags: &[String]| restore(&file, member, tool, flags);
     let (stock, own) = (etcd_program("etcdutl"), Cetera.program());
     let (stock, own) = ([stock.to_str().unwrap()], [own.to_str().unwrap(), "util"]);
     let wal_dirs = [0, 1].map(|at| [format!("--wal-dir={}/wal{at}", cluster.dir.path().display())]);
@@ -195,6 +198,28 @@ fn stock_restores_form_an_ordinary_cluster_with_native_ones() {
         cluster.members.iter().for_each(|member| drop(sh(&member.launch.data_dir, "rm -r member")));
         sh(cluster.dir.path(), "rm -r wal0 wal1");
     }
+}
+
+#[test]
+#[ignore = "needs etcd: run ./scripts/test --all"]
+fn a_stock_restore_is_not_converted_while_its_cluster_runs_on_etcds_log() {
+    let source = etcd_cluster(1, &[]);
+    let file = source.dir.path().join("saved.db");
+    fs::write(&file, source.members[0].client().snapshot().unwrap()).unwrap();
+    drop(source.members);
+    let mut cluster = Cluster::new(3, &FAST);
+    let stock = etcd_program("etcdutl");
+    cluster.members.iter().for_each(|member| restore(&file, member, &[stock.to_str().unwrap()], &[]));
+    let (late, running) = cluster.members.split_last_mut().unwrap();
+    running.iter_mut().for_each(|member| member.start(Etcd));
+    running.iter_mut().for_each(Member::await_ready);
+    // One etcd member and one migrating Cetera member together are a majority.
+    running[0].kill();
+    assert_serves(&mut running[0], Cetera, "1");
+    assert_fails(late, Cetera, "start etcd on this directory first");
+    assert_serves(late, Etcd, "1");
+    late.kill();
+    assert_serves(late, Cetera, "1");
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(super) async fn run(link: &Link, url: &Url, hello: &Hello, net: &Rc<Net>) ->
     let peer = hello.to;
     let mut connection = dial(url, hello, net).await?;
     let version = in_time(hello.dial_timeout, connection.version()).await?.ok_or(DialError::NotCetera)?;
-    net.admit_etcd(peer, version).map_err(|_| DialError::NotCetera)?;
+    net.admit_etcd(peer, version).map_err(|reason| DialError::Rejected(404, reason))?;
     let mut inlet = open(&mut connection, hello).await?;
     net.identified(peer, Implementation::Etcd);
     let since = Instant::now();
