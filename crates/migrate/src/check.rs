@@ -49,22 +49,27 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let given = has_flags.then(|| given_flags(&options, arguments, &mut findings)).flatten();
     let directory = check_directory(&options, positional, given.as_ref(), &mut findings)?;
 
-    let has_endpoints = options.changed("endpoints") || options.changed("discovery-srv");
-    let (live, mut members) = match has_endpoints || !(has_flags || directory.is_some()) {
+    let has_endpoints = |flags: &Values| flags.changed("endpoints") || flags.changed("discovery-srv");
+    let (live, mut members) = match has_endpoints(&options) || !(has_flags || directory.is_some()) {
         true => {
             let session = Session::open(&options)?;
             let (live, members) = session.runtime.block_on(Live::check(&session, given.as_ref(), &mut findings));
-            (Some(live), members)
+            // A stopped member's directory is often checked in a shell that has ETCDCTL_ENDPOINTS set.
+            let is_waived = live.is_silent() && directory.is_some() && !has_endpoints(&invocation.flags);
+            if is_waived {
+                findings.waive("no-endpoint");
+            }
+            ((!is_waived).then_some(live), members)
         }
         false => {
             let message = "The cluster's versions, health and hashes were not checked.";
             findings.add(Severity::Unchecked, "cluster-unchecked", "", message, "Add --endpoints.");
-            if !has_flags {
-                findings.add(Severity::Unchecked, "flags-unread", "", "The flags were not checked.", GIVE_FLAGS);
-            }
             (None, Vec::new())
         }
     };
+    if live.is_none() && !has_flags {
+        findings.add(Severity::Unchecked, "flags-unread", "", "The flags were not checked.", GIVE_FLAGS);
+    }
     if let (Some(live), Some(summary)) = (&live, directory.as_ref().and_then(Directory::summary))
         && live.excludes(summary.cluster_id, summary.member_id)
     {

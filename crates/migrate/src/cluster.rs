@@ -3,20 +3,24 @@
 //! The survey asks each member directly, through the API that both implementations serve. Cetera members also report
 //! on their peers, which fills the gaps: learners do not serve HashKV, and the caller may lack permission.
 
+mod exclusion;
 mod hashes;
 mod health;
 mod member;
 mod probe;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
-use cetera_etcd::Client;
 use cetera_etcd::raw::Status;
+use cetera_etcd::{Client, Code};
 use cetera_proto::ceterapb::MigrationStatusResponse;
 use cetera_proto::etcdserverpb::{self as pb, MemberListRequest, MemberListResponse, StatusResponse};
 use cetera_proto::services::MethodId;
 use futures_util::future::join_all;
 
+use self::exclusion::Exclusion;
 pub(crate) use self::health::CREDENTIALS;
 pub(crate) use self::member::{Hash, Implementation, Member, Role};
 use self::probe::{Probe, status};
@@ -35,6 +39,8 @@ pub(crate) struct Cluster {
     pub(crate) login_error: Option<Status>,
     /// The given endpoints that are not in use: each with the reason, and whether it belongs to another cluster.
     strays: Vec<(String, String, bool)>,
+    /// The given endpoints that were recognized as gRPC proxies. They are not in use.
+    proxies: Vec<String>,
     /// The reports of the Cetera members.
     pub(crate) reports: Vec<MigrationStatusResponse>,
     /// The revision at which the hashes were compared.
@@ -60,11 +66,12 @@ impl Cluster {
         });
         let list = match given.first() {
             Some(Err(error)) if clients.is_empty() => Err(error.clone()),
-            _ => list_members(&clients, token.as_deref()).await,
+            _ => list_members(&session.endpoints, &given, token.as_deref(), &mut cluster.proxies).await,
         };
 
         // Advertised URLs come first, because a given endpoint may be a load balancer.
         let mut targets: Vec<_> = session.endpoints.iter().cloned().zip(given).collect();
+        targets.retain(|(endpoint, _)| !cluster.proxies.contains(endpoint));
         for url in list.iter().flat_map(|list| &list.members).flat_map(|member| &member.client_urls) {
             let target = match targets.iter().position(|(endpoint, _)| address(endpoint) == address(url)) {
                 Some(at) if targets[at].1.is_ok() || targets[at].0 == *url => targets.remove(at),
@@ -74,6 +81,7 @@ impl Cluster {
         }
         let probes = targets.into_iter().map(|(url, client)| Probe::run(session, url, client, token.as_deref()));
         cluster.assemble(session, list, join_all(probes).await);
+        cluster.find_exclusions();
         cluster.measure_lag().await;
         cluster
     }
@@ -120,7 +128,12 @@ impl Cluster {
 
     /// Measures how far each member is from the highest commit index that the survey saw.
     async fn measure_lag(&mut self) {
-        let Some(committed) = self.statuses().map(|status| status.raft_index).max() else { return };
+        let included = self.members.iter().filter(|member| member.exclusion.is_none());
+        let Some(committed) =
+            included.filter_map(|member| member.status.as_ref()).map(|status| status.raft_index).max()
+        else {
+            return;
+        };
         let lag = |status: &StatusResponse| committed.saturating_sub(status.raft_applied_index);
         let settle = async |member: &mut Member| {
             for _ in 0..SETTLE_ATTEMPTS {
@@ -132,7 +145,7 @@ impl Cluster {
             }
             member.lag_entries = member.status.as_ref().map(lag);
         };
-        join_all(self.members.iter_mut().map(settle)).await;
+        join_all(self.members.iter_mut().filter(|member| member.exclusion.is_none()).map(settle)).await;
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = &StatusResponse> {
@@ -143,16 +156,30 @@ impl Cluster {
         self.members.iter().filter(move |member| member.implementation == Some(implementation))
     }
 
+    /// Returns whether no endpoint responded.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.unlisted.is_some() && self.proxies.is_empty() && !self.members.iter().any(|member| member.is_reachable)
+    }
+
+    pub(crate) fn is_split(&self) -> bool {
+        self.members.iter().any(|member| member.exclusion == Some(Exclusion::History))
+    }
+
+    /// Returns the phase that the Cetera members report. A member from another history does not count.
     pub(crate) fn phase(&self) -> Phase {
-        let has = |implementation| self.running(implementation).next().is_some();
-        match (has(Implementation::Etcd), has(Implementation::Cetera)) {
-            (false, false) => Phase::Unknown,
-            (true, false) if self.members.iter().all(|m| m.implementation.is_some()) && self.unlisted.is_none() => {
-                Phase::NotStarted
-            }
-            (true, false) => Phase::Unknown,
-            (false, true) if !self.reports.iter().any(|report| report.migrating) => Phase::Finalized,
-            (_, true) => Phase::Migrating,
+        let is_outside = |member: &Member| member.exclusion == Some(Exclusion::History);
+        let counts = |report: &&MigrationStatusResponse| {
+            let id = report.header.as_ref().map(|header| header.member_id);
+            !self.members.iter().any(|member| Some(member.id) == id && is_outside(member))
+        };
+        if self.reports.iter().filter(counts).any(|report| report.migrating) {
+            Phase::Migrating
+        } else if self.running(Implementation::Cetera).any(|member| !is_outside(member)) {
+            Phase::Finalized
+        } else if self.unlisted.is_none() && !self.members.is_empty() && self.members.iter().all(Member::is_etcd) {
+            Phase::NotStarted
+        } else {
+            Phase::Unknown
         }
     }
 }
@@ -196,18 +223,31 @@ async fn log_in(session: &Session, clients: &[&Client]) -> Result<Option<String>
     outcome
 }
 
-/// Prefers a linearizable list, and falls back to a member's own copy if the cluster has no quorum.
-async fn list_members(clients: &[&Client], token: Option<&str>) -> Result<MemberListResponse, Status> {
-    let mut outcome = Ok(MemberListResponse::default());
+/// Prefers a linearizable list, and falls back to a member's own copy if the cluster has no quorum. Adds the endpoints
+/// that respond as a proxy to `proxies`.
+async fn list_members(
+    endpoints: &[String],
+    clients: &[Result<Client, Status>],
+    token: Option<&str>,
+    proxies: &mut Vec<String>,
+) -> Result<MemberListResponse, Status> {
+    let mut failure = Status::new(Code::Unavailable, "no endpoint is a member");
     for linearizable in [true, false] {
-        for client in clients {
+        for (endpoint, client) in endpoints.iter().zip(clients) {
+            let Some(client) = client.as_ref().ok().filter(|_| !proxies.contains(endpoint)) else { continue };
             let client = client.with_token_raw(token);
             let client = if linearizable { client.require_leader() } else { client };
-            outcome = call(&client, MethodId::MemberList, MemberListRequest { linearizable }).await;
-            if outcome.is_ok() {
-                return outcome;
+            match call(&client, MethodId::MemberList, MemberListRequest { linearizable }).await {
+                Ok(list) if is_from_proxy(&list) => proxies.push(endpoint.clone()),
+                Ok(list) => return Ok(list),
+                Err(error) => failure = error,
             }
         }
     }
-    outcome
+    Err(failure)
+}
+
+/// A gRPC proxy lists proxies instead of members, and gives them no IDs.
+fn is_from_proxy(list: &MemberListResponse) -> bool {
+    list.members.iter().any(|member| member.id == 0)
 }

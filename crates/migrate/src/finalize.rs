@@ -44,7 +44,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Returns whether the cluster was migrating, or `None` with the reasons in `findings`.
 async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
     let cluster = Cluster::survey(session).await;
-    for member in cluster.running(Implementation::Etcd) {
+    for member in cluster.running(Implementation::Etcd).filter(|_| cluster.phase() != Phase::Finalized) {
         let remedy = "Migrate or remove every etcd member first; `cetera migrate status` shows the next step.";
         findings.add(Blocker, "etcd-member", &member.name, "Still running etcd.", remedy);
     }
@@ -56,7 +56,7 @@ async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
     // The leader decides. These refusals only spare a request that would fail or could reach the wrong cluster.
     let mut problems = Findings::default();
     cluster.assess(0, &mut problems);
-    let is_ambiguous = problems.of(Blocker).any(|finding| finding.code == "other-cluster");
+    let is_ambiguous = problems.of(Blocker).any(|finding| matches!(finding.code, "other-cluster" | "split-cluster"));
     let is_hopeless = findings.is_blocked() || is_ambiguous || cluster.login_error.is_some();
     let Some(client) = member.and_then(|member| member.client.as_ref()).filter(|_| !is_hopeless) else {
         cluster.assess(0, findings);
@@ -72,10 +72,46 @@ async fn finalize(session: &Session, findings: &mut Findings) -> Option<bool> {
         Err(error) => error,
     };
     let (code, remedy) = match error.code {
-        Code::FailedPrecondition => ("refused", "Run `cetera migrate status --wait`, then finalize again."),
+        Code::FailedPrecondition => {
+            add_refusal(&error.message, findings);
+            return None;
+        }
         _ if is_denied(&error) => ("permission", CREDENTIALS),
         _ => ("outcome-unknown", "Run `cetera migrate finalize` again; repeating it is harmless."),
     };
     findings.add(Blocker, code, "", &format!("{}.", error.message.trim_end_matches('.')), remedy);
     None
+}
+
+/// Adds one blocker for each reason in the server's refusal.
+fn add_refusal(refusal: &str, findings: &mut Findings) {
+    for reason in refusal.trim_start_matches("cannot finalize the migration: ").split(". ") {
+        let (problem, remedy) = split_reason(reason);
+        findings.add(Blocker, "refused", "", &problem, &remedy);
+    }
+}
+
+/// Splits a server's reason not to finalize, `MEMBERS: PROBLEM; REMEDY`, into two sentences.
+pub(crate) fn split_reason(reason: &str) -> (String, String) {
+    let reason = reason.trim_end_matches('.');
+    let (problem, remedy) = reason.rsplit_once("; ").unwrap_or((reason, "run `cetera migrate status --wait`"));
+    let mut rest = remedy.chars();
+    let first = rest.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
+    (format!("{problem}."), format!("{first}{}.", rest.as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_reason_for_a_refusal_has_only_its_own_remedy() {
+        let mut findings = Findings::default();
+        add_refusal(
+            "cannot finalize the migration: d: never started; start it. a (1): fenced; see its log",
+            &mut findings,
+        );
+        let found: Vec<_> = findings.of(Blocker).map(|it| (it.message.as_str(), it.remedy.as_str())).collect();
+        assert_eq!(found, [("d: never started.", "Start it."), ("a (1): fenced.", "See its log.")]);
+    }
 }

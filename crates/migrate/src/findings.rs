@@ -63,6 +63,13 @@ impl Findings {
         }
     }
 
+    /// Reports the findings with this code as not checked, for a check that turns out to be optional.
+    pub(crate) fn waive(&mut self, code: &str) {
+        for finding in self.0.iter_mut().filter(|finding| finding.code == code) {
+            finding.severity = Severity::Unchecked;
+        }
+    }
+
     pub(crate) fn of(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
         self.0.iter().filter(move |finding| finding.severity == severity)
     }

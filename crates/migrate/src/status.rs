@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::check::procedure::Procedure;
 use crate::cluster::{Cluster, Implementation, Member, Phase, Role};
+use crate::finalize::split_reason;
 use crate::findings::{Findings, Severity};
 use crate::output::{Format, Text, printable};
 use crate::session::{Session, read_flags};
@@ -16,7 +17,8 @@ use crate::session::{Session, read_flags};
 /// Each round opens new connections and logs in, so this is not shorter.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The blockers that waiting does not resolve.
-const PERMANENT: [&str; 4] = ["hash-differs", "fenced", "permission", "other-cluster"];
+const PERMANENT: [&str; 7] =
+    ["hash-differs", "fenced", "permission", "other-cluster", "split-cluster", "etcd-refused", "proxy"];
 /// Waiting ends once such a blocker has been seen this often in a row. A member that has just started can reject a token.
 const PERMANENT_ROUNDS: usize = 3;
 
@@ -62,11 +64,13 @@ async fn observe(session: &Session, revision: &mut Option<i64>, always_hash: boo
         cluster.assess(revision.unwrap_or(0), &mut findings);
         cluster.assess_hashes(&mut findings);
     }
+    cluster.assess_possible_refusals(&mut findings);
     // After the last member, success also means that finalizing can follow at once.
     if !findings.is_blocked() && !cluster.members.iter().any(Member::is_etcd) {
         for reason in cluster.reports.iter().flat_map(|report| &report.blockers) {
-            let message = format!("Finalizing is not possible yet: {reason}.");
-            findings.add(Severity::Blocker, "not-finalizable", "", &message, "Run `cetera migrate status --wait`.");
+            let (problem, remedy) = split_reason(reason);
+            let message = format!("Finalizing is not possible yet: {problem}");
+            findings.add(Severity::Blocker, "not-finalizable", "", &message, &remedy);
         }
     }
     (cluster, findings)
@@ -124,6 +128,7 @@ fn print(cluster: &Cluster, findings: &Findings, format: Format) -> Result<(), E
 
 fn progress(cluster: &Cluster) -> String {
     match cluster.phase() {
+        Phase::Unknown if cluster.is_split() => "Unknown, because the members are not in one cluster.".to_owned(),
         Phase::Unknown => "Unknown, because no Cetera member responded and not every member was checked.".to_owned(),
         Phase::NotStarted => "Not started. Every member runs etcd.".to_owned(),
         Phase::Migrating => format!(

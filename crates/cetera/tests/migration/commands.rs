@@ -47,12 +47,20 @@ fn enable_auth(cluster: &mut Cluster) {
 
 #[test]
 fn a_cluster_that_never_ran_etcd_has_nothing_to_migrate() {
-    let cluster = Cluster::start(Cetera, 1, &FAST);
+    let mut cluster = Cluster::start(Cetera, 1, &FAST);
     let member = &cluster.members[0];
     let report = succeed(member, &["check", member.launch.data_dir.to_str().unwrap()]);
     assert_eq!((&report["procedure"], &report["directory"]["contents"]), (&json!("none"), &json!("cetera")));
     assert_eq!(succeed(member, &["status", "--wait"])["finalized"], true);
     assert_eq!(succeed(member, &["finalize"])["changed"], false);
+
+    // With a directory, only endpoints on the command line have to respond.
+    cluster.members[0].kill();
+    let member = &cluster.members[0];
+    let check = ["check", "--dial-timeout=200ms", "--command-timeout=200ms", member.launch.data_dir.to_str().unwrap()];
+    assert!(codes(&succeed(member, &check), "unchecked").contains(&"no-endpoint"));
+    let endpoints = format!("--endpoints={}", member.launch.address());
+    assert_eq!(codes(&migrate(member, &[&check[..], &[endpoints.as_str()]].concat()), "blocker"), ["no-endpoint"]);
 }
 
 #[test]

@@ -107,7 +107,11 @@ impl fmt::Display for Blocker {
                 )
             }
             Self::Downgrading(target) => write!(f, "a downgrade to etcd {target} is in progress"),
-            Self::V2Data(place) => write!(f, "the v2 store holds user data ({place}), and Cetera has no v2 API"),
+            Self::V2Data(place) => {
+                // The store keeps the clients' keys under `/1`.
+                let place = place.strip_prefix("/1").filter(|key| key.starts_with('/')).unwrap_or(place);
+                write!(f, "the v2 store holds user data ({place}), and Cetera has no v2 API")
+            }
             Self::PlainPassword(index) => {
                 write!(f, "log entry {index} has a plain-text password, which Cetera does not apply")
             }

@@ -34,6 +34,10 @@ impl Live {
         (Live { procedure: Procedure::of(&cluster), cluster, is_auth_enabled }, flags)
     }
 
+    pub(super) fn is_silent(&self) -> bool {
+        self.cluster.is_silent()
+    }
+
     /// Returns whether this cluster is known not to have the member.
     pub(super) fn excludes(&self, cluster_id: u64, member_id: u64) -> bool {
         let mut headers = self.cluster.statuses().filter_map(|status| status.header.as_ref());

@@ -9,7 +9,11 @@ use crate::session::is_denied;
 
 pub(crate) const CREDENTIALS: &str = "Pass --user root, or the client certificate of a user with the root role.";
 const CONNECTION: &str = "Start the member, or remove it with `etcdctl member remove`. If it is running, check \
-    --cacert, --cert and --key, and add a URL that reaches it to --endpoints.";
+    its log, --cacert, --cert and --key, and add a URL that reaches it to --endpoints.";
+const DIFFERENCE: &str = "Do not migrate another member. Keep a copy of this member's data directory and log. Find \
+    out which data is right, then replace the wrong member with an empty etcd member.";
+const LIFT_FENCE: &str = "If this member is right, first stop the members that differ. Then stop this member, delete \
+    the marker file member/wrong-state.* (not the directory wrong-state), and start it again.";
 
 impl Cluster {
     /// Reports everything except hashes that were not compared.
@@ -49,7 +53,7 @@ impl Cluster {
     /// Reports the members whose hashes should have been compared but were not.
     pub(crate) fn assess_hashes(&self, findings: &mut Findings) {
         let is_explained = findings.is_blocked();
-        for member in self.members.iter().filter(|member| member.is_reachable) {
+        for member in self.members.iter().filter(|member| member.is_reachable && member.exclusion.is_none()) {
             let mut add = |severity, code, reason: &str, remedy| {
                 findings.add(severity, code, &member.name, &format!("The hash was not compared: {reason}."), remedy);
             };
@@ -82,13 +86,20 @@ impl Cluster {
                 }
             }
         }
-        if self.unlisted.is_some() && !self.members.iter().any(|member| member.is_reachable) {
+        for proxy in &self.proxies {
+            let severity = if self.unlisted.is_some() { Blocker } else { Warning };
+            let message = "This endpoint is a gRPC proxy, which does not list the cluster's members.";
+            let remedy = "Endpoints must be members. Pass a member's own client URL in --endpoints.";
+            findings.add(severity, "proxy", proxy, message, remedy);
+        }
+        let has_response = self.members.iter().any(|member| member.is_reachable);
+        if self.is_silent() {
             let remedy = "Pass the client URL of a running member in --endpoints. With TLS, check the https:// scheme, \
                           --cacert, --cert and --key.";
             let errors: Vec<_> = self.members.iter().map(|member| member.error.as_str()).collect();
             let message = format!("No endpoint responded, so the cluster was not checked: {}.", errors.join("; "));
             findings.add(Blocker, "no-endpoint", "", &message, remedy);
-        } else if let Some(error) = &self.unlisted {
+        } else if let Some(error) = self.unlisted.as_ref().filter(|_| has_response) {
             let message = format!(
                 "The member list could not be read, so other members and fault tolerance were not checked: {}.",
                 error.message
@@ -110,6 +121,12 @@ impl Cluster {
     }
 
     fn assess_member(&self, member: &Member, revision: i64, findings: &mut Findings) {
+        if let Some(exclusion) = member.exclusion {
+            exclusion.report(&member.name, findings);
+            if !member.is_fenced {
+                return;
+            }
+        }
         let mut add =
             |severity, code, text: &str, remedy: &str| findings.add(severity, code, &member.name, text, remedy);
         if member.hash == Hash::Differs || member.is_fenced {
@@ -119,9 +136,10 @@ impl Cluster {
                 "" => format!("{state}."),
                 problem => format!("{state}: {problem}."),
             };
-            let remedy = "Do not migrate another member. Keep a copy of this member's data directory and log. Find out \
-                          which data is right, then replace the wrong member with an empty etcd member.";
-            add(Blocker, if member.is_fenced { "fenced" } else { "hash-differs" }, &message, remedy);
+            match member.is_fenced {
+                true => add(Blocker, "fenced", &message, &format!("{DIFFERENCE} {LIFT_FENCE}")),
+                false => add(Blocker, "hash-differs", &message, DIFFERENCE),
+            }
         }
         if !member.is_reachable {
             let message = match member.has_started {

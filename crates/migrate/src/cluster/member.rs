@@ -6,6 +6,7 @@ use cetera_proto::ceterapb::{MigrationMember, MigrationStatusResponse};
 use cetera_proto::etcdserverpb::{self as pb, StatusResponse};
 use serde_json::{Value, json};
 
+use super::exclusion::{Exclusion, OTHER_HISTORY};
 use super::probe::{Probe, status};
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -59,6 +60,10 @@ pub(crate) struct Member {
     pub(crate) is_fenced: bool,
     /// Why the member is fenced or differs, according to a Cetera member.
     pub(crate) problem: String,
+    /// Whether a Cetera member reports that this member's cluster history differs from its own.
+    pub(crate) has_other_history: bool,
+    /// Why the member cannot work with the rest of the cluster.
+    pub(crate) exclusion: Option<Exclusion>,
 }
 
 impl Member {
@@ -96,18 +101,20 @@ impl Member {
     }
 
     /// Adds what a Cetera member reports. Bad news from any report prevails.
-    fn merge(&mut self, report: &MigrationMember) {
+    pub(super) fn merge(&mut self, report: &MigrationMember) {
         self.implementation = self.implementation.or(match report.implementation() {
             reported::Implementation::Unknown => None,
             reported::Implementation::Etcd => Some(Implementation::Etcd),
             reported::Implementation::Cetera => Some(Implementation::Cetera),
         });
         self.is_fenced |= report.fenced;
-        if self.problem.is_empty() {
+        let has_other_history = report.problem.ends_with(OTHER_HISTORY);
+        self.has_other_history |= has_other_history;
+        if self.problem.is_empty() && !has_other_history {
             self.problem.clone_from(&report.problem);
         }
         match report.agreement() {
-            Agreement::Differs => self.hash = Hash::Differs,
+            Agreement::Differs if !has_other_history => self.hash = Hash::Differs,
             Agreement::Agrees if self.hash != Hash::Differs && report.reachable => self.hash = Hash::Agrees,
             _ => {}
         }

@@ -21,6 +21,8 @@ use crate::remote;
 pub(crate) const STATUS_PATH: &str = "/cetera/migration";
 /// The time that the other members have to respond, including DNS lookups.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Ends the problem of a member that the responding member ignores. `cetera migrate` recognizes this text.
+const OTHER_HISTORY: &str = "belongs to a different cluster history";
 
 /// Queries the other members. Blocks for up to [`QUERY_TIMEOUT`].
 pub(super) fn collect(node: &NodeHandle) -> MigrationStatusResponse {
@@ -29,15 +31,17 @@ pub(super) fn collect(node: &NodeHandle) -> MigrationStatusResponse {
     responses.insert(published.member_id, own_status(&published));
     let describe = |member: &Member| {
         let response = responses.remove(&member.id).unwrap_or_default();
+        let response = match response.implementation() {
+            Implementation::Cetera => response,
+            Implementation::Etcd | Implementation::Unknown => with_last_comparison(response, member.id, &published),
+        };
+        let conflict = is_foreign(&published, member.id).then(|| Agreement::Differs(OTHER_HISTORY.to_owned()));
         MigrationMember {
             id: member.id,
             name: member.name.clone(),
             is_leader: member.id == published.leader,
             is_learner: member.is_learner,
-            ..match response.implementation() {
-                Implementation::Cetera => response,
-                Implementation::Etcd | Implementation::Unknown => with_last_comparison(response, member.id, &published),
-            }
+            ..with_agreement(response, conflict.map(|it| attribute(it, published.member_id)))
         }
     };
     let mut members: Vec<_> = published.members.iter().map(describe).collect();
@@ -50,10 +54,11 @@ pub(super) fn collect(node: &NodeHandle) -> MigrationStatusResponse {
     MigrationStatusResponse { header: None, migrating: published.migrating, members, blockers }
 }
 
-/// Describes this member. It agrees if it agrees with another member and differs from none that is healthy.
+/// Describes this member. It agrees if it agrees with another member and differs from none that is healthy and has
+/// the same cluster history.
 pub(crate) fn own_status(published: &Published) -> MigrationMember {
     let revision = published.view.revision();
-    let healthy = published.migration.peers.iter().filter(|(_, peer)| !peer.is_fenced);
+    let healthy = published.migration.peers.iter().filter(|(id, peer)| !peer.is_fenced && !is_foreign(published, **id));
     let (mut agreed, mut problem) = (published.is_alone.then_some(revision), None);
     for (id, peer) in healthy {
         match &peer.agreement {
@@ -89,7 +94,22 @@ fn with_last_comparison(mut member: MigrationMember, id: u64, published: &Publis
         });
     }
     let member = MigrationMember { revision: peer.revision, lag: peer.lag, fenced: peer.is_fenced, ..member };
-    with_agreement(member, peer.agreement.clone())
+    with_agreement(member, peer.agreement.clone().map(|it| attribute(it, published.member_id)))
+}
+
+fn is_foreign(published: &Published, id: u64) -> bool {
+    published.history.conflicts.iter().any(|(member, _)| *member == id)
+}
+
+/// Completes the sentence about a difference that the member `observer` found in another member.
+fn attribute(agreement: Agreement, observer: u64) -> Agreement {
+    match agreement {
+        Agreement::Differs(how) => {
+            let observer = format!("member {observer:x}");
+            Agreement::Differs(format!("according to {observer}, it {}", how.replace("this member", &observer)))
+        }
+        Agreement::Agrees(_) => agreement,
+    }
 }
 
 fn with_agreement(member: MigrationMember, agreement: Option<Agreement>) -> MigrationMember {
@@ -149,6 +169,7 @@ pub(super) enum Blocker {
     NeverStarted,
     Unreachable,
     Fenced,
+    OtherHistory,
     Differs,
     NotCompared,
 }
@@ -160,6 +181,7 @@ impl Blocker {
             (!member.reachable && member.name.is_empty(), Blocker::NeverStarted),
             (!member.reachable, Blocker::Unreachable),
             (member.fenced, Blocker::Fenced),
+            (member.problem.ends_with(OTHER_HISTORY), Blocker::OtherHistory),
             (member.agreement() == Verdict::Differs, Blocker::Differs),
             (member.agreement() == Verdict::NotCompared, Blocker::NotCompared),
         ];
@@ -172,6 +194,7 @@ impl Blocker {
             Blocker::NeverStarted => ("never started, and may be etcd", "start with Cetera, or run member remove"),
             Blocker::Unreachable => ("unreachable, and may be etcd", "start with Cetera, or run member remove"),
             Blocker::Fenced => ("fenced", "follow the remedy in the member's log"),
+            Blocker::OtherHistory => ("has a different cluster history", "follow the remedy in the member's log"),
             Blocker::Differs => ("states differ", "snapshot each member, then replace those with the wrong data"),
             Blocker::NotCompared => ("not compared yet", "retry once the member has caught up"),
         }
@@ -219,6 +242,10 @@ mod tests {
             MigrationMember { fenced: true, ..member(6, "f", Implementation::Cetera, Verdict::Differs) },
             member(7, "g", Implementation::Cetera, Verdict::Differs),
             member(8, "h", Implementation::Cetera, Verdict::NotCompared),
+            MigrationMember {
+                problem: OTHER_HISTORY.into(),
+                ..member(9, "i", Implementation::Cetera, Verdict::Differs)
+            },
             healthy,
         ];
         let lines = blockers(&members);
@@ -228,9 +255,16 @@ mod tests {
             "d: never started, and may be etcd",
             "e (5): unreachable, and may be etcd",
             "f (6): fenced",
+            "i (9): has a different cluster history",
             "g (7): states differ",
             "h (8): not compared yet",
         ];
         assert_eq!(problems, expected);
+    }
+
+    #[test]
+    fn a_difference_names_the_member_that_found_it() {
+        let found = attribute(Agreement::Differs("has revision 2 where this member has 3".into()), 0xa);
+        assert_eq!(found, Agreement::Differs("according to member a, it has revision 2 where member a has 3".into()));
     }
 }

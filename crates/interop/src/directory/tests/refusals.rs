@@ -46,8 +46,8 @@ fn unsupported_versions_and_downgrades() {
 
 #[test]
 fn entries_and_data_that_cetera_does_not_support() {
-    refused_entry("v2 store holds user data (/1/a)", &v2_put(8, 2, "/1/a", "b"));
-    refused("v2 store holds user data (/1/a)", |etcd| {
+    refused_entry("v2 store holds user data (/a)", &v2_put(8, 2, "/1/a", "b"));
+    refused("v2 store holds user data (/a)", |etcd| {
         etcd.set_version("3.5.0");
         etcd.log.snapshot(4, 2, &[MEMBER, OTHER]);
         etcd.add_snap_file((4, 2), &[MEMBER, OTHER], &json!({ "a": { "Path": "/1/a" } }));

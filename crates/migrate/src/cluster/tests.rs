@@ -1,0 +1,97 @@
+//! Tests the phase and the blockers of clusters whose members do not all work together.
+
+use cetera_proto::ceterapb::MigrationMember;
+use cetera_proto::ceterapb::migration_member::Agreement;
+
+use super::*;
+use crate::findings::Findings;
+use crate::findings::Severity::{Blocker, Warning};
+
+const MIGRATING: &str = "migrating";
+const NATIVE: &str = "native";
+const DOWN: &str = "down";
+
+/// Builds a cluster that m1 leads. Each member is a Cetera member in one of the states above, or a release of etcd.
+fn cluster(kinds: &[&str]) -> Cluster {
+    let mut cluster = Cluster::default();
+    for (id, kind) in (1..).zip(kinds) {
+        let mut member = Member { id, name: format!("m{id}"), has_started: true, ..Member::default() };
+        let is_cetera = [MIGRATING, NATIVE].contains(kind);
+        if *kind != DOWN {
+            member.is_reachable = true;
+            member.implementation = Some(if is_cetera { Implementation::Cetera } else { Implementation::Etcd });
+            member.version = Some((*kind).to_owned());
+            member.role = Some(if id == 1 { Role::Leader } else { Role::Follower });
+            member.status = Some(StatusResponse { leader: 1, ..Default::default() });
+            member.lag_entries = Some(0);
+        }
+        if is_cetera {
+            let header = Some(pb::ResponseHeader { member_id: id, ..Default::default() });
+            let migrating = *kind == MIGRATING;
+            cluster.reports.push(MigrationStatusResponse { header, migrating, ..Default::default() });
+        }
+        cluster.members.push(member);
+    }
+    cluster
+}
+
+fn assess(mut cluster: Cluster) -> (Phase, String) {
+    let mut findings = Findings::default();
+    cluster.find_exclusions();
+    cluster.assess(0, &mut findings);
+    cluster.assess_possible_refusals(&mut findings);
+    let blockers: Vec<_> = findings.of(Blocker).map(|it| format!("{} {}", it.code, it.subjects.join(","))).collect();
+    (cluster.phase(), blockers.join("; "))
+}
+
+#[test]
+fn a_refused_member_is_reported_with_the_cause() {
+    for (kinds, phase, blockers) in [
+        ([MIGRATING, MIGRATING, "3.7.4"], Phase::Migrating, ""),
+        ([NATIVE, NATIVE, "3.7.4"], Phase::Finalized, "etcd-refused m3"),
+        ([NATIVE, NATIVE, "3.5.33"], Phase::Finalized, "etcd-refused m3"),
+        ([MIGRATING, MIGRATING, "3.5.33"], Phase::Migrating, "version m3"),
+        (["3.5.33", "3.5.33", DOWN], Phase::Unknown, "unreachable m3; version m1,m2"),
+        (["3.5.33", "3.5.33", "3.5.33"], Phase::NotStarted, ""),
+        (["3.7.4", "3.7.4", NATIVE], Phase::Unknown, "split-cluster m3"),
+    ] {
+        assert_eq!(assess(cluster(&kinds)), (phase, blockers.to_owned()), "{kinds:?}");
+    }
+}
+
+#[test]
+fn a_split_is_attributed_to_the_isolated_member() {
+    for (kinds, phase) in
+        [(["3.6.14", MIGRATING, NATIVE], Phase::Migrating), ([NATIVE, NATIVE, MIGRATING], Phase::Finalized)]
+    {
+        let mut cluster = cluster(&kinds);
+        let problem = "according to member 1, it belongs to a different cluster history".to_owned();
+        let report = MigrationMember { agreement: Agreement::Differs.into(), problem, ..Default::default() };
+        cluster.members[1..].iter_mut().for_each(|member| member.merge(&report));
+        let error = "etcdserver: unhealthy cluster: other members belong to a different cluster history";
+        cluster.members[2].status = Some(StatusResponse { errors: vec![error.into()], ..Default::default() });
+        assert_eq!(assess(cluster), (phase, "split-cluster m3".to_owned()));
+    }
+}
+
+#[test]
+fn a_proxy_blocks_only_if_no_member_is_an_endpoint() {
+    let list = |id| MemberListResponse { members: vec![pb::Member { id, ..Default::default() }], ..Default::default() };
+    assert!(is_from_proxy(&list(0)) && !is_from_proxy(&list(1)));
+    let proxies = vec!["proxy:2379".to_owned()];
+    let unlisted = Some(Status::new(Code::Unavailable, ""));
+    let alone = Cluster { proxies: proxies.clone(), unlisted, ..Cluster::default() };
+    assert!(!alone.is_silent());
+    assert_eq!(assess(alone), (Phase::Unknown, "proxy proxy:2379".to_owned()));
+    let mut findings = Findings::default();
+    Cluster { proxies, ..cluster(&[NATIVE]) }.assess(0, &mut findings);
+    assert_eq!((findings.is_blocked(), findings.codes(Warning)), (false, vec!["proxy"]));
+}
+
+#[test]
+fn the_remedy_for_a_fence_names_the_marker_file() {
+    let (mut cluster, mut findings) = (cluster(&[MIGRATING]), Findings::default());
+    cluster.members[0].is_fenced = true;
+    cluster.assess(0, &mut findings);
+    assert!(findings.of(Blocker).any(|it| it.code == "fenced" && it.remedy.contains("member/wrong-state.*")));
+}
