@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use cetera_bolt::file::{Database, ReadAt};
-use cetera_bolt::schema::Tables;
+use cetera_bolt::file::{Database, ReadAt, ReadError};
+use cetera_bolt::schema::{Meta, Tables};
 use cetera_node::snapshot::{PreparedSnapshot, SnapshotError, SnapshotImport};
 use cetera_proto::ceterapb::HistoryStamp;
 use cetera_proto::raftpb::{Message, MessageType, SnapshotMetadata};
@@ -55,20 +55,38 @@ pub fn database_bytes(start: &[u8]) -> Option<u64> {
 ///
 /// # Errors
 /// The disk failed, or the database is corrupt or contradicts the message.
-pub fn import(spool: SnapshotImport, message: Message, stamp: HistoryStamp) -> Result<PreparedSnapshot, SnapshotError> {
-    let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.clone()).unwrap_or_default();
-    spool.prepare(message, stamp, |file, log, limits| {
-        let database = Database::open(Spooled(file)).map_err(|error| error.to_string())?;
-        let tables = Tables::read(&database).map_err(|error| error.to_string())?;
-        check(&tables, &metadata)?;
-        cetera_bolt::import::resume(log, &database, tables, (metadata.index, metadata.term), limits)
-            .map_err(|error| error.to_string())
+pub fn import(
+    spool: SnapshotImport,
+    mut message: Message,
+    stamp: HistoryStamp,
+) -> Result<PreparedSnapshot, SnapshotError> {
+    let corrupt = |error: ReadError| SnapshotError::Corrupt(error.to_string());
+    let database = Database::open(Spooled(spool.file())).map_err(corrupt)?;
+    let tables = Tables::read(&database).map_err(corrupt)?;
+    let metadata = message.snapshot.get_or_insert_default().metadata.get_or_insert_default();
+    advance(metadata, &tables.meta, message.term);
+    check(&tables, metadata).map_err(SnapshotError::Corrupt)?;
+    let position = (metadata.index, metadata.term);
+    spool.prepare(message, stamp, move |log, limits| {
+        cetera_bolt::import::resume(log, &database, tables, position, limits).map_err(|error| error.to_string())
     })
+}
+
+/// Moves `metadata` up to the position of the database, if that is ahead.
+///
+/// A restarted etcd leader can have applied entries that it does not yet know to be committed, and it may need this
+/// member to commit them again. They were committed once, so the snapshot is valid at the later index.
+fn advance(metadata: &mut SnapshotMetadata, meta: &Meta, leader_term: u64) {
+    let is_ahead = meta.consistent_index > metadata.index && (metadata.term..=leader_term).contains(&meta.term);
+    if let Some(mut conf_state) = meta.conf_state.clone().filter(|_| is_ahead) {
+        conf_state.voters.sort_unstable();
+        conf_state.learners.sort_unstable();
+        *metadata = SnapshotMetadata { index: meta.consistent_index, term: meta.term, conf_state: Some(conf_state) };
+    }
 }
 
 /// Checks that the database holds the state that the message describes.
 fn check(tables: &Tables, metadata: &SnapshotMetadata) -> Result<(), String> {
-    // The two differ only while a restarted leader replays entries that its database already contains.
     let (found, index) = (tables.meta.consistent_index, metadata.index);
     if found != index {
         return Err(format!("the database is at index {found}, but the Raft message is at index {index}"));

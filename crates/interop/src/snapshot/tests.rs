@@ -111,6 +111,20 @@ fn a_crash_at_any_step_leaves_the_old_state_or_the_leaders() {
 }
 
 #[test]
+fn a_database_ahead_of_its_message_is_installed_at_its_own_index() {
+    let mut joiner = open(&MemoryVfs::new());
+    // The entries in between changed the term and added the joiner.
+    let earlier = |it: &mut SnapshotMetadata| {
+        (it.index, it.term) = (INDEX - 2, 2);
+        it.conf_state.as_mut().unwrap().learners.clear();
+    };
+    let snapshot = receive(&mut joiner, body(earlier)).unwrap();
+    install(&mut joiner, snapshot).unwrap();
+    let (state, leader) = (joiner.node.state(), leader_state());
+    assert_eq!((state.applied_index(), state.applied_term(), state.hash()), (INDEX, 3, leader.hash()));
+}
+
+#[test]
 fn a_database_that_contradicts_its_message_is_refused_and_removed() {
     let disk = MemoryVfs::new();
     let mut joiner = open(&disk);
@@ -118,7 +132,10 @@ fn a_database_that_contradicts_its_message_is_refused_and_removed() {
     let mut truncated = body(|_| {});
     truncated.truncate(truncated.len() / 2);
     for (body, expected) in [
-        (body(|it| it.index -= 1), "the database is at index 500, but the Raft message is at index 499"),
+        (
+            body(|it| (it.index, it.term) = (499, 4)),
+            "the database is at index 500, but the Raft message is at index 499",
+        ),
         (body(|it| it.index += 1), "the database is at index 500"),
         (body(|it| it.conf_state.as_mut().unwrap().voters.push(0xd)), "its Raft configuration has voters [a, d]"),
         (body(|it| it.conf_state.as_mut().unwrap().auto_leave = true), "does not match"),

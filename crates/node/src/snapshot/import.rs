@@ -64,7 +64,11 @@ impl SnapshotImport {
         Ok(())
     }
 
-    /// Builds the state with `convert`, which reads the file into an empty revision log, and makes it durable. This
+    pub fn file(&self) -> Arc<dyn File> {
+        self.spool.clone()
+    }
+
+    /// Builds the state with `convert`, which reads [`Self::file`] into an empty revision log, and makes it durable. This
     /// takes seconds, so call it on a background thread.
     ///
     /// # Errors
@@ -73,11 +77,11 @@ impl SnapshotImport {
         self,
         message: raftpb::Message,
         history: HistoryStamp,
-        convert: impl FnOnce(Arc<dyn File>, RevLog, StateLimits) -> Result<State, String>,
+        convert: impl FnOnce(RevLog, StateLimits) -> Result<State, String>,
     ) -> Result<PreparedSnapshot, SnapshotError> {
-        let Self { place, spool, mut leftovers, .. } = self;
+        let Self { place, mut leftovers, .. } = self;
         let log = RevLog::create(place.vfs.clone(), &leftovers.log_dir, place.options).map_err(corrupt)?;
-        let mut state = convert(spool, log, place.limits).map_err(SnapshotError::Corrupt)?;
+        let mut state = convert(log, place.limits).map_err(SnapshotError::Corrupt)?;
         let index = state.applied_index();
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         let here = raftpb::SnapshotMetadata { index, term: state.applied_term(), conf_state: Some(state.conf_state()) };
