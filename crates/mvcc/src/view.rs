@@ -41,6 +41,11 @@ pub struct HashKv {
 }
 
 impl View {
+    /// Returns a view for one full scan; see [`LogReader::releasing_pages`].
+    pub fn releasing_pages(self) -> Self {
+        Self { log: self.log.releasing_pages(), ..self }
+    }
+
     /// Returns the revision of this snapshot. An empty store is at 1 (KV-19).
     pub fn revision(&self) -> i64 {
         self.current

@@ -310,7 +310,7 @@ impl RevLog {
 
     /// Returns a reader for the records flushed so far. Costs one reference count increment.
     pub fn reader(&self) -> LogReader {
-        LogReader { table: self.table.clone(), last: self.flushed }
+        LogReader { table: self.table.clone(), last: self.flushed, releases_pages: false }
     }
 
     /// Returns the manifest of the flushed log. A checkpoint may publish it after running a [`RevLog::sync_job`]

@@ -133,6 +133,8 @@ pub trait File: Send + Sync {
     /// Hints that the bytes `[offset, offset + len)`, which may have to be loaded from disk, will be read or viewed
     /// soon. May do nothing.
     fn read_ahead(&self, _offset: u64, _len: u64) {}
+    /// Hints that the bytes viewed so far need no longer count toward this process's resident memory. May do nothing.
+    fn release_pages(&self) {}
     /// Writes back the bytes `[offset, offset + len)` without making them durable. Background jobs call this as they
     /// go, so that their final sync does not saturate the disk and delay syncs of the write-ahead log. May block or do
     /// nothing.

@@ -16,9 +16,15 @@ pub struct LogReader {
     pub(crate) table: Arc<Table>,
     /// The last revision visible to this reader.
     pub(crate) last: Revision,
+    pub(crate) releases_pages: bool,
 }
 
 impl LogReader {
+    /// Returns a reader whose scans keep only one segment in resident memory, which slows down later reads.
+    pub fn releasing_pages(self) -> Self {
+        Self { releases_pages: true, ..self }
+    }
+
     /// Verifies the record at `location` and passes it to `f`. On a real disk, the payload borrows directly from the
     /// page cache.
     #[inline]
@@ -56,6 +62,9 @@ impl LogReader {
                 more = flow.is_continue();
                 flow
             })?;
+            if self.releases_pages {
+                segment.release_pages();
+            }
             if !more {
                 break;
             }
@@ -66,11 +75,14 @@ impl LogReader {
     /// Verifies the checksums of at least the newest `budget` bytes. Returns the number of bytes read.
     pub fn verify(&self, budget: u64) -> Result<u64, LogError> {
         let mut checked = 0;
-        for segment in self.table.segments.iter().rev() {
+        for (age, segment) in self.table.segments.iter().rev().enumerate() {
             if checked >= budget {
                 break;
             }
             checked += verify_tail(segment, budget - checked)?;
+            if age > 0 {
+                segment.release_pages();
+            }
         }
         Ok(checked)
     }

@@ -251,6 +251,10 @@ impl Segment {
         self.file.prefetch(u64::from(location.offset), location.record_bytes() as usize);
     }
 
+    pub(crate) fn release_pages(&self) {
+        self.file.release_pages();
+    }
+
     /// Verifies each record between the record boundaries `from` and `to` and passes it to `f`, until `f` breaks.
     /// Returns the offset of the next record.
     pub(crate) fn walk(

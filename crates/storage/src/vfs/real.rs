@@ -19,7 +19,7 @@ use std::{
     },
 };
 
-use memmap2::{Advice, Mmap, MmapOptions};
+use memmap2::{Advice, Mmap, MmapOptions, UncheckedAdvice};
 use rustix::io::Errno;
 
 use super::{File, Lock, Vfs, direct::Direct, unreadable::GuardedMap};
@@ -278,6 +278,13 @@ impl File for RealFile {
     fn read_ahead(&self, offset: u64, len: u64) {
         // A failed hint affects only performance.
         let _ = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
+    }
+
+    fn release_pages(&self) {
+        for map in self.maps.iter().filter_map(OnceLock::get) {
+            // SAFETY: the map is shared and read-only, so the next access reloads the same bytes from the file.
+            let _ = unsafe { map.unchecked_advise(UncheckedAdvice::DontNeed) };
+        }
     }
 
     fn prefetch(&self, offset: u64, len: usize) {

@@ -55,7 +55,7 @@ fn state(vfs: &Arc<dyn Vfs>, layout: &Layout, source: &Source, tables: Tables, s
         let mut state = import(vfs, layout, source, tables, start)?;
         let view = state.view().map_err(not_written)?;
         log::info!("imported etcd's database; verifying it", "revision" = view.revision());
-        let found = spawn().spawn_scoped(scope, move || view.hash_kv(0)).map_err(not_written)?;
+        let found = spawn().spawn_scoped(scope, move || view.releasing_pages().hash_kv(0)).map_err(not_written)?;
         recovery::write_checkpoint(vfs, &layout.member.join("checkpoint"), &mut state).map_err(not_written)?;
         Ok::<_, Failure>((join(expected)?, join(found).map_err(not_written)?))
     })?;
