@@ -42,9 +42,16 @@ pub fn completed_compactions(log: &str) -> usize {
     records(log, "completed auto periodic compaction").count()
 }
 
-/// Returns the first line that reports a panic of a Go program.
+/// Returns the first line that reports a panic of etcd. It skips one that etcd causes without Cetera: a member that
+/// has applied its own removal panics if it serves a Status request before it exits.
 pub fn go_panic(log: &str) -> Option<&str> {
-    log.lines().find(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "))
+    let mut is_removed = false;
+    log.lines().find(|line| {
+        is_removed |= line.contains("the member has been permanently removed from the cluster");
+        is_removed &= !line.contains("starting an etcd server");
+        let is_known = is_removed && *line == "panic: failed to find local ID in cluster members";
+        !is_known && (line.starts_with("panic: ") || line.starts_with("fatal error: "))
+    })
 }
 
 /// Parses the lines that contain `text`. A kill may have truncated any line.
@@ -74,5 +81,11 @@ mod tests {
     fn a_panic_is_told_from_a_mention_of_one() {
         assert_eq!(go_panic("{\"msg\":\"no panic: fine\"}\n"), None);
         assert_eq!(go_panic("{}\npanic: bad entry\n\ngoroutine 1"), Some("panic: bad entry"));
+        let (removed, panic) = (
+            "the member has been permanently removed from the cluster",
+            "panic: failed to find local ID in cluster members",
+        );
+        assert_eq!(go_panic(&format!("{removed}\n{panic}")), None);
+        assert_eq!(go_panic(&format!("{removed}\nstarting an etcd server\n{panic}")), Some(panic));
     }
 }

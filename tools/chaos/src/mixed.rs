@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cetera_check::history::{History, News, Told};
 use cetera_rng::Rng;
 use cetera_testbed::process::Launch;
 
@@ -101,6 +102,19 @@ pub fn check_logs(stage: &Stage, member: &Member) {
         None => Ok(()),
     });
     [never_fenced(member), never_panicked].into_iter().filter_map(Result::err).for_each(|what| stage.find(what));
+}
+
+/// Drops the progress notifications that an etcd member sent just before it canceled a watcher for a compaction. After
+/// installing a snapshot, etcd cancels according to the watcher's last event and disregards those notifications.
+pub fn drop_disregarded_progress(stage: &Stage, history: &mut History) {
+    let on_etcd = |member: u32| stage.members[member as usize].etcd.borrow().is_some();
+    for watcher in history.watchers.iter_mut().filter(|watcher| on_etcd(watcher.member)) {
+        let is_compacted = |told: &mut Told| matches!(told.news, News::Canceled { compact_revision: 1.., .. });
+        if let Some(canceled) = watcher.told.pop_if(is_compacted) {
+            while watcher.told.pop_if(|told| matches!(told.news, News::Progress)).is_some() {}
+            watcher.told.push(canceled);
+        }
+    }
 }
 
 /// The leaders of each kind, and the snapshots that went from one kind to the other.

@@ -182,8 +182,10 @@ pub async fn live(plan: &Plan, world: &Rc<World>) -> Result<Round, String> {
     let slack = stage.jumped.get().as_micros() as u64;
     let drift = stage.members.iter().map(|member| member.hooks.get("clock_drift_ppm").max(0)).max();
     let answered = shared.recorder.acknowledged();
+    let mut history = shared.recorder.finish();
+    mixed::drop_disregarded_progress(&stage, &mut history);
     Ok(Round {
-        history: shared.recorder.finish(),
+        history,
         findings: stage.findings.take(),
         faults: stage.done.take().into_iter().collect(),
         answered,
