@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cetera_mvcc::{ChunkSink, CompactionHash, HashKv, StoreRewrite};
+use cetera_mvcc::{CompactionHash, HashKv, StoreRewrite};
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::SnapshotFile;
 use cetera_proto::raftpb;
@@ -23,6 +23,7 @@ use cetera_storage::revlog::{LogManifest, LogReader, RewriteDone, SyncJob};
 use cetera_storage::vfs::{File, Vfs};
 use cetera_storage::wal::WalReader;
 
+use crate::checkpoint_sink::Sink;
 use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
@@ -272,14 +273,6 @@ impl Job {
                 Err(error) => JobDone::Failed { what: Work::CompactionHash, error: error.to_string() },
             },
         }
-    }
-}
-
-pub(crate) struct Sink(pub(crate) CheckpointWriter);
-
-impl ChunkSink for Sink {
-    fn chunk(&mut self, kind: u8, data: &[u8]) -> io::Result<()> {
-        self.0.chunk(kind, data).map_err(io::Error::other)
     }
 }
 

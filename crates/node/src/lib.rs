@@ -11,6 +11,7 @@
 
 #![forbid(unsafe_code)]
 
+mod checkpoint_sink;
 mod checkpoints;
 mod compaction;
 pub mod event;

@@ -14,8 +14,8 @@ use cetera_storage::wal::{Recovered, Wal};
 use prost::Message as _;
 
 use super::{Start, StartError, begin, storage};
+use crate::checkpoint_sink::Sink;
 use crate::history::{History, HistoryFile};
-use crate::job::Sink;
 
 /// Creates the data directory of an initial member. `fill` builds the state on an empty revision log, and must leave
 /// its applied index at the last bootstrap entry. The next startup resumes from that state.

@@ -16,7 +16,7 @@ use cetera_storage::vfs::File;
 use super::prepare::corrupt;
 use super::receive::{Leftovers, Place};
 use super::{PreparedSnapshot, SnapshotError, io_error};
-use crate::job::Sink;
+use crate::checkpoint_sink::Sink;
 
 /// A snapshot file that is being received. Dropping it removes all its files.
 pub struct SnapshotImport {
