@@ -40,7 +40,7 @@ impl<T, F: Fn(&T, &T) -> bool> Sorter<'_, T, F> {
                 imbalances_left -= 1;
             }
             let (pivot, is_ascending) = self.pivot(&range);
-            if was_balanced && was_partitioned && is_ascending && self.mend(&range) {
+            if was_balanced && was_partitioned && is_ascending && self.try_insertion_sort(&range) {
                 return;
             }
             let Range { start, end } = range;
@@ -110,7 +110,7 @@ impl<T, F: Fn(&T, &T) -> bool> Sorter<'_, T, F> {
     }
 
     /// Tries to sort a nearly sorted range by shifting a few elements. Returns whether that sufficed.
-    fn mend(&mut self, range: &Range<usize>) -> bool {
+    fn try_insertion_sort(&mut self, range: &Range<usize>) -> bool {
         let mut at = range.start + 1;
         for _ in 0..SHIFTS_MAX {
             let Some(misplaced) = (at..range.end).find(|at| self.less(*at, at - 1)) else { return true };
