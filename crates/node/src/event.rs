@@ -18,6 +18,7 @@ use crate::job::{Job, JobDone};
 use crate::migration::Comparison;
 pub use crate::migration::Implementation;
 use crate::published::Published;
+use crate::retention::Unarchived;
 use crate::snapshot::{PreparedSnapshot, SnapshotSend};
 use crate::tally::Tally;
 
@@ -151,6 +152,8 @@ pub enum Event {
     Persisted(u64),
     /// The write-ahead log failed permanently. The member stops acknowledging entries and voting.
     LogFailed,
+    /// Reports the entries that the backup archive still needs. The log releases older ones.
+    Archived(Unarchived),
     Job(JobDone),
     Migration(MigrationEvent),
     /// The shell is shutting down. The node rejects new requests and fails the waiting ones.

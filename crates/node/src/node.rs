@@ -202,7 +202,7 @@ impl Node {
             health,
             compaction: Compaction::default(),
             checkpoints: Checkpoints::new(config.checkpoint_log_bytes, disk.replayed_bytes, disk.log),
-            retention: Retention::new(disk.wal, disk.silent_bytes, disk.following_bytes),
+            retention: Retention::new(disk.wal, disk.silent_bytes, disk.following_bytes, disk.unarchived),
             space_monitor: SpaceMonitor::new(config.nospace_clear_below),
             outgoing: OutgoingSnapshots::new(member_id ^ nonce.rotate_left(21)),
             incoming: IncomingSnapshots::default(),

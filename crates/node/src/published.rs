@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cetera_mvcc::View;
+use cetera_proto::ceterapb::Epoch;
 use cetera_proto::etcdserverpb::AlarmMember;
 use cetera_state::StateHash;
 use cetera_state::auth::AuthStore;
@@ -33,6 +34,8 @@ pub struct Published {
     pub applied_index: u64,
     /// Hash of the whole state at `applied_index`, which members compare.
     pub state_hash: StateHash,
+    /// The term of the last applied entry, with a fingerprint that tells forked logs apart.
+    pub epoch: Option<Epoch>,
     pub committed_index: u64,
     pub term: u64,
     /// The leader's member ID, or 0 if no leader is known.

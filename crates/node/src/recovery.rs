@@ -56,6 +56,7 @@ use crate::history::HistoryFile;
 use crate::limits;
 use crate::node::{Disk, Node, NodeConfig, Trust, has_other_voter, log_bytes};
 use crate::replay::{decode, each_logged, replay_entry};
+use crate::retention::Unarchived;
 use crate::snapshot::SnapshotReceiver;
 
 #[derive(Clone, Debug)]
@@ -91,6 +92,8 @@ pub struct Start {
     pub laggard_log_bytes: Option<u64>,
     /// Overrides `laggard_log_bytes` for inactive members.
     pub silent_log_bytes: Option<u64>,
+    /// The entries to retain for the backup archive until the first [`crate::Event::Archived`].
+    pub unarchived: Option<Unarchived>,
     /// Limits on the entries kept in memory for lagging members.
     pub keep: Keep,
     /// Write-ahead log sizes. A fraction of `max_bytes` limits retention for lagging members, unless
@@ -119,6 +122,7 @@ impl Default for Start {
             nospace_clear_below: None,
             laggard_log_bytes: None,
             silent_log_bytes: None,
+            unarchived: None,
             keep: Keep::default(),
             wal: WalOptions::default(),
             log: RevLogOptions::default(),
@@ -338,7 +342,17 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let kept = |share| start.laggard_log_bytes.unwrap_or(start.wal.max_bytes / share);
     let silent_bytes = start.silent_log_bytes.unwrap_or_else(|| kept(limits::SILENT_LOG_SHARE));
     let following_bytes = kept(limits::FOLLOWING_LOG_SHARE);
-    let disk = Disk { wal: reader, history, history_file, log, trust, replayed_bytes, silent_bytes, following_bytes };
+    let disk = Disk {
+        wal: reader,
+        history,
+        history_file,
+        log,
+        trust,
+        replayed_bytes,
+        silent_bytes,
+        following_bytes,
+        unarchived: start.unarchived,
+    };
     let node =
         Node::new(config, group, applied_state, hard_state, disk, start.now_ms).map_err(|Fatal(text)| state(text))?;
     let ids = (metadata.node_id, metadata.cluster_id);

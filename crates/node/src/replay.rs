@@ -1,4 +1,4 @@
-//! Replays logged entries onto a state, at startup or to bring a replacement state up to date.
+//! Replays logged entries onto a state, at startup, to bring a replacement state up to date, or to restore a backup.
 
 use std::ops::ControlFlow;
 
@@ -35,7 +35,7 @@ pub(crate) fn decode(entry: WalEntry) -> Result<Entry, String> {
 ///
 /// # Errors
 /// As [`State::apply`].
-pub(crate) fn replay_entry(state: &mut State, entry: &Entry) -> Result<(), Fatal> {
+pub fn replay_entry(state: &mut State, entry: &Entry) -> Result<(), Fatal> {
     let malformed = |what: String| Fatal::Malformed { index: entry.index, what };
     match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => state.apply_empty(entry.index, entry.term),

@@ -1,11 +1,20 @@
-//! Decides how much of the checkpointed write-ahead log to retain for other members.
+//! Decides how much of the checkpointed write-ahead log to retain for other members and for the backup archive.
 //!
-//! Entries are retained for a lagging member only while they fit within a size limit. A member that falls further
-//! behind gets a snapshot.
+//! Entries are retained only while they fit within a size limit. A member that falls further behind gets a snapshot,
+//! and the archive gets a gap and a new base.
 
 use cetera_storage::wal::WalReader;
 
 use crate::published::MemberProgress;
+
+/// The entries that the backup archive still needs.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct Unarchived {
+    /// The archive needs the entries after this index. 0 if its position is not known.
+    pub after: u64,
+    /// The most log to retain for it. The limit for members that are catching up also applies.
+    pub max_bytes: u64,
+}
 
 pub(crate) struct Retention {
     pub(crate) wal: WalReader,
@@ -13,13 +22,14 @@ pub(crate) struct Retention {
     silent_bytes: u64,
     /// Maximum bytes retained for members that are catching up and for snapshot receivers.
     pub(crate) following_bytes: u64,
+    pub(crate) unarchived: Option<Unarchived>,
     /// Whether any checkpointed entries are currently retained.
     pub(crate) holds: bool,
 }
 
 impl Retention {
-    pub(crate) fn new(wal: WalReader, silent_bytes: u64, following_bytes: u64) -> Self {
-        Self { wal, silent_bytes, following_bytes, holds: false }
+    pub(crate) fn new(wal: WalReader, silent_bytes: u64, following_bytes: u64, unarchived: Option<Unarchived>) -> Self {
+        Self { wal, silent_bytes, following_bytes, unarchived, holds: false }
     }
 
     /// Returns the last index that the log may release.
@@ -36,6 +46,7 @@ impl Retention {
         let bytes = |is_active| if is_active { self.following_bytes } else { self.silent_bytes };
         let needed = sent.map(|index| (index, self.following_bytes));
         let needed = needed.chain(others.map(|it| (it.matched, bytes(it.is_active))));
+        let needed = needed.chain(self.unarchived.map(|it| (it.after, it.max_bytes.min(self.following_bytes))));
         // A new leader has a matched index of 0 for a member that has not responded yet.
         let needed = needed.map(|(from, bytes)| (from.max(lowest), bytes));
         let fits = needed.filter(|(from, bytes)| self.wal.bytes_from(*from + 1) <= *bytes);

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use cetera_mvcc::{ChunkSink, LogError, StoreCheckpoint, StoreRestore, WriteError};
+use cetera_mvcc::{ChunkSink, LogError, Store, StoreCheckpoint, StoreRestore, WriteError};
 use cetera_plant::{Bug, is_planted};
 use cetera_proto::ceterapb::Epoch;
 use cetera_proto::etcdserverpb::AlarmMember;
@@ -132,7 +132,12 @@ impl std::error::Error for RestoreError {}
 /// A snapshot of the state, to be written on a background thread.
 pub struct StateCheckpoint {
     store: StoreCheckpoint,
-    leases: LeaseSnapshot,
+    tables: StateTables,
+}
+
+/// Everything in a state except its keys and their history.
+pub struct StateTables {
+    pub(crate) leases: LeaseSnapshot,
     auth: Arc<AuthStore>,
     meta: Meta,
 }
@@ -141,7 +146,10 @@ impl State {
     /// Flushes the revision log and captures the state for a checkpoint. The capture costs only reference counts and
     /// small copies.
     pub fn checkpoint(&mut self) -> Result<StateCheckpoint, LogError> {
-        let store = self.store.checkpoint()?;
+        Ok(StateCheckpoint { store: self.store.checkpoint()?, tables: self.tables() })
+    }
+
+    pub(crate) fn tables(&self) -> StateTables {
         let downgrade = self.versions.downgrade();
         let meta = Meta {
             format: FORMAT,
@@ -162,7 +170,7 @@ impl State {
             from_etcd: self.versions.from_etcd,
             boundaries: self.boundaries.0.clone(),
         };
-        Ok(StateCheckpoint { store, leases: self.leases.snapshot(), auth: self.auth_view(), meta })
+        StateTables { leases: self.leases.snapshot(), auth: self.auth_view(), meta }
     }
 }
 
@@ -170,16 +178,16 @@ impl StateCheckpoint {
     /// Returns the index of the last included entry. Once the checkpoint is durable, the log may drop entries up to and
     /// including it.
     pub fn applied_index(&self) -> u64 {
-        self.meta.applied_index
+        self.tables.meta.applied_index
     }
 
     pub fn applied_term(&self) -> u64 {
-        self.meta.applied_term
+        self.tables.meta.applied_term
     }
 
     /// Returns the Raft configuration at the last included entry.
     pub fn conf_state(&self) -> ConfState {
-        self.meta.conf_state.clone().unwrap_or_default()
+        self.tables.meta.conf_state.clone().unwrap_or_default()
     }
 
     /// Returns the manifest of the revision log that the checkpoint records.
@@ -190,6 +198,13 @@ impl StateCheckpoint {
     /// Syncs the revision log and then writes all chunks. Blocks on disk I/O.
     pub fn write(self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         self.store.write(sink)?;
+        self.tables.write(sink)
+    }
+}
+
+impl StateTables {
+    /// Writes the META, LEASES and AUTH chunks, which [`StateRestore::chunk`] reads.
+    pub fn write(&self, sink: &mut impl ChunkSink) -> Result<(), WriteError> {
         sink.chunk(META, &self.meta.encode_to_vec()).map_err(WriteError::Sink)?;
         write_leases(&self.leases, &mut |chunk| sink.chunk(LEASES, chunk)).map_err(WriteError::Sink)?;
         write_records(&self.auth, &mut |chunk| sink.chunk(AUTH, chunk)).map_err(WriteError::Sink)
@@ -279,6 +294,25 @@ impl StateRestore {
         limits: StateLimits,
         open: impl FnOnce(&LogManifest) -> Result<RevLog, LogError>,
     ) -> Result<State, RestoreError> {
+        let hash = self.meta.as_ref().map(|meta| meta.hash);
+        let state = self.build(limits, |store| store.finish(open).map_err(RestoreError::Store))?;
+        if Some(state.hash().sum) != hash && !is_planted(Bug::LeaseKeysForgotten) {
+            return Err(RestoreError::Malformed("state hash mismatch"));
+        }
+        Ok(state)
+    }
+
+    /// Builds the state from the chunks of [`StateTables`] and a store that was imported separately. The caller must
+    /// compare the hash, which depends on how far the store's compaction had progressed.
+    pub fn finish_with(self, store: Store, limits: StateLimits) -> Result<State, RestoreError> {
+        self.build(limits, |_| Ok(store))
+    }
+
+    fn build(
+        self,
+        limits: StateLimits,
+        store: impl FnOnce(StoreRestore) -> Result<Store, RestoreError>,
+    ) -> Result<State, RestoreError> {
         let meta = self.meta.ok_or(RestoreError::Malformed("the metadata is missing"))?;
         if self.leases.len() as u64 != meta.leases {
             return Err(RestoreError::Malformed("leases are missing"));
@@ -302,8 +336,8 @@ impl StateRestore {
         if meta.from_etcd {
             auth.inherit();
         }
-        let state = State {
-            store: self.store.finish(open).map_err(RestoreError::Store)?,
+        Ok(State {
+            store: store(self.store)?,
             leases: self.leases,
             members: Membership::restore(members, removed, &meta.conf_state.unwrap_or_default()),
             alarms: Alarms::from_list(&meta.alarms),
@@ -314,11 +348,7 @@ impl StateRestore {
             epochs: Epochs(meta.epochs),
             boundaries: Boundaries(meta.boundaries),
             limits,
-        };
-        if state.hash().sum != meta.hash && !is_planted(Bug::LeaseKeysForgotten) {
-            return Err(RestoreError::Malformed("state hash mismatch"));
-        }
-        Ok(state)
+        })
     }
 }
 

@@ -11,9 +11,10 @@ use cetera_proto::leasepb;
 use cetera_proto::raftpb::ConfState;
 
 use crate::auth::AuthStore;
-use crate::lease::LeaseSnapshot;
+use crate::checkpoint::StateTables;
+use crate::epochs::Epochs;
 use crate::member::Member;
-use crate::state::State;
+use crate::state::{State, StateHash, StateLimits};
 use crate::version::{DowngradeInfo, Version};
 
 /// The whole state at one applied index.
@@ -31,7 +32,13 @@ pub struct StateExport {
     pub downgrade: DowngradeInfo,
     pub applied_index: u64,
     pub applied_term: u64,
-    leases: LeaseSnapshot,
+    pub hash: StateHash,
+    /// See [`State::outline`].
+    pub outline: u64,
+    pub epochs: Epochs,
+    pub limits: StateLimits,
+    /// The exact state apart from `view`, including what other formats cannot represent.
+    pub tables: StateTables,
 }
 
 impl State {
@@ -48,7 +55,11 @@ impl State {
             downgrade: self.versions().downgrade().clone(),
             applied_index: self.applied_index(),
             applied_term: self.applied_term(),
-            leases: self.leases().snapshot(),
+            hash: self.hash(),
+            outline: self.outline(),
+            epochs: self.epochs.clone(),
+            limits: self.limits,
+            tables: self.tables(),
         })
     }
 }
@@ -64,7 +75,11 @@ impl StateExport {
 
     /// Returns all leases with their remaining TTLs, as another member of the same cluster must store them.
     pub fn replicated_leases(&self) -> impl Iterator<Item = leasepb::Lease> {
-        self.leases.iter().map(|(id, lease)| leasepb::Lease { id, ttl: lease.ttl, remaining_ttl: lease.remaining_ttl })
+        self.tables.leases.iter().map(|(id, lease)| leasepb::Lease {
+            id,
+            ttl: lease.ttl,
+            remaining_ttl: lease.remaining_ttl,
+        })
     }
 }
 

@@ -40,7 +40,7 @@ mod wire;
 
 pub use self::{
     apply::{Applied, ConfOutcome, LeaseEffect, Outcome},
-    checkpoint::{RestoreError, StateCheckpoint, StateRestore},
+    checkpoint::{RestoreError, StateCheckpoint, StateRestore, StateTables},
     epochs::Epochs,
     error::{ApplyError, Fatal},
     export::StateExport,

@@ -8,6 +8,7 @@ use cetera_storage::revision::Revision;
 use super::{Mode, Node};
 use crate::event::{Effects, Fatal, Implementation};
 use crate::job::{FetchEntries, Job, NewSnapshot};
+use crate::retention::Unarchived;
 use crate::snapshot::SnapshotFiles;
 
 impl Node {
@@ -126,6 +127,20 @@ impl Node {
     /// Releases the retained entries as soon as no member needs them, because the next checkpoint may be far off.
     pub(super) fn release_held(&mut self, effects: &mut Effects) {
         if self.retention.holds && self.leads() && self.log_floor() == self.covered() {
+            self.release_log(effects);
+        }
+    }
+
+    /// Releases the retained entries that were archived or no longer fit. Followers do too, because they retain
+    /// entries in case they become the leader.
+    pub(super) fn archived(&mut self, unarchived: Unarchived, effects: &mut Effects) {
+        self.retention.unarchived = Some(unarchived);
+        // The log of a fenced member is evidence.
+        if self.retention.holds
+            && self.mode == Mode::Running
+            && !self.health.is_fenced()
+            && !self.quarantine.is_pending()
+        {
             self.release_log(effects);
         }
     }

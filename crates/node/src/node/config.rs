@@ -4,6 +4,7 @@ use cetera_storage::wal::WalReader;
 
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
+use crate::retention::Unarchived;
 
 /// Settings that are fixed while a member runs.
 #[derive(Clone, Debug)]
@@ -56,4 +57,5 @@ pub(crate) struct Disk {
     pub(crate) silent_bytes: u64,
     /// The same limit for members that are catching up and for snapshot receivers.
     pub(crate) following_bytes: u64,
+    pub(crate) unarchived: Option<Unarchived>,
 }

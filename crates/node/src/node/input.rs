@@ -63,6 +63,7 @@ impl Node {
             }
             Event::SnapshotSent { to, id, ok } => self.snapshot_sent(to, id, ok),
             Event::Tick { now_ms } => self.tick(now_ms, effects),
+            Event::Archived(unarchived) => self.archived(unarchived, effects),
             Event::AdvanceElection(ticks) => self.group.advance_election(ticks),
             Event::Persisted(number) => {
                 self.writes.persisted(number);

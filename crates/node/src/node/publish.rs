@@ -66,6 +66,7 @@ pub(super) fn published_state(
     Ok(Published {
         applied_index: state.applied_index(),
         state_hash: state.hash(),
+        epoch: state.epochs().current(),
         committed_index: group.committed(),
         term: group.term(),
         leader,
