@@ -1,0 +1,139 @@
+//! Lists an archive and derives its restorable windows. The store's listing is the only catalog.
+
+use crate::layout::{self, BaseName, ChunkName};
+use crate::records::{self, FORMAT, Head, Manifest, Mark, Timeline};
+use crate::store::Object;
+use crate::{Error, Store};
+
+/// Returns the timelines in ascending order of number.
+pub fn timelines(store: &dyn Store) -> Result<Vec<(u32, Timeline)>, Error> {
+    let mut found = Vec::new();
+    for Object { path, .. } in store.list(layout::TIMELINES, None)? {
+        let Some(number) = layout::parse_timeline(&path) else { continue };
+        let Some(timeline) = records::read::<Timeline>(store, &path)? else { continue };
+        if timeline.format != FORMAT {
+            return Err(Error::other(format!("{path} has format {}, which needs a newer release", timeline.format)));
+        }
+        found.push((number, timeline));
+    }
+    Ok(found)
+}
+
+#[derive(Clone, Debug)]
+pub struct Base {
+    pub name: BaseName,
+    pub manifest: Manifest,
+}
+
+/// The contents of one timeline.
+#[derive(Debug)]
+pub struct Catalog {
+    pub number: u32,
+    pub timeline: Timeline,
+    pub head: Option<Head>,
+    /// The complete bases, in ascending order of index.
+    pub bases: Vec<Base>,
+    /// All files of bases, including those that have no valid manifest.
+    pub base_files: Vec<(BaseName, Object)>,
+    /// The chunks and their sizes, in ascending order of first index. They may overlap.
+    pub chunks: Vec<(ChunkName, u64)>,
+    /// Records that were ignored because they are damaged or foreign.
+    pub problems: Vec<Error>,
+}
+
+/// A run of the log in which every point can be restored, because a base starts it and no entry is missing.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct Window {
+    pub from: Mark,
+    /// `index` is the last entry. The revision and time are those of the latest mark at or before it.
+    pub to: Mark,
+}
+
+impl Catalog {
+    pub fn load(store: &dyn Store, number: u32, timeline: Timeline) -> Result<Self, Error> {
+        let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
+        let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
+        // Read the head first, so that the listings include everything that it describes.
+        let path = layout::head(number);
+        let mut head = tolerate(records::read::<Head>(store, &path), &mut problems)?;
+        problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
+        for object in store.list(&layout::bases(number), None)? {
+            let Some((name, file)) = BaseName::parse(number, &object.path) else { continue };
+            if file == layout::MANIFEST
+                && let Some(manifest) = tolerate(records::read::<Manifest>(store, &object.path), &mut problems)?
+            {
+                match manifest.timeline_id == timeline.id && manifest.mark.index == name.index {
+                    true => bases.push(Base { name, manifest }),
+                    false => problems.push(foreign(&object.path)),
+                }
+            }
+            base_files.push((name, object));
+        }
+        bases.retain(|Base { name, manifest }| {
+            let lost = [&manifest.snapshot, &manifest.tables].into_iter().find_map(|file| {
+                let path = name.path(number, &file.name);
+                (!base_files.iter().any(|(_, found)| found.path == path && found.bytes == file.bytes)).then_some(path)
+            });
+            problems.extend(lost.as_ref().map(|path| Error::corrupt(path, "it is missing or has the wrong size")));
+            lost.is_none()
+        });
+        let log = store.list(&layout::log(number), None)?;
+        let chunks = log.iter().filter_map(|it| Some((ChunkName::parse(number, &it.path)?, it.bytes))).collect();
+        Ok(Self { number, timeline, head, bases, base_files, chunks, problems })
+    }
+
+    /// Returns the restorable windows in ascending order. There is a gap between each one and the next.
+    pub fn windows(&self) -> Vec<Window> {
+        let mut windows: Vec<Window> = Vec::new();
+        let mut chunks = self.chunks.iter().map(|(name, _)| name).peekable();
+        for base in self.bases.iter().map(|base| base.manifest.mark) {
+            if windows.last().is_none_or(|window| window.to.index < base.index) {
+                windows.push(Window { from: base, to: base });
+            }
+            let window = windows.last_mut().expect("a window contains the base");
+            while let Some(chunk) = chunks.next_if(|chunk| chunk.first <= window.to.index + 1) {
+                if chunk.last > window.to.index {
+                    window.extend(Mark { index: chunk.last, revision: chunk.revision, time_ms: chunk.time_ms });
+                }
+            }
+            window.extend(base);
+            if let Some(head) = self.head.as_ref().filter(|head| head.mark.index == window.to.index) {
+                window.extend(head.mark);
+            }
+        }
+        windows
+    }
+
+    /// Returns the latest point that the cluster is known to have reached, whether or not it can be restored.
+    pub fn reach(&self) -> Option<Mark> {
+        let chunks =
+            self.chunks.iter().map(|(it, _)| Mark { index: it.last, revision: it.revision, time_ms: it.time_ms });
+        let marks = chunks.chain(self.bases.iter().map(|base| base.manifest.mark));
+        marks.chain(self.head.as_ref().map(|head| head.mark)).reduce(latest)
+    }
+}
+
+impl Window {
+    fn extend(&mut self, to: Mark) {
+        self.to = latest(self.to, to);
+    }
+}
+
+fn latest(one: Mark, other: Mark) -> Mark {
+    Mark {
+        index: one.index.max(other.index),
+        revision: one.revision.max(other.revision),
+        time_ms: one.time_ms.max(other.time_ms),
+    }
+}
+
+/// Moves a damaged record to `problems`, so that the rest of the timeline remains usable.
+fn tolerate<T>(read: Result<Option<T>, Error>, problems: &mut Vec<Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(error @ Error::Corrupt { .. }) => {
+            problems.push(error);
+            Ok(None)
+        }
+        read => read,
+    }
+}

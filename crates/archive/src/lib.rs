@@ -1,0 +1,19 @@
+//! Implements the backup archive: base snapshots and the committed log entries that follow them.
+//!
+//! This crate reaches the object store only through [`Store`] and takes the time as an argument, so tests and the
+//! simulator drive the same code as the server. `cetera-backup` provides the real stores and encryption.
+
+#![forbid(unsafe_code)]
+
+pub mod catalog;
+pub mod chunk;
+pub mod codec;
+mod error;
+pub mod layout;
+pub mod records;
+pub mod snapshot;
+mod source;
+pub mod status;
+pub mod store;
+
+pub use self::{codec::Cipher, error::Error, source::Source, store::Store};

@@ -1,0 +1,172 @@
+//! Defines the archive's JSON records. They are never encrypted, and contain no keys, values or user names.
+//!
+//! Times are milliseconds since the Unix epoch. IDs and hashes are hexadecimal strings, which JSON tools cannot round.
+
+use std::io::Read as _;
+
+use bytes::Bytes;
+use cetera_proto::ceterapb;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::store::StoreErrorKind;
+use crate::{Error, Store};
+
+/// The archive format that this release reads and writes.
+pub const FORMAT: u32 = 1;
+/// No valid record is nearly this large.
+const RECORD_BYTES_MAX: u64 = 1 << 20;
+
+#[derive(Copy, Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Hex(pub u64);
+
+impl From<Hex> for String {
+    fn from(hex: Hex) -> Self {
+        format!("{:x}", hex.0)
+    }
+}
+
+impl TryFrom<String> for Hex {
+    type Error = std::num::ParseIntError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        u64::from_str_radix(&text, 16).map(Self)
+    }
+}
+
+/// One unbroken history of a cluster.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Timeline {
+    pub format: u32,
+    /// A random ID that every other record of the timeline repeats, so that foreign objects are recognized.
+    pub id: Hex,
+    pub cluster_id: Hex,
+    /// The text of a [`cetera_node::history::History`].
+    pub history: String,
+    pub cause: Cause,
+    pub created_ms: u64,
+}
+
+/// The reason that a timeline began.
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// The cluster was bootstrapped without data, or came from etcd.
+    Bootstrap,
+    Restore,
+    ForceNewCluster,
+    /// The cluster's log does not continue the previous timeline of the same history.
+    Rollback,
+}
+
+/// States that a member had applied the log through `index`, producing `revision`, no later than `time_ms`.
+#[derive(Copy, Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Mark {
+    pub index: u64,
+    pub revision: i64,
+    pub time_ms: u64,
+}
+
+/// The state hash at a log index. Two hashes are comparable only if `finished_compaction` is equal.
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Hash {
+    pub sum: Hex,
+    pub finished_compaction: i64,
+}
+
+impl From<cetera_state::StateHash> for Hash {
+    fn from(hash: cetera_state::StateHash) -> Self {
+        Self { sum: Hex(hash.sum), finished_compaction: hash.finished }
+    }
+}
+
+/// Identifies the log's term at an index. See [`cetera_state::Epochs`].
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Epoch {
+    pub term: u64,
+    pub first_index: u64,
+    pub mark: Hex,
+}
+
+impl From<ceterapb::Epoch> for Epoch {
+    fn from(epoch: ceterapb::Epoch) -> Self {
+        Self { term: epoch.term, first_index: epoch.first_index, mark: Hex(epoch.mark) }
+    }
+}
+
+impl From<Epoch> for ceterapb::Epoch {
+    fn from(epoch: Epoch) -> Self {
+        Self { term: epoch.term, first_index: epoch.first_index, mark: epoch.mark.0 }
+    }
+}
+
+/// How far the timeline reaches. It is written after the objects that it describes, so the archive may reach further.
+/// If the archive ends before it, objects were lost.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Head {
+    pub timeline_id: Hex,
+    /// The last archived entry. In an idle cluster, its time advances.
+    pub mark: Mark,
+    pub epoch: Option<Epoch>,
+    /// The path of the chunk that ends at `mark`, if there is one.
+    pub chunk: Option<String>,
+    /// The earliest restorable point.
+    pub oldest: Option<Mark>,
+    /// The newest complete base, and when it was last read back and found intact.
+    pub base: Option<Mark>,
+    pub verified_ms: Option<u64>,
+    /// The number of gaps between `oldest` and `mark`, and when the latest one was detected.
+    pub gaps: u32,
+    pub last_gap_ms: Option<u64>,
+    /// False while no base leads to `mark`.
+    pub restorable: bool,
+}
+
+/// Describes a complete base.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Manifest {
+    pub timeline_id: Hex,
+    pub mark: Mark,
+    pub term: u64,
+    pub feature_level: u64,
+    pub hash: Hash,
+    /// See [`cetera_state::State::outline`].
+    pub outline: Hex,
+    /// The member's settings that affect apply. See [`cetera_state::StateLimits`].
+    pub max_learners: usize,
+    pub lease_ttl_min: i64,
+    /// The public keys that the files are encrypted to. Empty if they are not encrypted.
+    pub recipients: Vec<String>,
+    pub snapshot: File,
+    /// The chunks of [`cetera_state::StateTables`], each as a kind byte, a 32-bit little-endian length and the data.
+    pub tables: File,
+}
+
+/// A file in the directory of a base.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct File {
+    pub name: String,
+    /// The size and checksum as stored.
+    pub bytes: u64,
+    pub crc32c: u32,
+    /// The size before compression.
+    pub raw_bytes: u64,
+}
+
+pub fn encode(record: &impl Serialize) -> Bytes {
+    let mut text = serde_json::to_vec_pretty(record).expect("records have only string keys");
+    text.push(b'\n');
+    text.into()
+}
+
+/// Reads the record at `path`, or returns `None` if there is none.
+pub fn read<T: DeserializeOwned>(store: &dyn Store, path: &str) -> Result<Option<T>, Error> {
+    let reader = match store.read(path) {
+        Err(error) if error.kind == StoreErrorKind::NotFound => return Ok(None),
+        reader => reader?,
+    };
+    let mut text = Vec::new();
+    reader.take(RECORD_BYTES_MAX).read_to_end(&mut text).map_err(|error| crate::codec::read_error(path, &error))?;
+    serde_json::from_slice(&text).map(Some).map_err(|error| Error::corrupt(path, error))
+}

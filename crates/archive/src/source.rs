@@ -1,0 +1,29 @@
+//! Defines what the archiver needs from the member that it runs on.
+
+use std::sync::Arc;
+
+use cetera_node::Published;
+use cetera_state::StateExport;
+use cetera_storage::wal::WalReader;
+
+pub trait Source: Send + Sync {
+    fn published(&self) -> Arc<Published>;
+
+    fn wal(&self) -> WalReader;
+
+    /// Performs a linearizable read. If it returns true, the published state now includes every entry that was
+    /// committed before the call.
+    fn confirm(&self) -> bool;
+
+    /// Exports the current state, or returns `None` if the member is fenced or stopping.
+    fn export(&self) -> Option<StateExport>;
+
+    /// Asks the member to retain the log entries after `index`, as far as its limits allow.
+    fn retain(&self, index: u64);
+
+    /// Returns whether the disk is nearly full. An export keeps deleted files open, so it must then be dropped.
+    fn is_low_on_space(&self) -> bool;
+
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
+    fn now_ms(&self) -> u64;
+}

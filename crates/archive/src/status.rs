@@ -1,0 +1,37 @@
+//! Defines the backup status that a member reports in its metrics and to the console.
+
+/// Times are milliseconds since the Unix epoch. Followers learn the archive's position from the store.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct Status {
+    /// Whether this member is the one that uploads.
+    pub archiving: bool,
+    /// The timeline of this member's history, once it is known.
+    pub timeline: Option<u32>,
+    /// The timeline's head, as last written or read.
+    pub head: Option<crate::records::Head>,
+    /// The number of applied entries that are not known to be restorable, and the age of the oldest.
+    pub lag_entries: u64,
+    pub lag_ms: u64,
+    /// The current failure. It clears when the failed operation succeeds.
+    pub failure: Option<Failure>,
+    /// Totals since this member started.
+    pub errors: u64,
+    pub uploaded_bytes: u64,
+}
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Failure {
+    pub cause: FailureCause,
+    pub message: String,
+}
+
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum FailureCause {
+    /// The store is unreachable, slow or full.
+    Unavailable,
+    /// The store rejects the credentials.
+    Denied,
+    /// The archive belongs to another cluster.
+    Foreign,
+    Other,
+}
