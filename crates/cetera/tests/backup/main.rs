@@ -1,0 +1,16 @@
+//! Tests continuous backup and point-in-time restore end to end, with servers and commands as processes.
+//!
+//! `CETERA_SERVER` selects another build of Cetera, and `CETERA_BACKUP_SCALE` multiplies the length of the tests that
+//! run under load. Tests that run etcd are `#[ignore]`d and read the directory of its binaries from `REAL_ETCD`.
+
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "only tests call these functions")]
+
+#[path = "../migration"]
+#[allow(dead_code, reason = "the migration tests use the rest")]
+mod migration {
+    pub(crate) mod fixture;
+}
+use migration::fixture;
+
+mod archive;
