@@ -10,6 +10,8 @@ const PURE: [&str; 7] =
     ["cetera-proto", "cetera-raft", "cetera-storage", "cetera-mvcc", "cetera-state", "cetera-node", "cetera-services"];
 /// Crates that a pure crate must not depend on, even indirectly.
 const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "async-std", "rustls", "cetera-server"];
+/// Crates that would slow down the build of every project that tests with `cetera-testing`.
+const BACKUP: [&str; 3] = ["cetera-archive", "cetera-backup", "object_store"];
 
 /// Runs rustfmt, the repository checks and Clippy.
 pub(crate) fn run() -> Result {
@@ -29,18 +31,24 @@ pub(crate) fn repository() -> Result {
 
 fn purity() -> Result {
     for name in PURE {
-        let tree = shell::output(
-            Command::new(env!("CARGO"))
-                .current_dir(shell::root())
-                .args(["tree", "--locked", "-p", name, "-e", "normal", "--prefix", "none", "--format", "{p}"]),
-        )?;
-        for line in tree.lines() {
-            let dependency = line.split(' ').next().unwrap_or_default();
-            if IMPURE.contains(&dependency) {
-                return Err(format!("{name} must stay pure, but depends on {dependency}"));
-            }
+        if let Some(dependency) = first_dependency(name, &IMPURE)? {
+            return Err(format!("{name} must stay pure, but depends on {dependency}"));
         }
+    }
+    if let Some(dependency) = first_dependency("cetera-testing", &BACKUP)? {
+        return Err(format!("cetera-testing depends on {dependency}; it must not enable the backup feature"));
     }
     shell::say("the pure crates have no runtime or network dependencies\n");
     Ok(())
+}
+
+/// Returns the first of `candidates` that the crate `name` depends on, even indirectly.
+fn first_dependency(name: &str, candidates: &[&'static str]) -> Result<Option<&'static str>> {
+    let tree = shell::output(
+        Command::new(env!("CARGO"))
+            .current_dir(shell::root())
+            .args(["tree", "--locked", "-p", name, "-e", "normal", "--prefix", "none", "--format", "{p}"]),
+    )?;
+    let is_in_tree = |candidate: &&str| tree.lines().any(|line| line.split(' ').next() == Some(candidate));
+    Ok(candidates.iter().copied().find(is_in_tree))
 }
