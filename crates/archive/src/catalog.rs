@@ -37,6 +37,8 @@ pub struct Catalog {
     pub base_files: Vec<(BaseName, Object)>,
     /// The chunks and their sizes, in ascending order of first index. They may overlap.
     pub chunks: Vec<(ChunkName, u64)>,
+    /// When the newest object was written, by the store's clock. The head advances it in an idle cluster.
+    pub modified_ms: u64,
     /// Records that were ignored because they are damaged or foreign.
     pub problems: Vec<Error>,
 }
@@ -53,11 +55,15 @@ impl Catalog {
     pub fn load(store: &dyn Store, number: u32, timeline: Timeline) -> Result<Self, Error> {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
         let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
-        // Read the head first, so that the listings include everything that it describes.
+        // Read the head first, so that the listing includes everything that it describes.
         let path = layout::head(number);
         let mut head = tolerate(records::read::<Head>(store, &path), &mut problems)?;
         problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
-        for object in store.list(&layout::bases(number), None)? {
+        // Read the manifests after listing the log. Retention deletes them first, so it cannot cause a false gap.
+        let (mut chunks, mut modified_ms) = (Vec::new(), 0);
+        for object in store.list(&layout::root(number), None)? {
+            modified_ms = modified_ms.max(object.modified_ms);
+            chunks.extend(ChunkName::parse(number, &object.path).map(|name| (name, object.bytes)));
             let Some((name, file)) = BaseName::parse(number, &object.path) else { continue };
             if file == layout::MANIFEST
                 && let Some(manifest) = tolerate(records::read::<Manifest>(store, &object.path), &mut problems)?
@@ -77,9 +83,7 @@ impl Catalog {
             problems.extend(lost.as_ref().map(|path| Error::corrupt(path, "it is missing or has the wrong size")));
             lost.is_none()
         });
-        let log = store.list(&layout::log(number), None)?;
-        let chunks = log.iter().filter_map(|it| Some((ChunkName::parse(number, &it.path)?, it.bytes))).collect();
-        Ok(Self { number, timeline, head, bases, base_files, chunks, problems })
+        Ok(Self { number, timeline, head, bases, base_files, chunks, modified_ms, problems })
     }
 
     /// Returns the restorable windows in ascending order. There is a gap between each one and the next.

@@ -23,6 +23,11 @@ pub fn parse_timeline(path: &str) -> Option<u32> {
     (timeline(number) == path).then_some(number)
 }
 
+/// Returns the directory that holds the head, bases and log of a timeline.
+pub fn root(timeline: u32) -> String {
+    format!("{timeline:08}")
+}
+
 pub fn head(timeline: u32) -> String {
     format!("{timeline:08}/head.json")
 }

@@ -11,6 +11,7 @@ pub mod codec;
 mod error;
 pub mod layout;
 pub mod records;
+pub mod retention;
 pub mod snapshot;
 mod source;
 pub mod status;

@@ -1,9 +1,13 @@
 //! Defines the object store that holds an archive.
 
+mod memory;
+
 use std::fmt;
 use std::io::{Read, Write};
 
 use bytes::Bytes;
+
+pub use self::memory::{Faults, MemoryStore};
 
 /// A blocking object store. Paths are relative to the archive's root and separated by `/`.
 ///
