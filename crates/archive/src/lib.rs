@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod base;
 pub mod catalog;
 pub mod chunk;
 pub mod codec;
@@ -16,5 +17,7 @@ pub mod snapshot;
 mod source;
 pub mod status;
 pub mod store;
+#[cfg(test)]
+mod testing;
 
 pub use self::{codec::Cipher, error::Error, source::Source, store::Store};

@@ -129,6 +129,7 @@ pub struct Manifest {
     pub timeline_id: Hex,
     pub mark: Mark,
     pub term: u64,
+    pub epoch: Option<Epoch>,
     pub feature_level: u64,
     pub hash: Hash,
     /// See [`cetera_state::State::outline`].
