@@ -33,6 +33,7 @@
 
 mod hash;
 mod live;
+mod prefix;
 mod status;
 mod sum;
 #[cfg(test)]
@@ -41,6 +42,7 @@ mod writer;
 
 pub use self::{
     hash::HashKv,
+    prefix::{Prefix, Unavailable},
     status::Status,
     sum::{SUM_BYTES, check_sum},
     writer::{Plan, Planner, Writer},

@@ -11,8 +11,10 @@ mod downgrade;
 mod du;
 mod elect;
 mod endpoint;
+mod export;
 mod get;
 mod help;
+mod import;
 mod lease;
 mod lock;
 mod make_mirror;
@@ -52,6 +54,8 @@ pub(crate) static ROOT: Command = Command {
         txn::COMMAND,
         compaction::COMMAND,
         du::COMMAND,
+        export::COMMAND,
+        import::COMMAND,
         alarm::COMMAND,
         defrag::COMMAND,
         endpoint::COMMAND,

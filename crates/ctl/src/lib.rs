@@ -12,6 +12,7 @@ pub mod connect;
 pub mod fuzz;
 mod printer;
 mod prompt;
+mod transfer;
 
 pub use cetera_etcd::raw::redact_keys;
 // Older releases defined these here.

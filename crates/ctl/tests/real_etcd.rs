@@ -2,6 +2,8 @@
 
 #[path = "../../etcd/tests/common/mod.rs"]
 mod common;
+#[path = "real_etcd/transfer.rs"]
+mod transfer;
 
 use cetera_testing::Server;
 use common::{Etcd, free_ports};

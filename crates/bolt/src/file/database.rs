@@ -90,7 +90,7 @@ impl<S: ReadAt> Database<S> {
         self.source.read_at(buffer, offset).map_err(|error| ReadError::Io { offset, error })
     }
 
-    pub(super) fn bytes_at(&self, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadError> {
+    pub(crate) fn bytes_at(&self, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadError> {
         let mut buffer = vec![0; bytes as usize];
         self.read(&mut buffer, offset)?;
         Ok(buffer)

@@ -29,13 +29,15 @@ pub struct Entries<'a, S> {
     lowest: Vec<u8>,
     /// Holds entries that are too long to be read with their page.
     buffer: Vec<u8>,
+    /// The file offset of the last value returned.
+    value_offset: u64,
 }
 
 impl<'a, S: ReadAt> Entries<'a, S> {
     /// Creates a cursor over the tree at `root`, none of whose pages may be in `seen`.
     pub(super) fn new(file: &'a Database<S>, root: Root, seen: Seen) -> Result<Self, ReadError> {
         let (last_key, lowest, buffer) = Default::default();
-        let mut entries = Self { file, seen, pages: Vec::new(), last_key, lowest, buffer };
+        let mut entries = Self { file, seen, pages: Vec::new(), last_key, lowest, buffer, value_offset: 0 };
         match root {
             Root::Page(id) => entries.open(id)?,
             Root::Inline(id, place) => entries.pages.push(Page::inline(file, id, place)?),
@@ -45,6 +47,11 @@ impl<'a, S: ReadAt> Entries<'a, S> {
 
     pub(super) fn into_seen(self) -> Seen {
         self.seen
+    }
+
+    /// Returns the file offset of the last entry's value.
+    pub(crate) fn value_offset(&self) -> u64 {
+        self.value_offset
     }
 
     /// Returns the next entry. The cursor must not be used after an error.
@@ -62,6 +69,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         order(page, &element, key, &self.last_key, &self.lowest)?;
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
+        self.value_offset = page.value_offset(&element);
         Ok(Some(Entry { key, value }))
     }
 

@@ -56,6 +56,11 @@ impl<'a, S: ReadAt> Records<'a, S> {
         let (revision, tombstone) = parse_record_key(entry.key).map_err(|flaw| bad_record(entry.key, flaw))?;
         Ok(Some(Record { revision, tombstone, payload: entry.value }))
     }
+
+    /// Returns the file offset of the last record's payload.
+    pub(crate) fn payload_offset(&self) -> u64 {
+        self.0.value_offset()
+    }
 }
 
 pub(crate) fn bad_record(key: &[u8], flaw: impl ToString) -> ReadError {
