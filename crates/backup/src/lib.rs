@@ -1,3 +1,11 @@
 //! Stores backups in a directory or in S3, and implements `cetera backup`.
 
 #![forbid(unsafe_code)]
+
+mod keys;
+mod location;
+mod store;
+
+pub use self::keys::{generate_key, load_keys};
+pub use self::location::Location;
+pub use self::store::{Access, open};

@@ -1,0 +1,129 @@
+//! Parses the URL of an archive. Errors never quote the URL, because a rejected one may contain a secret.
+
+use std::fmt;
+
+use percent_encoding::percent_decode_str;
+use url::Url;
+
+const FILE_EXAMPLE: &str = "file:///var/backups/cetera";
+const S3_EXAMPLE: &str = "s3://bucket/prefix?endpoint=https://host:9000&region=us-east-1";
+const USE_VARIABLES: &str = "set credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+/// A directory or an S3 prefix. It holds no credentials, so it is safe to log.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Location {
+    url: String,
+    /// The decoded directory or key prefix, without leading or trailing slashes.
+    pub(crate) path: String,
+    /// `None` for a directory.
+    pub(crate) bucket: Option<Bucket>,
+}
+
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub(crate) struct Bucket {
+    pub(crate) name: String,
+    pub(crate) endpoint: Option<String>,
+    pub(crate) region: Option<String>,
+    pub(crate) instance_credentials: bool,
+}
+
+impl Location {
+    pub fn parse(url: &str) -> Result<Self, String> {
+        let url = url.trim();
+        let (scheme, rest) = url.split_once("://").unwrap_or_default();
+        let (parsed, example) = match scheme.to_ascii_lowercase().as_str() {
+            "file" => (parse_file(rest).map(|path| (path, None)), FILE_EXAMPLE),
+            "s3" => (parse_s3(rest).map(|(path, bucket)| (path, Some(bucket))), S3_EXAMPLE),
+            _ => return Err(format!("the backup URL must look like {FILE_EXAMPLE} or s3://bucket/prefix")),
+        };
+        let (path, bucket) = parsed.map_err(|cause| format!("invalid backup URL: {cause} (example: {example})"))?;
+        Ok(Self { url: url.to_owned(), path, bucket })
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.url)
+    }
+}
+
+/// Returns the normal form of an HTTP URL, or what is wrong with it.
+pub(crate) fn parse_endpoint(text: &str) -> Result<String, &'static str> {
+    if text.contains(['@', '?', '#']) {
+        return Err("must not contain credentials or a query");
+    }
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    // The HTTP client panics on some characters that `Url` accepts.
+    let url = url.filter(|url| consists_of(url.as_str(), "-._~:/[]%")).ok_or("must be an http:// or https:// URL")?;
+    Ok(url.as_str().trim_end_matches('/').to_owned())
+}
+
+/// Reports whether `text` can be the name of a bucket or region.
+pub(crate) fn is_name(text: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.len() < 256 && consists_of(text, "-._")
+}
+
+fn consists_of(text: &str, punctuation: &str) -> bool {
+    text.chars().all(|it| it.is_ascii_alphanumeric() || punctuation.contains(it))
+}
+
+fn parse_file(rest: &str) -> Result<String, String> {
+    if !rest.starts_with('/') {
+        return Err("a file URL needs an absolute path and no host, so it starts with three slashes".to_owned());
+    }
+    if rest.contains('?') {
+        return Err("a file URL takes no parameters; write ? in a path as %3F".to_owned());
+    }
+    Some(parse_path(rest)?).filter(|path| !path.is_empty()).ok_or_else(|| "it names no directory".to_owned())
+}
+
+fn parse_s3(rest: &str) -> Result<(String, Bucket), String> {
+    let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
+    // A secret key may contain a slash, which moves the `@` into the path.
+    if name.contains('@') || (name.contains(':') && path.contains('@')) {
+        return Err(format!("it must not contain a user or password; {USE_VARIABLES}"));
+    }
+    if !is_name(name) {
+        return Err("s3:// must be followed by a bucket name; a host belongs in the endpoint parameter".to_owned());
+    }
+    if query.contains(char::is_control) {
+        return Err("it contains a control character".to_owned());
+    }
+    let mut bucket = Bucket { name: name.to_owned(), ..Bucket::default() };
+    for (key, value) in url::form_urlencoded::parse(query.as_bytes()) {
+        let repeated = match &*key {
+            "endpoint" => {
+                let endpoint = parse_endpoint(&value).map_err(|cause| format!("the endpoint {cause}"))?;
+                bucket.endpoint.replace(endpoint).is_some()
+            }
+            "region" if is_name(&value) => bucket.region.replace(value.into_owned()).is_some(),
+            "region" => return Err("the region is not a valid name".to_owned()),
+            "credentials" if value == "instance" => std::mem::replace(&mut bucket.instance_credentials, true),
+            _ => {
+                return Err(format!(
+                    "the only parameters are endpoint, region and credentials=instance; {USE_VARIABLES}"
+                ));
+            }
+        };
+        if repeated {
+            return Err(format!("the {key} parameter is repeated"));
+        }
+    }
+    Ok((parse_path(path)?, bucket))
+}
+
+fn parse_path(encoded: &str) -> Result<String, &'static str> {
+    if encoded.contains('#') {
+        return Err("write # in a path as %23");
+    }
+    let path = percent_decode_str(encoded).decode_utf8().map_err(|_| "the path is not UTF-8")?;
+    if path.contains(char::is_control) {
+        return Err("it contains a control character");
+    }
+    let parts: Vec<_> = path.split('/').filter(|part| !part.is_empty()).collect();
+    if parts.iter().any(|part| matches!(*part, "." | "..")) {
+        return Err("the path must not contain . or .. as a directory");
+    }
+    Ok(parts.join("/"))
+}
