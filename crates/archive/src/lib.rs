@@ -19,5 +19,7 @@ pub mod status;
 pub mod store;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 
 pub use self::{codec::Cipher, error::Error, source::Source, store::Store};

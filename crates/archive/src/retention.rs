@@ -144,7 +144,7 @@ impl<'a> Cleanup<'a> {
             match (checked, records::read::<Manifest>(self.store, &manifest)) {
                 (_, Ok(None)) => {}
                 (Ok(()), Ok(Some(_))) => return Ok(Some(base.manifest.mark)),
-                (Err(error), _) | (_, Err(error)) => match error {
+                (_, Err(error)) | (Err(error), _) => match error {
                     Error::Corrupt { .. } => self.pruned.damaged.push((base.name, error)),
                     _ => return Err(error),
                 },
