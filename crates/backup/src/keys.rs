@@ -120,3 +120,71 @@ fn diagnose(line: &str) -> &'static str {
         "is not a private key (AGE-SECRET-KEY-1...), a public key (age1...) or a comment (#)"
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cetera_archive::{Error, codec};
+
+    use super::*;
+
+    fn load(data: impl AsRef<[u8]>) -> Result<Arc<dyn Cipher>, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, data).unwrap();
+        load_keys(file.path()).map_err(|error| error.replace(file.path().to_str().unwrap(), "FILE"))
+    }
+
+    #[test]
+    fn any_private_key_decrypts_and_damage_is_not_blamed_on_the_key() {
+        let [old, new, other] = [(); 3].map(|()| generate_key());
+        let server = load(format!("{}\n{}\n", old.1, new.1)).unwrap();
+        let mut stored = Vec::new();
+        codec::encode(Some(&*server), &mut stored, &mut |out| out.write_all(b"data")).unwrap();
+        let decode = |keys: &str, stored: &[u8]| {
+            let (keys, mut data) = (load(keys).unwrap(), String::new());
+            let mut input = codec::decode(Some(&*keys), "a", &server.recipients(), Box::new(stored))?;
+            input.read_to_string(&mut data).map(|_| data).map_err(|error| codec::read_error("a", &error))
+        };
+        assert_eq!(decode(&old.0, &stored).unwrap(), "data");
+        assert_eq!(decode(&(other.0.clone() + &new.0), &stored).unwrap(), "data");
+        for (keys, cause) in [(&other.0, "no key in the key file matches"), (&old.1, "only public keys")] {
+            let error = decode(keys, &stored).unwrap_err().to_string();
+            assert!(error.contains(cause) && error.contains(&old.1), "{error}");
+        }
+        for damaged in [&stored[1..], &stored[..50], &stored[..stored.len() - 1]] {
+            assert!(matches!(decode(&old.0, damaged), Err(Error::Corrupt { .. })));
+        }
+    }
+
+    #[test]
+    fn files_load_however_they_were_saved() {
+        let ((secret, first), (_, second)) = (generate_key(), generate_key());
+        let text = format!("{secret}\n  {second}\t# café\n{first}");
+        let mut expected = [first, second];
+        expected.sort();
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        let latin1 = text.chars().map(|it| it as u8).collect();
+        let utf8 = [text.clone(), text.replace('\n', "\r"), marked.clone()].map(String::into_bytes);
+        for data in utf8.into_iter().chain([utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), latin1]) {
+            assert_eq!(load(data).unwrap().recipients(), expected);
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line_and_never_quote_it() {
+        let (secret, _) = generate_key();
+        let key = secret.lines().last().unwrap();
+        for (text, cause) in [
+            (format!("# a\r\n\r\n{}", &key[..70]), "line 3 has an incomplete or mistyped key"),
+            (format!("{secret}key={key}"), "line 3 is not a private key"),
+            ("ssh-ed25519 AAAA".to_owned(), "line 1 has an unsupported type"),
+            ("age-encryption.org/v1".to_owned(), "line 1 starts an encrypted file"),
+            (format!("#{key}"), "it contains no key"),
+            (secret.repeat(1000), "larger than 64 KiB"),
+        ] {
+            let error = load(text).err().unwrap();
+            assert!(error.contains("FILE") && error.contains(cause) && !error.contains(&key[20..40]), "{error}");
+        }
+        assert!(!load_keys(Path::new(key)).err().unwrap().contains(&key[20..40]));
+    }
+}

@@ -127,3 +127,57 @@ fn parse_path(encoded: &str) -> Result<String, &'static str> {
     }
     Ok(parts.join("/"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_decoded() {
+        for (url, path) in [
+            ("file:///var/backups", "var/backups"),
+            (" FILE:///my backups//caf%C3%A9/ü+100%/ \n", "my backups/café/ü+100%"),
+            ("s3://bucket", ""),
+            ("s3://bucket/?", ""),
+            ("s3://my.bucket-1/a%20b/c@d/?region=eu-west-1&endpoint=http%3A%2F%2F[::1]:9000", "a b/c@d"),
+        ] {
+            let location = Location::parse(url).unwrap();
+            assert_eq!((&*location.path, &*location.to_string()), (path, url.trim()));
+        }
+    }
+
+    #[test]
+    fn errors_give_an_example_and_never_quote_the_url() {
+        for (url, cause) in [
+            ("", "must look like"),
+            ("/HIDDEN", "must look like"),
+            ("file:HIDDEN", "must look like"),
+            ("HIDDEN://bucket", "must look like"),
+            ("file://HIDDEN/dir", "absolute path"),
+            ("file://user:HIDDEN@/dir", "absolute path"),
+            ("file:///./HIDDEN", ". or .."),
+            ("file:///", "no directory"),
+            ("file:///dir?HIDDEN", "no parameters"),
+            ("file:///dir#HIDDEN", "%23"),
+            ("file:///HIDDEN%0A", "control character"),
+            ("file:///HIDDEN%FF", "not UTF-8"),
+            ("s3://HIDDEN@bucket", "AWS_ACCESS_KEY_ID"),
+            ("s3://id:HIDDEN/HIDDEN@bucket", "AWS_ACCESS_KEY_ID"),
+            ("s3://HIDDEN:9000/bucket", "endpoint parameter"),
+            ("s3:///HIDDEN", "bucket name"),
+            ("s3://bucket?secret=HIDDEN", "only parameters"),
+            ("s3://bucket?HIDDEN", "only parameters"),
+            ("s3://bucket?credentials=HIDDEN", "only parameters"),
+            ("s3://bucket?region=HIDDEN/", "region"),
+            ("s3://bucket?region=a&region=HIDDEN", "repeated"),
+            ("s3://bucket?endpoint=HIDDEN:9000", "http:// or https://"),
+            ("s3://bucket?endpoint=http://HIDDEN{}", "http:// or https://"),
+            ("s3://bucket?endpoint=http://id:1/HIDDEN%40host", "credentials"),
+            ("s3://bucket?endpoint=http://host?token=HIDDEN", "credentials"),
+        ] {
+            let error = Location::parse(url).unwrap_err();
+            assert!(error.contains(cause) && !error.to_uppercase().contains("HIDDEN"), "{url}: {error}");
+            assert!(error.contains(FILE_EXAMPLE) || error.contains(S3_EXAMPLE), "{url}: {error}");
+        }
+    }
+}

@@ -5,6 +5,8 @@ mod download;
 mod failure;
 mod runtime;
 mod s3;
+#[cfg(test)]
+mod tests;
 mod upload;
 
 use std::io::Read;

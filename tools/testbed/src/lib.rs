@@ -7,4 +7,5 @@ pub mod calls;
 pub mod cli;
 pub mod grpc;
 pub mod process;
+pub mod seaweedfs;
 pub mod terminal;

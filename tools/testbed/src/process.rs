@@ -189,7 +189,7 @@ pub fn run_measured(command: &mut Command) -> io::Result<(ExitStatus, u64)> {
     }
 }
 
-fn done(answer: libc::c_int) -> io::Result<()> {
+pub(crate) fn done(answer: libc::c_int) -> io::Result<()> {
     if answer == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
@@ -313,7 +313,7 @@ const RESERVED_MAX: usize = 128;
 
 /// A free port below those the system deals out: while a server is down, no outgoing connection can take its port (one
 /// to the port itself would connect to itself).
-fn free_port() -> io::Result<u16> {
+pub(crate) fn free_port() -> io::Result<u16> {
     const FIRST: u64 = 20_000;
     const PAST: u64 = 32_000;
     const TRIES: usize = 200;

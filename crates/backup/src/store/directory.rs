@@ -58,6 +58,11 @@ impl Directory {
         Ok(())
     }
 
+    /// Removes the staging file, which `object_store` leaves if it cannot complete an upload, as on a full disk.
+    pub(super) fn after_failed_upload(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
+        Ok(fs::remove_file(self.root.join(format!("{path}#1")))?)
+    }
+
     /// Syncs the deletion, because retention relies on the order of its deletes.
     pub(super) fn after_delete(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
         let file = self.root.join(path);

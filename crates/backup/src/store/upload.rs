@@ -83,6 +83,7 @@ impl Writer {
             self.client.runtime.run(self.client.timeout * 4 + Duration::from_secs(seconds), request)?;
         if let Err(error) = result {
             self.multipart = Some(multipart);
+            let _ = self.client.in_directory(&self.path, Directory::after_failed_upload);
             return Err(error.into());
         }
         self.client.in_directory(&self.path, Directory::after_write)
