@@ -12,6 +12,7 @@ pub mod codec;
 mod error;
 pub mod layout;
 pub mod records;
+pub mod restore;
 pub mod retention;
 pub mod snapshot;
 mod source;

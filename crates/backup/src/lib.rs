@@ -2,10 +2,12 @@
 
 #![forbid(unsafe_code)]
 
+mod command;
 mod keys;
 mod location;
 mod store;
 
+pub use self::command::main;
 pub use self::keys::{generate_key, load_keys};
 pub use self::location::Location;
 pub use self::store::{Access, open};

@@ -35,6 +35,13 @@ fn main() {
         Some("ctl") => cetera_ctl::main(args.split_off(1)),
         Some(word) if cetera_proxy::knows(word) => cetera_proxy::main(args),
         Some("migrate") => cetera_migrate::main(args),
+        #[cfg(feature = "backup")]
+        Some("backup") => cetera_backup::main(args),
+        #[cfg(not(feature = "backup"))]
+        Some("backup") => {
+            eprintln!("Error: this build has no backup support; rebuild it with the Cargo feature `backup`");
+            1
+        }
         Some("dev") => dev::main(args.split_off(1)),
         Some("config") => cetera_server::show_config(&args.split_off(1)),
         _ => cetera_server::main(args),

@@ -70,6 +70,11 @@ impl StoreImport {
         Ok(pair)
     }
 
+    /// Writes the buffered records to the log. Without it, a full disk goes unnoticed until the import is finished.
+    pub fn flush(&mut self) -> Result<(), LogError> {
+        self.store.log.flush()
+    }
+
     fn check<'a>(&mut self, record: &Record<'a>) -> Result<KeyValueRef<'a>, &'static str> {
         let Record { revision, tombstone, payload } = *record;
         if revision <= self.last || revision.main < 1 || revision.sub < 0 {

@@ -10,13 +10,13 @@ use crate::log::{self, Format, Level};
 /// The output of `cetera --help`. It must fit in 24 lines of 80 columns, including the next shell prompt.
 pub(super) const HELP: &str = "\
 Cetera is a distributed key-value store, compatible with etcd 3.7.
-
 Usage: cetera [flags]   Start a server (by default at http://localhost:2379)
        cetera COMMAND   Run a command; add --help for its usage
 
 Commands:
   ctl                 Read and write keys and manage a cluster, like etcdctl
   util                Inspect and restore snapshots offline, like etcdutl
+  backup              List, verify and restore continuous backups
   migrate             Check, follow and finalize a migration from etcd
   dev                 Run a local cluster for experiments
   config              Show the effective configuration: cetera config show

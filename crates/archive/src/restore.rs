@@ -1,0 +1,140 @@
+//! Restores a point of an archive by importing a base and replaying the log that follows it, and verifies archives.
+//!
+//! Nothing here writes to the archive. Keys and values go to scratch files, so memory holds only the key index. A
+//! restore either reaches its target or fails; it never settles for an earlier point.
+
+mod archive;
+mod base;
+mod overlap;
+mod reader;
+mod replay;
+mod select;
+mod verify;
+
+use std::ops::ControlFlow;
+
+use cetera_state::{State, StateExport};
+
+pub use self::{
+    archive::{Archive, Gap, gaps, time_text},
+    reader::{Counts, Observer, Phase, Reader},
+    select::Target,
+    verify::{Verified, verify},
+};
+use self::{
+    reader::{is_damage, scratch_error},
+    replay::{Halt, Replay},
+    select::Plan,
+};
+use crate::Error;
+use crate::catalog::Base;
+use crate::records::{Hex, Mark};
+
+/// Clients may have seen this many revisions that were never archived.
+pub const BUMP_MARGIN: u64 = 1_000_000_000;
+
+/// A restored state, for [`crate::snapshot::write`].
+#[derive(Debug)]
+pub struct Restored {
+    pub state: StateExport,
+    pub timeline: u32,
+    pub cluster_id: Hex,
+    /// When the cluster was observed at this revision or, failing that, just after it.
+    pub time_ms: u64,
+    /// The base that the replay started from.
+    pub base: Mark,
+    /// The `--bump-revision` that takes the state past every revision that clients may have seen.
+    pub bump: u64,
+    pub counts: Counts,
+}
+
+/// Restores `target` from `timeline`, or from the only timeline that can be meant.
+pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target: Target) -> Result<Restored, Error> {
+    let restored = select::plan(archive, timeline, target, reader.observer).and_then(|plan| run(reader, &plan));
+    // The export keeps its files open.
+    reader.clear_scratch();
+    restored
+}
+
+fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
+    let Plan { archive, catalog, window, target, .. } = *plan;
+    let (base, state) = import_newest(reader, plan)?;
+    let mut counts = Counts { bases: 1, ..Counts::default() };
+    let mut replay = Replay::new(reader, catalog, state, base.manifest.mark, window.to.index, &mut counts);
+    let mut found = None;
+    let ended =
+        replay.run(plan.estimated_end(), &mut |state, passed, next| seek(target, state, passed, next, &mut found));
+    for error in &replay.bypassed {
+        reader.observer.warn(format!("{error}; other chunks have the same entries"));
+    }
+    let found = match (ended, target) {
+        (Ok(()), Target::Latest) => Some((replay.state.export().map_err(scratch_error)?, window.to.time_ms)),
+        (Ok(()), _) => found,
+        (Err(Halt { error, good: None }), _) => return Err(error),
+        (Err(Halt { error, good: Some(good) }), _) => {
+            if found.is_none() || !target.is_reached_by(good) {
+                return Err(plan.failure(&error, Some(good), replay.state.applied_index(), reader));
+            }
+            reader.observer.warn(format!("the log cannot be read after the restored point: {error}"));
+            found
+        }
+    };
+    let (state, time_ms) = found.ok_or_else(|| Error::other(format!("the log ends before {target}")))?;
+    if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == state.applied_index) {
+        reader.observer.warn(format!("the restored point is the last one before a gap: {gap}"));
+    }
+    let bump = archive.highest_revision().saturating_sub(state.view.revision()).max(0).unsigned_abs() + BUMP_MARGIN;
+    let (timeline, cluster_id) = (catalog.number, catalog.timeline.cluster_id);
+    Ok(Restored { state, timeline, cluster_id, time_ms, base: base.manifest.mark, bump, counts })
+}
+
+/// Imports the newest usable base of those that lead to the target.
+fn import_newest<'a>(reader: &Reader, plan: &Plan<'a>) -> Result<(&'a Base, State), Error> {
+    let mut errors = Vec::new();
+    for base in plan.bases.iter().rev() {
+        match base::import(reader, plan.catalog.number, base) {
+            Ok(state) => {
+                let revision = base.manifest.mark.revision;
+                for error in errors {
+                    reader.observer.warn(format!("{error}; using the older base at revision {revision}"));
+                }
+                return Ok((base, state));
+            }
+            Err(error) if is_damage(&error) => errors.push(error),
+            Err(error) => return Err(error),
+        }
+    }
+    let last = plan.bases.last().expect("a plan has a base");
+    Err(plan.failure(&errors[0], None, last.name.index, reader))
+}
+
+/// Keeps the best state for `target` so far in `found`, with its time. Breaks once no later state can be better.
+fn seek(
+    target: Target,
+    state: &mut State,
+    passed: Mark,
+    next: Option<Mark>,
+    found: &mut Option<(StateExport, u64)>,
+) -> Result<ControlFlow<()>, Error> {
+    match target {
+        Target::Latest => {}
+        Target::Revision(revision) if state.revision() < revision => {}
+        Target::Revision(revision) if state.revision() > revision => return Ok(ControlFlow::Break(())),
+        Target::Revision(revision) => {
+            let mark = next.filter(|_| passed.revision < revision).unwrap_or(passed);
+            *found = Some((state.export().map_err(scratch_error)?, mark.time_ms));
+        }
+        // Holding an export makes the replay copy index nodes.
+        Target::Time(time_ms) if next.is_some_and(|next| next.time_ms < time_ms) => *found = None,
+        Target::Time(time_ms) => {
+            if passed.index == state.applied_index() {
+                *found = Some((state.export().map_err(scratch_error)?, passed.time_ms));
+            }
+            // A later mark with an earlier time comes from a skewed clock, so the first late mark ends the search.
+            if next.is_some_and(|next| next.time_ms > time_ms) {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}

@@ -1,0 +1,146 @@
+//! Loads the catalogs of all timelines, and describes their gaps and restorable points.
+
+use std::fmt;
+
+use crate::catalog::Catalog;
+use crate::records::{self, FORMAT, Mark, Timeline};
+use crate::{Error, Store, layout};
+
+/// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
+/// repeated until two in a row agree, up to this many times.
+const LISTINGS_MAX: usize = 4;
+
+#[derive(Debug)]
+pub struct Archive {
+    /// The timelines, in ascending order of number.
+    pub catalogs: Vec<Catalog>,
+    /// The timelines whose own record cannot be used.
+    pub unreadable: Vec<(u32, Error)>,
+}
+
+impl Archive {
+    /// Lists the archive, which may be in use. Fails if it has no timeline.
+    pub fn load(store: &dyn Store) -> Result<Self, Error> {
+        let mut archive = Self { catalogs: Vec::new(), unreadable: Vec::new() };
+        for object in store.list(layout::TIMELINES, None)? {
+            let Some(number) = layout::parse_timeline(&object.path) else { continue };
+            match records::read::<Timeline>(store, &object.path) {
+                Ok(None) => {}
+                Ok(Some(Timeline { format, .. })) if format != FORMAT => {
+                    let message = format!("{} has format {format}, which needs a newer release", object.path);
+                    archive.unreadable.push((number, Error::Other(message)));
+                }
+                Ok(Some(timeline)) => archive.catalogs.push(load_settled(store, number, &timeline)?),
+                Err(error @ Error::Corrupt { .. }) => archive.unreadable.push((number, error)),
+                Err(error) => return Err(error),
+            }
+        }
+        if archive.catalogs.is_empty() && archive.unreadable.is_empty() {
+            return Err(Error::other("there is no backup archive at this location; use the server's --backup-url"));
+        }
+        Ok(archive)
+    }
+
+    /// Returns the timeline with this number, or all readable ones.
+    pub fn select(&self, number: Option<u32>) -> Result<&[Catalog], Error> {
+        let Some(number) = number else { return Ok(&self.catalogs) };
+        if let Some((_, error)) = self.unreadable.iter().find(|it| it.0 == number) {
+            return Err(Error::other(error));
+        }
+        let catalog = self.catalogs.iter().find(|catalog| catalog.number == number).ok_or_else(|| {
+            let numbers: Vec<_> = self.catalogs.iter().map(|catalog| catalog.number.to_string()).collect();
+            Error::other(format!("the archive has no timeline {number}; it has {}", numbers.join(", ")))
+        })?;
+        Ok(std::slice::from_ref(catalog))
+    }
+
+    /// Returns the highest revision that any timeline is known to have reached.
+    pub fn highest_revision(&self) -> i64 {
+        self.catalogs.iter().filter_map(Catalog::reach).map(|mark| mark.revision).max().unwrap_or(0)
+    }
+
+    /// Describes the nearest restorable points, each a timeline and a mark, with the flags that select them.
+    pub(super) fn nearest(&self, before: Option<(u32, Mark)>, after: Option<(u32, Mark)>) -> String {
+        let point = |(timeline, Mark { revision, time_ms, .. })| {
+            let several = self.catalogs.len() + self.unreadable.len() > 1;
+            let timeline = if several { format!("--timeline {timeline} ") } else { String::new() };
+            format!("revision {revision} at {} (use {timeline}--to-revision {revision})", time_text(time_ms))
+        };
+        match (before.map(point), after.map(point)) {
+            (Some(before), Some(after)) => format!("the nearest restorable points are {before} and {after}"),
+            (Some(point), None) | (None, Some(point)) => format!("the nearest restorable point is {point}"),
+            (None, None) => "no other point of this timeline is known to be restorable".to_owned(),
+        }
+    }
+}
+
+fn load_settled(store: &dyn Store, number: u32, timeline: &Timeline) -> Result<Catalog, Error> {
+    let faults = |catalog: &Catalog| {
+        (gaps(catalog).iter().map(|gap| gap.after.index).collect::<Vec<_>>(), catalog.problems.len())
+    };
+    let (mut catalog, mut previous) = (Catalog::load(store, number, timeline.clone())?, (Vec::new(), 0));
+    for _ in 1..LISTINGS_MAX {
+        if faults(&catalog) == previous && !catalog.bases.is_empty() {
+            break;
+        }
+        previous = faults(&catalog);
+        catalog = Catalog::load(store, number, timeline.clone())?;
+    }
+    Ok(catalog)
+}
+
+/// A part of a timeline that cannot be restored.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct Gap {
+    /// The end of the preceding window.
+    pub after: Mark,
+    /// The start of the next window or, for a tail, the latest point that the cluster is known to have reached.
+    pub until: Mark,
+    /// The last entry of the first missing run.
+    pub missing_through: u64,
+    /// Whether no window follows.
+    pub is_tail: bool,
+    /// Whether the next window is a base that was uploaded ahead of the log, which a running cluster then catches up.
+    pub is_pending: bool,
+}
+
+/// Returns the gaps after the first window, in ascending order.
+pub fn gaps(catalog: &Catalog) -> Vec<Gap> {
+    let windows = catalog.windows();
+    let mut reach = catalog.reach().unwrap_or_default();
+    // A damaged base still shows how far the cluster got.
+    let manifests = catalog.base_files.iter().filter(|(_, file)| file.path.ends_with(layout::MANIFEST));
+    reach.index = manifests.map(|(name, _)| name.index).fold(reach.index, u64::max);
+    let mut gaps = Vec::new();
+    for (position, window) in windows.iter().enumerate() {
+        let (after, next) = (window.to, windows.get(position + 1));
+        let until = next.map_or(reach, |next| next.from);
+        if until.index > after.index {
+            let resumes = catalog.chunks.iter().map(|(name, _)| name.first).find(|first| *first > after.index);
+            let missing_through = resumes.map_or(until.index, |first| until.index.min(first - 1));
+            let head_is_behind = catalog.head.as_ref().is_some_and(|head| head.mark.index <= after.index);
+            let is_pending = next.is_some() && resumes.is_none() && head_is_behind;
+            gaps.push(Gap { after, until, missing_through, is_tail: next.is_none(), is_pending });
+        }
+    }
+    gaps
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { after, until, missing_through, .. } = self;
+        let state = if self.is_pending { "have not been uploaded" } else { "are missing" };
+        write!(f, "log entries {} to {missing_through} {state} after revision {}", after.index + 1, after.revision)?;
+        let until = format!("revision {} at {}", until.revision, time_text(until.time_ms));
+        match self.is_tail {
+            true => write!(f, ", although the cluster reached {until}"),
+            false => write!(f, ", and the next base has {until}"),
+        }
+    }
+}
+
+/// Formats a time in UTC with milliseconds, as `--to-time` accepts it.
+pub fn time_text(time_ms: u64) -> String {
+    let time = i64::try_from(time_ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
+}

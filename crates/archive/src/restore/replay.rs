@@ -1,0 +1,253 @@
+//! Replays archived chunks onto a state, and checks it against their marks and hashes.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use cetera_mvcc::{LogError, Store};
+use cetera_node::replay::replay_entry;
+use cetera_proto::raftpb;
+use cetera_raft::Entry;
+use cetera_state::{Fatal, State};
+use cetera_storage::revlog::REWRITE_MAX_INPUT_BYTES;
+use prost::Message as _;
+
+use super::overlap::{Overlaps, fingerprint};
+use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
+use crate::Error;
+use crate::catalog::Catalog;
+use crate::chunk::Chunk;
+use crate::layout::{self, ChunkName};
+use crate::records::{Hash, Mark};
+
+/// Entries between progress reports within a chunk.
+const PROGRESS_ENTRIES: u64 = 4096;
+/// Records per step of a compaction or rewrite, which bounds the step's buffers.
+const STEP_RECORDS: usize = 1 << 16;
+/// Scratch space is reclaimed once the garbage exceeds both the live data and this many segments. A rewrite then copies
+/// less than it frees, and its fsync is rare.
+const GARBAGE_SEGMENTS: u64 = 4;
+
+/// Sees the state at every index, possibly more than once, with the latest mark at or before it and the next mark if
+/// that is known. An error is a mismatch unless it is [`Error::Other`].
+pub(super) type Visit<'a> = dyn FnMut(&mut State, Mark, Option<Mark>) -> Result<ControlFlow<()>, Error> + 'a;
+
+/// The reason that a replay ended early.
+pub(super) struct Halt {
+    pub(super) error: Error,
+    /// The last sound point, or `None` if the archive is not at fault.
+    pub(super) good: Option<Mark>,
+}
+
+enum Fault {
+    /// This chunk is unusable, but the state is sound.
+    Chunk(Error),
+    Halt(Halt),
+}
+
+pub(super) struct Replay<'a> {
+    pub(super) state: State,
+    /// The errors of the chunks that turned out not to be needed.
+    pub(super) bypassed: Vec<Error>,
+    reader: &'a Reader<'a>,
+    catalog: &'a Catalog,
+    counts: &'a mut Counts,
+    chunks: Vec<(ChunkName, u64)>,
+    start: u64,
+    end: u64,
+    /// The marks after the applied index, from the bases, the head and the chunks read so far.
+    marks: BTreeMap<u64, Mark>,
+    passed: Mark,
+    /// The last point at which the state matched a hash.
+    matched: Mark,
+    overlaps: Overlaps,
+}
+
+impl<'a> Replay<'a> {
+    /// Prepares to replay from `state`, which is at `start`, through the end of its window at index `end`.
+    pub(super) fn new(
+        reader: &'a Reader<'a>,
+        catalog: &'a Catalog,
+        state: State,
+        start: Mark,
+        end: u64,
+        counts: &'a mut Counts,
+    ) -> Self {
+        let chunks = catalog.chunks.iter().filter(|(name, _)| name.last > start.index && name.first <= end);
+        let chunks: Vec<_> = chunks.copied().collect();
+        let mut replay = Self {
+            overlaps: Overlaps::new(start, &chunks),
+            state,
+            bypassed: Vec::new(),
+            reader,
+            catalog,
+            counts,
+            chunks,
+            start: start.index,
+            end,
+            marks: BTreeMap::new(),
+            passed: start,
+            matched: start,
+        };
+        let bases = catalog.bases.iter().map(|base| base.manifest.mark);
+        replay.add_marks(bases.chain(catalog.head.as_ref().map(|head| head.mark)));
+        replay
+    }
+
+    /// Replays until `visit` breaks or the window ends. Progress is reported relative to index `goal`.
+    pub(super) fn run(&mut self, goal: u64, visit: &mut Visit) -> Result<(), Halt> {
+        let (number, chunks) = (self.catalog.number, std::mem::take(&mut self.chunks));
+        self.reader.observer.upcoming(chunks.iter().map(|(name, bytes)| (name.path(number), *bytes)).collect());
+        let mut flow = self.visit(0, visit);
+        let mut failed = Vec::new();
+        for (name, _) in chunks {
+            if !matches!(flow, Ok(ControlFlow::Continue(()))) || name.first > self.state.applied_index() + 1 {
+                break;
+            }
+            self.report(goal);
+            match self.chunk(name, goal, visit) {
+                Ok(next) => flow = Ok(next),
+                Err(Fault::Chunk(error)) if is_damage(&error) => failed.push((name, error)),
+                Err(Fault::Chunk(error)) => flow = Err(Halt { error, good: Some(self.position()) }),
+                Err(Fault::Halt(halt)) => flow = Err(halt),
+            }
+        }
+        let applied = self.state.applied_index();
+        if matches!(flow, Ok(ControlFlow::Continue(()))) && applied < self.end {
+            let needed = failed.iter().position(|(name, _)| name.last > applied);
+            let missing = || Error::corrupt(&layout::log(number), format!("entry {} is missing", applied + 1));
+            let error = needed.map_or_else(missing, |needed| failed.remove(needed).1);
+            flow = Err(Halt { error, good: Some(self.position()) });
+        }
+        self.bypassed = failed.into_iter().map(|(_, error)| error).collect();
+        flow.map(drop)
+    }
+
+    fn chunk(&mut self, name: ChunkName, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
+        let timeline = (self.catalog.number, self.catalog.timeline.id);
+        let chunk = Chunk::read(self.reader.store, timeline, name).map_err(Fault::Chunk)?;
+        let entries = chunk.entries(self.reader.cipher).map_err(Fault::Chunk)?;
+        self.counts.chunks += 1;
+        let mut entries = entries.zip(name.first..).map(|(data, index)| decode(&chunk.path, data?, index));
+
+        let known = self.state.applied_index().min(name.last);
+        let mut sum = 0u64;
+        for entry in entries.by_ref().take((known + 1 - name.first) as usize) {
+            let entry = entry.map_err(Fault::Chunk)?;
+            sum = sum.wrapping_add(if entry.index > self.start { fingerprint(&entry) } else { 0 });
+        }
+        let after = self.start.max(name.first - 1);
+        self.overlaps.compare(after, known, sum).map_err(|good| {
+            let cause = format!("its entries {} to {known} differ from those of an overlapping chunk", after + 1);
+            Fault::Halt(Halt { error: Error::corrupt(&chunk.path, cause), good: Some(good) })
+        })?;
+
+        self.add_marks(chunk.header.marks.iter().copied());
+        loop {
+            if self.state.applied_index() == name.last {
+                self.compare_hash(&chunk)?;
+                // Bounds the records that the log buffers if the disk is full.
+                self.state.view().map_err(local)?;
+            }
+            if self.visit(name.last, visit).map_err(Fault::Halt)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            let Some(entry) = entries.next() else { return Ok(ControlFlow::Continue(())) };
+            self.apply(&chunk.path, &entry.map_err(Fault::Chunk)?)?;
+            if self.counts.entries.is_multiple_of(PROGRESS_ENTRIES) {
+                self.report(goal);
+            }
+        }
+    }
+
+    fn apply(&mut self, path: &str, entry: &Entry) -> Result<(), Fault> {
+        if entry.term < self.state.applied_term() {
+            let cause = format!("entry {} has an older term than the entry before it", entry.index);
+            return Err(Fault::Chunk(Error::corrupt(path, cause)));
+        }
+        let good = Some(self.position());
+        replay_entry(&mut self.state, entry).map_err(|fatal| match fatal {
+            Fatal::Log(error) => local(error),
+            fatal => Fault::Halt(Halt { error: Error::other(format!("cannot replay {path}: {fatal}")), good }),
+        })?;
+        self.counts.entries += 1;
+        if self.state.store().is_compacting() {
+            compact(self.state.store_mut(), self.reader.log.segment_bytes).map_err(local)?;
+        }
+        if let Some(first) = self.marks.first_entry().filter(|first| *first.key() == entry.index) {
+            let (mark, revision) = (first.remove(), self.state.revision());
+            if mark.revision != revision {
+                let cause = format!("entry {} leads to revision {revision} instead of {}", mark.index, mark.revision);
+                return Err(self.mismatch(path, &cause));
+            }
+            self.passed = mark;
+        }
+        self.overlaps.applied(entry, self.position());
+        Ok(())
+    }
+
+    fn compare_hash(&mut self, chunk: &Chunk) -> Result<(), Fault> {
+        let own = Hash::from(self.state.hash());
+        let Some(hash) = chunk.header.hash.filter(|hash| hash.finished_compaction == own.finished_compaction) else {
+            return Ok(());
+        };
+        if hash != own {
+            let cause = format!("the state hash at revision {} does not match the replay", self.state.revision());
+            return Err(self.mismatch(&chunk.path, &cause));
+        }
+        self.counts.hashes += 1;
+        self.matched = self.position();
+        Ok(())
+    }
+
+    /// Calls `visit`. All marks through index `known` have been read.
+    fn visit(&mut self, known: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Halt> {
+        let next = self.marks.first_key_value().map(|(_, mark)| *mark).filter(|mark| mark.index <= known);
+        visit(&mut self.state, self.passed, next)
+            .map_err(|error| Halt { good: is_damage(&error).then_some(self.matched), error })
+    }
+
+    /// Keeps the earliest mark of each index. Later ones only show that the cluster was idle.
+    fn add_marks(&mut self, marks: impl Iterator<Item = Mark>) {
+        for mark in marks.filter(|mark| mark.index > self.state.applied_index()) {
+            let kept = self.marks.entry(mark.index).or_insert(mark);
+            *kept = Mark { time_ms: kept.time_ms.min(mark.time_ms), ..mark };
+        }
+    }
+
+    fn position(&self) -> Mark {
+        Mark { index: self.state.applied_index(), revision: self.state.revision(), time_ms: self.passed.time_ms }
+    }
+
+    fn mismatch(&self, path: &str, cause: &str) -> Fault {
+        Fault::Halt(Halt { error: Error::corrupt(path, cause), good: Some(self.matched) })
+    }
+
+    fn report(&self, goal: u64) {
+        let done = self.state.applied_index() - self.start;
+        self.reader.observer.progress(Phase::Replay, done, goal.saturating_sub(self.start).max(done));
+    }
+}
+
+fn local(error: LogError) -> Fault {
+    Fault::Halt(Halt { error: scratch_error(error), good: None })
+}
+
+fn decode(path: &str, data: Bytes, index: u64) -> Result<Entry, Error> {
+    let entry = raftpb::Entry::decode(data).ok().and_then(Entry::from_wire).filter(|entry| entry.index == index);
+    entry.ok_or_else(|| Error::corrupt(path, format!("entry {index} is malformed")))
+}
+
+/// Finishes the store's compaction, and reclaims scratch space if enough of it is garbage.
+fn compact(store: &mut Store, segment_bytes: u64) -> Result<(), LogError> {
+    while store.compaction_step(STEP_RECORDS)? {}
+    let live = store.log().live_bytes();
+    while store.log().disk_bytes() > live + live.max(GARBAGE_SEGMENTS * segment_bytes)
+        && let Some(rewrite) = store.plan_rewrite(REWRITE_MAX_INPUT_BYTES)
+    {
+        store.install_rewrite(rewrite.run()?);
+        while store.rewrite_step(STEP_RECORDS)? {}
+        store.remove_retired(&store.log().manifest())?;
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! Verifies a timeline by importing every base and replaying every window.
+
+use std::ops::ControlFlow;
+
+use cetera_state::{State, StateHash};
+
+use super::archive::{Archive, gaps};
+use super::base;
+use super::reader::{Counts, Reader, is_damage};
+use super::replay::{Halt, Replay};
+use crate::catalog::{Base, Catalog, Window};
+use crate::records::Mark;
+use crate::store::StoreErrorKind;
+use crate::{Error, layout};
+
+/// The result of verifying one timeline.
+#[derive(Debug, Default)]
+pub struct Verified {
+    pub counts: Counts,
+    /// The corrupt objects, mismatches and gaps. Those that prevent a restore name the nearest restorable points.
+    pub problems: Vec<String>,
+}
+
+/// Verifies a timeline of `archive`, continuing after problems. Fails only if the store or the scratch disk does.
+pub fn verify(reader: &Reader, archive: &Archive, catalog: &Catalog) -> Result<Verified, Error> {
+    reader.observer.timeline(catalog.number, &catalog.timeline);
+    let problems = catalog.problems.iter().map(Error::to_string).collect();
+    let mut run = Run { reader, archive, catalog, verified: Verified { problems, ..Verified::default() }, good: None };
+    let result = run.timeline();
+    reader.clear_scratch();
+    result.map(|()| run.verified)
+}
+
+struct Run<'a> {
+    reader: &'a Reader<'a>,
+    archive: &'a Archive,
+    catalog: &'a Catalog,
+    verified: Verified,
+    /// The last point that was found to be restorable.
+    good: Option<Mark>,
+}
+
+impl Run<'_> {
+    fn timeline(&mut self) -> Result<(), Error> {
+        let (catalog, number) = (self.catalog, self.catalog.number);
+        if catalog.bases.is_empty() && catalog.head.as_ref().is_some_and(|head| head.base.is_some()) {
+            self.verified.problems.push("all bases are missing, so no point can be restored".to_owned());
+        } else if catalog.bases.is_empty() {
+            self.reader.observer.warn(format!("timeline {number} has no base yet, so it cannot be restored"));
+        }
+        let gaps = gaps(catalog);
+        for window in catalog.windows() {
+            self.window(window)?;
+            match gaps.iter().find(|gap| gap.after == window.to) {
+                Some(gap) if gap.is_pending => self.reader.observer.warn(format!("timeline {number}: {gap}")),
+                Some(gap) => self.report(&format!("gap: {gap}"), (!gap.is_tail).then_some(gap.until)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn window(&mut self, window: Window) -> Result<(), Error> {
+        let range = window.from.index..=window.to.index;
+        let bases: Vec<_> = self.catalog.bases.iter().filter(|base| range.contains(&base.name.index)).collect();
+        // Only the hashes of the later bases are kept, so that one key index is in memory at a time.
+        let mut later = Vec::new();
+        for base in &bases[1..] {
+            match self.import(base)? {
+                Ok(state) => later.push((*base, state.hash())),
+                Err(error) => self.verified.problems.extend(error.as_ref().map(Error::to_string)),
+            }
+        }
+        self.verified.counts.bases += later.len() as u64;
+        let (mut start, mut rest) = (bases[0], &later[..]);
+        loop {
+            let reached = match self.import(start)? {
+                Ok(state) => {
+                    self.verified.counts.bases += u64::from(start.name == bases[0].name);
+                    self.replay(state, start.manifest.mark, window, &mut rest)?
+                }
+                Err(error) => {
+                    if let Some(error) = error {
+                        self.report(&error.to_string(), rest.first().map(|(base, _)| base.manifest.mark));
+                    }
+                    false
+                }
+            };
+            let Some(((next, _), others)) = rest.split_first().filter(|_| !reached) else { return Ok(()) };
+            (start, rest) = (next, others);
+        }
+    }
+
+    /// Replays from `start`, comparing the state with the bases in `later` and removing those that match. Returns
+    /// whether it reached the end of the window.
+    fn replay(
+        &mut self,
+        state: State,
+        start: Mark,
+        window: Window,
+        later: &mut &[(&Base, StateHash)],
+    ) -> Result<bool, Error> {
+        let (number, count) = (self.catalog.number, later.len());
+        let mut replay =
+            Replay::new(self.reader, self.catalog, state, start, window.to.index, &mut self.verified.counts);
+        let ended = replay.run(window.to.index, &mut |state, _, _| {
+            while let Some(((base, hash), rest)) = later.split_first()
+                && base.name.index == state.applied_index()
+            {
+                // Neither state has a compaction in progress, so their hashes are always comparable.
+                if state.hash() != *hash || base::check(state, &base.manifest).is_err() {
+                    let path = base.name.path(number, &base.manifest.snapshot.name);
+                    return Err(Error::corrupt(&path, "it does not match the replay of the log before it"));
+                }
+                *later = rest;
+            }
+            Ok(ControlFlow::Continue(()))
+        });
+        let Replay { bypassed, .. } = replay;
+        self.verified.counts.hashes += (count - later.len()) as u64;
+        for error in bypassed {
+            if !self.was_pruned(&error, start)? {
+                self.verified.problems.push(error.to_string());
+            }
+        }
+        match ended {
+            Ok(()) => {
+                self.good = Some(window.to);
+                return Ok(true);
+            }
+            Err(Halt { error, good: None } | Halt { error: error @ Error::Store(_), .. }) if !is_damage(&error) => {
+                return Err(error);
+            }
+            Err(Halt { error, good }) => {
+                if !self.was_pruned(&error, good.unwrap_or(start))? {
+                    self.good = good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
+                    self.report(&error.to_string(), later.first().map(|(base, _)| base.manifest.mark));
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Imports a base. The inner error is its damage, or `None` if retention has deleted it.
+    fn import(&self, base: &Base) -> Result<Result<State, Option<Error>>, Error> {
+        match base::import(self.reader, self.catalog.number, base) {
+            Ok(state) => Ok(Ok(state)),
+            Err(error) if !is_damage(&error) => Err(error),
+            Err(error) => Ok(Err((!self.was_pruned(&error, base.manifest.mark)?).then_some(error))),
+        }
+    }
+
+    /// Returns whether an object that was needed at `point` is missing because retention has since given up that point.
+    fn was_pruned(&self, error: &Error, point: Mark) -> Result<bool, Error> {
+        if !matches!(error, Error::Store(error) if error.kind == StoreErrorKind::NotFound) {
+            return Ok(false);
+        }
+        // Retention deletes a base's manifest first, and the log after the bases.
+        let number = self.catalog.number;
+        let files = self.reader.store.list(&layout::bases(number), None)?;
+        let names = files.iter().filter_map(|file| layout::BaseName::parse(number, &file.path));
+        let oldest = names.filter(|(_, file)| *file == layout::MANIFEST).map(|(name, _)| name.index).min();
+        let pruned = oldest.is_some_and(|oldest| oldest > point.index);
+        if pruned {
+            let revision = point.revision;
+            self.reader
+                .observer
+                .warn(format!("timeline {number}: skipped revision {revision}, which has just expired"));
+        }
+        Ok(pruned)
+    }
+
+    /// Records a problem that makes the points between the last good one and `next` unrestorable.
+    fn report(&mut self, problem: &str, next: Option<Mark>) {
+        let point = |mark| (self.catalog.number, mark);
+        let nearest = self.archive.nearest(self.good.map(point), next.map(point));
+        self.verified.problems.push(format!("{problem}; {nearest}"));
+    }
+}

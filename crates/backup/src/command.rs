@@ -1,0 +1,50 @@
+//! Implements `cetera backup`, which lists, verifies and restores an archive and never writes to it.
+
+mod list;
+mod output;
+mod prefetch;
+mod progress;
+mod restore;
+mod scratch;
+mod session;
+mod verify;
+
+use std::ffi::OsString;
+use std::io::Write as _;
+
+use cetera_cli::exit::{ERROR, Exit, READER_GONE};
+use cetera_cli::{Command, Invocation};
+
+static ROOT: Command = Command { usage: "cetera", children: &[BACKUP], ..Command::EMPTY };
+
+const BACKUP: Command = Command {
+    long: "List, verify and restore the archive that a cluster writes with --backup-url.
+
+URL is file:///DIRECTORY or s3://BUCKET/PREFIX?endpoint=URL&region=REGION. S3 credentials come from
+the AWS_* environment variables. The commands never write to the archive, and are safe to run while
+the cluster does. They exit with 0 on success, and with 1 on a problem or an error.",
+    persistent: &session::FLAGS,
+    children: &[list::COMMAND, verify::COMMAND, restore::COMMAND],
+    ..Command::new("backup", "List, verify and restore continuous backups", no_command)
+};
+
+/// Runs the command in `args`, which start with `backup`, and returns the process's exit code.
+pub fn main(args: Vec<OsString>) -> i32 {
+    let args = args.into_iter().map(OsString::into_encoded_bytes).collect();
+    match cetera_cli::run(&ROOT, args) {
+        Ok(()) => 0,
+        Err(Exit { code: READER_GONE, .. }) => READER_GONE,
+        Err(Exit { text, .. }) => {
+            if let Some(text) = text {
+                // Further lines are indented, so that text from the archive cannot pose as another message.
+                let lines: Vec<_> = text.split("\n  ").map(output::printable).collect();
+                let _ = writeln!(std::io::stderr(), "Error: {}", lines.join("\n  "));
+            }
+            ERROR
+        }
+    }
+}
+
+fn no_command(invocation: &Invocation) -> Result<(), Exit> {
+    cetera_cli::misused(invocation, "expected one of the commands list, verify and restore")
+}
