@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod archiver;
 pub mod base;
 pub mod catalog;
 pub mod chunk;

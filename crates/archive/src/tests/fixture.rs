@@ -41,6 +41,7 @@ pub(super) fn manifest(index: u64) -> Manifest {
         timeline_id: ID,
         mark: mark(index),
         term: 1,
+        epoch: None,
         feature_level: 0,
         hash: Hash { sum: Hex(0), finished_compaction: 0 },
         outline: Hex(0),

@@ -1,0 +1,204 @@
+//! Archives a member's log and bases, and tracks how far the archive lags behind.
+//!
+//! Every member runs an [`Archiver`], but only the leader writes. Followers read the timeline's head, which tells them
+//! their lag and which entries to retain in case they become the leader.
+//!
+//! Invariants:
+//!
+//! - Only committed entries and states are uploaded, so a deposed leader's uploads agree with its successor's.
+//! - A leader joins a timeline only if its log continues that timeline.
+//! - The head is written after the objects that it describes, and its mark is a state that the leader observed.
+//! - [`Archiver::sample`] and [`Archiver::status`] never wait for the store.
+
+mod follow;
+mod marks;
+mod resume;
+mod review;
+mod shared;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod timelines;
+mod upkeep;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use cetera_node::Published;
+
+use self::shared::{Shared, Task};
+use crate::status::Status;
+use crate::{Cipher, Source, Store, chunk};
+
+/// How often the member learns which entries to retain. Each report wakes the node.
+const RETAIN_INTERVAL_MS: u64 = 1_000;
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// How often the caller runs [`Archiver::sync`].
+    pub interval_ms: u64,
+    /// The age at which a base is replaced, if the log has advanced.
+    pub base_interval_ms: u64,
+    /// How long every point stays restorable. 0 keeps everything.
+    pub retention_ms: u64,
+    /// A random number, from which the IDs of timelines and bases are derived.
+    pub seed: u64,
+    /// A base is replaced when the stored log after it outgrows both the base and this size.
+    pub base_log_bytes_min: u64,
+    /// The size of a full chunk before compression.
+    pub chunk_bytes: usize,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        const HOUR_MS: u64 = 60 * 60 * 1_000;
+        Self {
+            interval_ms: 5_000,
+            base_interval_ms: 24 * HOUR_MS,
+            retention_ms: 168 * HOUR_MS,
+            seed: 0,
+            base_log_bytes_min: 256 << 20,
+            chunk_bytes: chunk::CHUNK_BYTES,
+        }
+    }
+}
+
+/// A message for the member's log.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Notice {
+    pub is_warning: bool,
+    pub message: String,
+}
+
+/// The archiver of one member. Run `sample`, `sync` and `maintain` on separate threads.
+pub struct Archiver {
+    source: Arc<dyn Source>,
+    store: Arc<dyn Store>,
+    cipher: Option<Arc<dyn Cipher>>,
+    options: Options,
+    stopped: AtomicBool,
+    /// Never held during a store call.
+    shared: Mutex<Shared>,
+    /// Held for the duration of `sync`.
+    stream: Mutex<stream::Stream>,
+    /// Held for the duration of `maintain`.
+    upkeep: Mutex<upkeep::Upkeep>,
+}
+
+impl Archiver {
+    pub fn new(
+        source: Arc<dyn Source>,
+        store: Arc<dyn Store>,
+        cipher: Option<Arc<dyn Cipher>>,
+        options: Options,
+    ) -> Self {
+        let shared = Mutex::new(Shared::new(options.seed ^ source.published().member_id, source.now_ms()));
+        let (stopped, stream, upkeep) = Default::default();
+        Self { source, store, cipher, options, stopped, shared, stream, upkeep }
+    }
+
+    /// Records the member's position, and tells it which entries to retain. Call this every 100 ms, which is then the
+    /// precision of a restore by time.
+    pub fn sample(&self) {
+        self.observe();
+        let mut shared = self.shared();
+        let (now, archived) = (shared.clock.elapsed_ms, shared.archived);
+        if now >= shared.retain_at {
+            shared.retain_at = now + RETAIN_INTERVAL_MS;
+            drop(shared);
+            self.source.retain(archived);
+        }
+    }
+
+    /// Uploads a chunk and the head on the leader, or reads the head on a follower. Call this once per interval, and
+    /// whenever [`Archiver::is_due`]. Returns whether more entries are waiting, so that it should be called again.
+    pub fn sync(&self) -> bool {
+        let mut stream = lock(&self.stream);
+        let published = self.observe();
+        let mut shared = self.shared();
+        shared.is_sync_requested = false;
+        shared.tenure.take_if(|tenure| !tenure.holds(&published));
+        if leads(&published) {
+            shared.attempted_term = published.term;
+        }
+        drop(shared);
+        let result = match leads(&published) {
+            true => self.lead(&mut stream, published.term),
+            false => self.follow(&mut stream.follower, &published).map(|()| false),
+        };
+        self.shared().report(Task::Log, result).unwrap_or(false) && !self.is_stopped()
+    }
+
+    /// Takes and verifies bases, checks the archive and applies retention, if any of that is due on the leader. Call
+    /// this about once a second. It may take minutes.
+    pub fn maintain(&self) {
+        self.keep_up(&mut lock(&self.upkeep));
+    }
+
+    /// Returns whether [`Archiver::sync`] should run before its interval is over: this member has become the leader, a
+    /// full chunk is waiting, or the head is out of date. A failed `sync` always waits for the interval.
+    pub fn is_due(&self) -> bool {
+        let published = self.source.published();
+        if self.is_stopped() || !leads(&published) {
+            return false;
+        }
+        let shared = self.shared();
+        if shared.attempted_term != published.term || shared.is_sync_requested {
+            return true;
+        }
+        let archived = shared.archived;
+        let is_flowing = shared.tenure.is_some() && !shared.is_failing(Task::Log);
+        let waiting = shared.marks.first_after(archived).filter(|_| is_flowing);
+        drop(shared);
+        let wal = self.source.wal();
+        waiting.is_some_and(|index| index <= wal.range().1)
+            && wal.bytes_from(archived + 1) >= self.options.chunk_bytes as u64
+    }
+
+    pub fn status(&self) -> Status {
+        let published = self.observe();
+        self.shared().status(&published)
+    }
+
+    /// Cancels a base that is being uploaded, and ends maintenance. `sync` can still upload the last entries.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
+    }
+
+    pub fn take_notices(&self) -> Vec<Notice> {
+        self.shared().notices.drain(..).collect()
+    }
+
+    /// Returns the published state, after recording a mark for it.
+    fn observe(&self) -> Arc<Published> {
+        // The clock is read second, so a mark's time is never earlier than its entry was applied.
+        let published = self.source.published();
+        let shared = &mut *self.shared();
+        shared.marks.record(&published, shared.clock);
+        published
+    }
+
+    /// Locks the shared state and brings its clock up to date.
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        let mut shared = lock(&self.shared);
+        shared.clock.set(self.source.now_ms());
+        shared
+    }
+
+    fn recipients(&self) -> Vec<String> {
+        self.cipher.as_deref().map(Cipher::recipients).unwrap_or_default()
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Relaxed)
+    }
+}
+
+/// Returns whether the member may write to the archive.
+fn leads(published: &Published) -> bool {
+    published.leader == published.member_id && !published.withholds_state() && published.history.history.is_decided()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

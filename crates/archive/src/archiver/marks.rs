@@ -1,0 +1,125 @@
+//! Remembers when the member applied the entries that are not archived yet, for chunk headers and the lag.
+
+use std::collections::VecDeque;
+
+use cetera_node::Published;
+
+use crate::records::{Epoch, Hash, Mark};
+
+/// At ten samples a second, this covers an outage of seven minutes at full precision, in less than 400 KiB.
+pub(super) const SAMPLES_MAX: usize = 4_096;
+
+/// The wall-clock time, and a count of elapsed time that ignores backward steps. Timers use the count, so a step of the
+/// clock can make them fire early but never late.
+#[derive(Copy, Clone, Debug)]
+pub(super) struct Clock {
+    pub(super) now_ms: u64,
+    pub(super) elapsed_ms: u64,
+}
+
+impl Clock {
+    pub(super) fn set(&mut self, now_ms: u64) {
+        self.elapsed_ms += now_ms.saturating_sub(self.now_ms);
+        self.now_ms = now_ms;
+    }
+}
+
+#[derive(Copy, Clone, Debug)]
+pub(super) struct Sample {
+    pub(super) mark: Mark,
+    pub(super) hash: Hash,
+    pub(super) epoch: Option<Epoch>,
+    elapsed_ms: u64,
+}
+
+impl Sample {
+    pub(super) fn of(published: &Published, clock: Clock) -> Self {
+        Self {
+            mark: Mark { index: published.applied_index, revision: published.view.revision(), time_ms: clock.now_ms },
+            hash: published.state_hash.into(),
+            epoch: published.epoch.map(Into::into),
+            elapsed_ms: clock.elapsed_ms,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Marks {
+    /// The samples after `head`, in ascending order of index.
+    samples: VecDeque<Sample>,
+    /// The index of the archive's head.
+    head: u64,
+    /// The last index that is known to be restorable.
+    restorable: u64,
+    /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
+    overdue: Option<(u64, u64)>,
+}
+
+impl Marks {
+    pub(super) fn record(&mut self, published: &Published, clock: Clock) {
+        let index = published.applied_index;
+        if index > self.samples.back().map_or(self.head, |last| last.mark.index) {
+            if self.samples.len() >= SAMPLES_MAX {
+                self.thin_out();
+            }
+            self.samples.push_back(Sample::of(published, clock));
+        }
+        // The revisions and hashes of a corrupt state must not reach the archive.
+        if published.fenced {
+            self.discard(u64::MAX);
+        }
+    }
+
+    /// Drops the samples that the head has reached.
+    pub(super) fn set_head(&mut self, index: u64, is_restorable: bool, clock: Clock) {
+        self.head = index;
+        if is_restorable {
+            self.restorable = index;
+            self.overdue.take_if(|(overdue, _)| *overdue <= index);
+            self.samples.retain(|sample| sample.mark.index > index);
+        } else {
+            self.discard(index);
+            self.overdue.get_or_insert((index, clock.elapsed_ms));
+        }
+    }
+
+    /// Forgets the head, because it is gone or belongs to an abandoned timeline.
+    pub(super) fn clear_head(&mut self) {
+        (self.head, self.restorable) = (0, 0);
+        if let Some((index, _)) = &mut self.overdue {
+            *index = 0;
+        }
+    }
+
+    /// Returns the samples from index `first` through `last`.
+    pub(super) fn between(&self, first: u64, last: u64) -> Vec<Sample> {
+        self.samples.iter().filter(|sample| (first..=last).contains(&sample.mark.index)).copied().collect()
+    }
+
+    pub(super) fn first_after(&self, index: u64) -> Option<u64> {
+        self.samples.iter().map(|sample| sample.mark.index).find(|sampled| *sampled > index)
+    }
+
+    /// Returns the number of applied entries that are not known to be restorable, and the age of the oldest.
+    pub(super) fn lag(&self, applied: u64, clock: Clock) -> (u64, u64) {
+        let oldest = self.overdue.map(|(_, since)| since).or(self.samples.front().map(|sample| sample.elapsed_ms));
+        (applied.saturating_sub(self.restorable), oldest.map_or(0, |since| clock.elapsed_ms - since))
+    }
+
+    fn discard(&mut self, through: u64) {
+        while let Some(sample) = self.samples.pop_front_if(|sample| sample.mark.index <= through) {
+            self.overdue.get_or_insert((sample.mark.index, sample.elapsed_ms));
+        }
+    }
+
+    /// Keeps at most about half of the samples, evenly spaced in time and including the oldest.
+    fn thin_out(&mut self) {
+        let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else { return };
+        let spacing_ms = (last.elapsed_ms - first.elapsed_ms) / (SAMPLES_MAX as u64 / 2) + 1;
+        let mut kept = None;
+        self.samples.retain(|sample| {
+            let slot = sample.elapsed_ms / spacing_ms;
+            kept.replace(slot) != Some(slot)
+        });
+    }
+}

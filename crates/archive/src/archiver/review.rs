@@ -1,0 +1,119 @@
+//! Compares the leader's idea of the archive with the store, so that lost objects lead to a new base or timeline.
+
+use super::Archiver;
+use super::shared::Tenure;
+use super::timelines::intact;
+use crate::catalog::{Base, Catalog};
+use crate::layout::{self, BaseName};
+use crate::records::{self, Manifest, Mark, Timeline};
+use crate::{Error, retention};
+
+/// What this member has learned about bases by reading them back.
+#[derive(Default)]
+pub(super) struct Checked {
+    /// The last base that was found intact, and when.
+    pub(super) intact: Option<(BaseName, u64)>,
+    /// The damaged bases that are still listed. They are ignored until retention deletes them.
+    pub(super) damaged: Vec<BaseName>,
+}
+
+/// The result of a full review.
+pub(super) struct Review {
+    pub(super) catalog: Catalog,
+    pub(super) newest: Option<Base>,
+}
+
+impl Archiver {
+    /// Returns whether the timeline's record and the manifest of `newest` still exist.
+    pub(super) fn probe(&self, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
+        let has_base = match newest.map(|base| base.name.path(tenure.number, layout::MANIFEST)) {
+            Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),
+            None => true,
+        };
+        Ok(has_base && self.has_record(tenure)?)
+    }
+
+    /// Loads the catalog, verifies the newest base if necessary, and updates the head's summary. If the timeline's
+    /// record is gone, this ends the tenure and returns `None`.
+    pub(super) fn review(&self, checked: &mut Checked, tenure: &Tenure) -> Result<Option<Review>, Error> {
+        if !self.has_record(tenure)? {
+            let mut shared = self.shared();
+            if shared.tenure.take_if(|current| current.id() == tenure.id()).is_some() {
+                shared.set_head(None, None);
+                shared.is_sync_requested = true;
+                let path = layout::timeline(tenure.number);
+                shared.warn(format!("{path} was deleted from the backup archive or replaced, so its timeline ends"));
+            }
+            return Ok(None);
+        }
+        let mut catalog = Catalog::load(&*self.store, tenure.number, tenure.timeline.clone())?;
+        catalog.chunks.retain(|(name, _)| Some(*name) != tenure.damaged_chunk);
+        checked.damaged.retain(|name| catalog.bases.iter().any(|base| base.name == *name));
+        let recipients = self.recipients();
+        let newest = loop {
+            catalog.bases.retain(|base| !checked.damaged.contains(&base.name));
+            let rank = |it: &&Base| (it.name.index, it.manifest.recipients == recipients, it.manifest.mark.time_ms);
+            let Some(base) = catalog.bases.iter().max_by_key(rank) else { break None };
+            match self.verify(checked, tenure, base) {
+                Ok(verified_ms) => break Some((base.clone(), verified_ms)),
+                Err(error @ Error::Corrupt { .. }) => self.note_damage(checked, base.name, &error),
+                Err(error) => return Err(error),
+            }
+        };
+        self.summarize(tenure, &catalog, newest.as_ref().map(|(base, verified_ms)| (base.manifest.mark, *verified_ms)));
+        Ok(Some(Review { catalog, newest: newest.map(|(base, _)| base) }))
+    }
+
+    pub(super) fn note_damage(&self, checked: &mut Checked, name: BaseName, error: &Error) {
+        checked.damaged.push(name);
+        self.shared().warn(format!("a base backup cannot be restored: {error}"));
+    }
+
+    fn has_record(&self, tenure: &Tenure) -> Result<bool, Error> {
+        let record = intact(records::read::<Timeline>(&*self.store, &layout::timeline(tenure.number)))?;
+        Ok(record.is_some_and(|record| record.id == tenure.timeline.id))
+    }
+
+    /// Reads a base back, unless a member has done so within the base interval. Returns when that was done.
+    fn verify(&self, checked: &mut Checked, tenure: &Tenure, base: &Base) -> Result<u64, Error> {
+        let own = checked.intact.filter(|(name, _)| *name == base.name).map(|(_, time_ms)| time_ms);
+        let recorded = tenure.head.verified_ms.filter(|_| tenure.head.base == Some(base.manifest.mark));
+        let is_recent = |time_ms: &u64| self.source.now_ms().abs_diff(*time_ms) < self.options.base_interval_ms;
+        if let Some(time_ms) = own.into_iter().chain(recorded).find(is_recent) {
+            return Ok(time_ms);
+        }
+        retention::check_base(&*self.store, tenure.number, base)?;
+        Ok(checked.intact.insert((base.name, self.source.now_ms())).1)
+    }
+
+    /// Updates the tenure from a catalog. `tenure` predates the catalog, which must therefore reach its head.
+    fn summarize(&self, tenure: &Tenure, catalog: &Catalog, newest: Option<(Mark, u64)>) {
+        let windows = catalog.windows();
+        // Later windows are bases that the log has not reached yet.
+        let ended = windows.partition_point(|window| window.to.index < tenure.head.mark.index);
+        let restorable_from = windows.get(ended).map(|window| window.from.index);
+        let after_base = catalog.chunks.iter().filter(|(it, _)| newest.is_none_or(|(base, _)| it.last > base.index));
+        let log_bytes = after_base.map(|(_, bytes)| bytes).sum();
+
+        let mut shared = self.shared();
+        let now_ms = shared.clock.now_ms;
+        let Some(current) = shared.tenure_in(tenure.run) else { return };
+        let before = current.next_head();
+        let is_broken = current.restorable_from.is_some() && restorable_from.is_none();
+        let has_new_gap = is_broken || ended as u32 > before.gaps;
+        (current.restorable_from, current.log_bytes) = (restorable_from, log_bytes);
+        let head = &mut current.head;
+        (head.base, head.verified_ms) = newest.unzip();
+        (head.oldest, head.gaps) = (windows.first().map(|window| window.from), ended as u32);
+        head.last_gap_ms = has_new_gap.then_some(now_ms).or(head.last_gap_ms);
+        let has_changed = current.next_head() != before;
+        shared.is_sync_requested |= has_changed;
+        if has_new_gap {
+            let gap = match windows[..ended].last() {
+                Some(window) => format!("has a gap after revision {}", window.to.revision),
+                None => "has no intact base".to_owned(),
+            };
+            shared.warn(format!("the backup archive {gap}; `cetera backup verify` names the missing objects"));
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Streams the leader's applied entries from the write-ahead log into chunks, and writes the head.
+
+use std::io::{self, Write};
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use cetera_storage::wal::{WalError, WalReader};
+
+use super::Archiver;
+use super::follow::Follower;
+use super::marks::Sample;
+use super::shared::{Task, Tenure};
+use super::timelines::Claims;
+use crate::Error;
+use crate::chunk::{self, Header};
+use crate::layout::{self, ChunkName};
+use crate::records::{self, Epoch, Head, Hex, Mark};
+use crate::status::Failure;
+
+/// An idle leader rewrites the head every interval for this long, and from then on this often.
+const IDLE_MS: u64 = 60_000;
+
+/// The state that only [`Archiver::sync`] uses.
+#[derive(Default)]
+pub(super) struct Stream {
+    pub(super) follower: Follower,
+    claims: Claims,
+    /// The elapsed times at which the head last advanced, and was last written.
+    advanced_at: u64,
+    written_at: u64,
+}
+
+impl Archiver {
+    /// Does the leader's part of [`Archiver::sync`].
+    pub(super) fn lead(&self, stream: &mut Stream, term: u64) -> Result<bool, Failure> {
+        if self.shared().tenure.is_none() {
+            self.resume(&mut stream.claims, term)?;
+        }
+        let published = self.observe();
+        let Some(tenure) = self.shared().tenure.clone().filter(|it| it.holds(&published)) else { return Ok(false) };
+        let first = tenure.head.mark.index + 1;
+        if first > published.applied_index {
+            self.refresh_head(stream, &tenure)?;
+            return Ok(false);
+        }
+        let wal = self.source.wal();
+        let (wal_first, wal_last) = wal.range();
+        if wal_first > first {
+            self.skip_gap(stream, &tenure)?;
+            return Ok(false);
+        }
+        // A quorum of other members can commit an entry before it reaches this member's log.
+        let samples = self.shared().marks.between(first, published.applied_index.min(wal_last));
+        let Some(goal) = samples.last().map(|sample| sample.mark.index) else { return Ok(false) };
+        let Some((header, data)) = self.encode_chunk(&wal, &tenure, &samples)? else {
+            self.skip_gap(stream, &tenure)?;
+            return Ok(false);
+        };
+        self.upload_chunk(&tenure, &header, data)?;
+        // Only a sampled state has the exact revision and time that the head promises.
+        if header.hash.is_some() {
+            self.write_head(stream)?;
+        }
+        Ok(header.last < goal)
+    }
+
+    /// Encodes the entries after the tenure's head, up to the last of `samples` or until the chunk is full. Returns
+    /// `None` if the write-ahead log no longer has them.
+    fn encode_chunk(
+        &self,
+        wal: &WalReader,
+        tenure: &Tenure,
+        samples: &[Sample],
+    ) -> Result<Option<(Header, Bytes)>, Error> {
+        let (first, timeline_id) = (tenure.head.mark.index + 1, tenure.timeline.id);
+        match chunk::encode(self.cipher.as_deref(), &mut |out| self.fill_chunk(out, wal, timeline_id, first, samples)) {
+            Ok(encoded) => Ok(Some(encoded)),
+            Err(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                Some(WalError::Gap { .. }) => Ok(None),
+                _ => Err(Error::other(format!("cannot archive the log from entry {first}: {error}"))),
+            },
+        }
+    }
+
+    fn fill_chunk(
+        &self,
+        out: &mut dyn Write,
+        wal: &WalReader,
+        timeline_id: Hex,
+        first: u64,
+        samples: &[Sample],
+    ) -> io::Result<Header> {
+        let goal = samples.last().map_or(first, |sample| sample.mark.index);
+        let (mut last, mut term, mut bytes, mut passed) = (0, 0, 0, 0);
+        let scanned = wal.scan(first, goal + 1, |entry| {
+            (last, term, bytes) = (entry.index, entry.term, bytes + entry.data.len());
+            let is_sampled = samples.get(passed).is_some_and(|sample| sample.mark.index == last);
+            passed += usize::from(is_sampled);
+            // A half-full chunk ends at the next sample, because the one after that may not fit.
+            let limit = if is_sampled { self.options.chunk_bytes / 2 } else { self.options.chunk_bytes };
+            match chunk::write_entry(out, &entry.data) {
+                Ok(()) if bytes < limit => ControlFlow::Continue(()),
+                written => ControlFlow::Break(written),
+            }
+        });
+        scanned.map_err(io::Error::other)?.transpose()?;
+        Ok(Header {
+            timeline_id,
+            first,
+            last,
+            marks: samples[..passed].iter().map(|sample| sample.mark).collect(),
+            hash: samples[..passed].last().filter(|sample| sample.mark.index == last).map(|sample| sample.hash),
+            epoch: epoch_of(term, samples),
+            recipients: self.recipients(),
+        })
+    }
+
+    fn upload_chunk(&self, tenure: &Tenure, header: &Header, data: Bytes) -> Result<(), Error> {
+        let Mark { revision, time_ms, .. } = *header.marks.last().unwrap_or(&tenure.head.mark);
+        let path = ChunkName { first: header.first, last: header.last, revision, time_ms }.path(tenure.number);
+        let bytes = data.len() as u64;
+        self.store.put(&path, data)?;
+        let mut shared = self.shared();
+        shared.uploaded_bytes += bytes;
+        shared.archived = header.last;
+        if let Some(Tenure { head, log_bytes, .. }) = shared.tenure_in(tenure.run) {
+            head.mark = Mark { index: header.last, revision, time_ms };
+            (head.epoch, head.chunk) = (header.epoch, Some(path));
+            *log_bytes += bytes;
+        }
+        Ok(())
+    }
+
+    /// Continues from the current state, because the entries after the head are lost.
+    fn skip_gap(&self, stream: &mut Stream, tenure: &Tenure) -> Result<(), Error> {
+        let published = self.source.published();
+        // A deposed leader's log may have been released or replaced, which says nothing about the archive.
+        if !tenure.holds(&published) {
+            return Ok(());
+        }
+        let mut shared = self.shared();
+        let (now, run) = (Sample::of(&published, shared.clock), shared.rng.next_u64());
+        let Some(current) = shared.tenure_in(tenure.run) else { return Ok(()) };
+        current.run = run;
+        current.head = Head {
+            mark: now.mark,
+            epoch: now.epoch,
+            chunk: None,
+            gaps: current.head.gaps + u32::from(current.restorable_from.take().is_some()),
+            last_gap_ms: Some(now.mark.time_ms),
+            ..current.head.clone()
+        };
+        shared.archived = now.mark.index;
+        shared.warn(format!(
+            "the backup archive has a gap after revision {}, because this member no longer has log entry {}; archiving \
+             continues from revision {} with a new base",
+            tenure.head.mark.revision,
+            tenure.head.mark.index + 1,
+            now.mark.revision,
+        ));
+        drop(shared);
+        self.write_head(stream)
+    }
+
+    /// Rewrites the head of an idle cluster with the current time, so that a restore to a recent time succeeds.
+    fn refresh_head(&self, stream: &mut Stream, tenure: &Tenure) -> Result<(), Error> {
+        let shared = self.shared();
+        let (clock, is_current) = (shared.clock, shared.head.as_ref() == Some(&tenure.next_head()));
+        // After a failure, only a successful write shows that the store has recovered.
+        let is_healthy = !shared.is_failing(Task::Log);
+        drop(shared);
+        let is_quiet =
+            clock.elapsed_ms >= stream.advanced_at + IDLE_MS && clock.elapsed_ms < stream.written_at + IDLE_MS;
+        if (is_current && is_healthy && is_quiet) || !self.source.confirm() {
+            return Ok(());
+        }
+        // The time was read before the confirmation, so no later entry had been committed by then.
+        let published = self.source.published();
+        let now = Sample::of(&published, clock);
+        let mut shared = self.shared();
+        let is_idle = now.mark.index == tenure.head.mark.index && tenure.holds(&published);
+        let Some(Tenure { head, .. }) = shared.tenure_in(tenure.run).filter(|_| is_idle) else { return Ok(()) };
+        (head.mark, head.epoch) = (now.mark, now.epoch);
+        drop(shared);
+        self.write_head(stream)
+    }
+
+    fn write_head(&self, stream: &mut Stream) -> Result<(), Error> {
+        let next = self.shared().tenure.as_ref().map(|tenure| (tenure.id(), tenure.next_head()));
+        let Some(((number, id), head)) = next else { return Ok(()) };
+        let data = records::encode(&head);
+        let bytes = data.len() as u64;
+        self.store.put(&layout::head(number), data)?;
+        let mut shared = self.shared();
+        stream.written_at = shared.clock.elapsed_ms;
+        if shared.head.as_ref().is_none_or(|before| before.mark.index != head.mark.index) {
+            stream.advanced_at = stream.written_at;
+        }
+        shared.uploaded_bytes += bytes;
+        shared.set_head(Some((number, id)), Some(head));
+        Ok(())
+    }
+}
+
+/// Returns the epoch of `term`, if it was sampled.
+fn epoch_of(term: u64, samples: &[Sample]) -> Option<Epoch> {
+    samples.iter().filter_map(|sample| sample.epoch).rfind(|epoch| epoch.term == term)
+}

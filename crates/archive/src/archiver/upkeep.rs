@@ -1,0 +1,205 @@
+//! Schedules the leader's slow work: reviews of the archive, new bases and retention.
+
+use std::io;
+
+use super::Archiver;
+use super::review::{Checked, Review};
+use super::shared::{Task, Tenure};
+use crate::base::{self, Label};
+use crate::catalog::{Base, Catalog};
+use crate::store::StoreErrorKind;
+use crate::{Error, layout, retention};
+
+/// A review lists every chunk, which takes over a hundred requests for a week of backups.
+const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
+/// A probe takes two requests.
+const PROBE_INTERVAL_MS: u64 = 60_000;
+/// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
+const BACKOFF_MIN_MS: u64 = 1_000;
+const BACKOFF_MAX_MS: u64 = 30_000;
+
+/// The state that only [`Archiver::maintain`] uses. Its times are elapsed times.
+#[derive(Default)]
+pub(super) struct Upkeep {
+    /// The run of the log that was last reviewed, and the newest base at that time.
+    reviewed: Option<u64>,
+    newest: Option<Base>,
+    checked: Checked,
+    review_at: u64,
+    probe_at: u64,
+    review_backoff: Backoff,
+    base_backoff: Backoff,
+}
+
+#[derive(Default)]
+struct Backoff {
+    delay_ms: u64,
+    until: u64,
+}
+
+impl Archiver {
+    /// Does the work of [`Archiver::maintain`].
+    pub(super) fn keep_up(&self, upkeep: &mut Upkeep) {
+        if self.tenure().is_none() {
+            let mut shared = self.shared();
+            [Task::Base, Task::Review, Task::Prune].into_iter().for_each(|task| shared.dismiss(task));
+            return;
+        }
+        let mut catalog = self.inspect(upkeep);
+        if let Some((tenure, reason)) = self.base_due(upkeep) {
+            drop(catalog);
+            let result = self.take_base(upkeep, &tenure, reason);
+            if self.is_stopped() {
+                return;
+            }
+            self.conclude(Task::Base, &mut upkeep.base_backoff, result);
+            catalog = self.inspect(upkeep);
+        }
+        // Retention runs even if the base failed, because the store may be full.
+        if let Some(catalog) = catalog.filter(|_| self.tenure().is_some()) {
+            self.prune(upkeep, &catalog);
+        }
+    }
+
+    /// Returns the tenure if the member still leads.
+    fn tenure(&self) -> Option<Tenure> {
+        let published = self.source.published();
+        self.shared().tenure.clone().filter(|tenure| tenure.holds(&published) && !self.is_stopped())
+    }
+
+    /// Runs a probe or a review if one is due, and returns the catalog after a review.
+    fn inspect(&self, upkeep: &mut Upkeep) -> Option<Catalog> {
+        let now = self.shared().clock.elapsed_ms;
+        let tenure = self.tenure().filter(|_| now >= upkeep.review_backoff.until)?;
+        if upkeep.reviewed == Some(tenure.run) && now < upkeep.review_at {
+            if now < upkeep.probe_at {
+                return None;
+            }
+            let result = self.probe(&tenure, upkeep.newest.as_ref());
+            if self.conclude(Task::Review, &mut upkeep.review_backoff, result)? {
+                upkeep.probe_at = now + PROBE_INTERVAL_MS;
+                return None;
+            }
+        }
+        upkeep.reviewed = None;
+        let result = self.review(&mut upkeep.checked, &tenure);
+        let Review { catalog, newest } = self.conclude(Task::Review, &mut upkeep.review_backoff, result)??;
+        let now = self.shared().clock.elapsed_ms;
+        (upkeep.reviewed, upkeep.newest) = (Some(tenure.run), newest);
+        (upkeep.review_at, upkeep.probe_at) = (now + self.review_interval_ms(), now + PROBE_INTERVAL_MS);
+        Some(catalog)
+    }
+
+    fn review_interval_ms(&self) -> u64 {
+        let periods = [self.options.retention_ms, self.options.base_interval_ms].into_iter().filter(|ms| *ms > 0);
+        periods.map(|ms| (ms / 4).max(self.options.interval_ms)).fold(REVIEW_INTERVAL_MS, u64::min)
+    }
+
+    /// Returns the reason to take a base now, if there is one.
+    fn base_due(&self, upkeep: &mut Upkeep) -> Option<(Tenure, &'static str)> {
+        let tenure = self.tenure().filter(|tenure| upkeep.reviewed == Some(tenure.run))?;
+        let Some(reason) = self.base_reason(&tenure, upkeep.newest.as_ref()) else {
+            upkeep.base_backoff = Backoff::default();
+            self.shared().dismiss(Task::Base);
+            return None;
+        };
+        (self.shared().clock.elapsed_ms >= upkeep.base_backoff.until).then_some((tenure, reason))
+    }
+
+    fn base_reason(&self, tenure: &Tenure, newest: Option<&Base>) -> Option<&'static str> {
+        let Some(Base { manifest, .. }) = newest.filter(|_| tenure.restorable_from.is_some()) else {
+            return Some("no base led to the current state");
+        };
+        // A base from the future also counts as old, or a clock that was once far ahead would prevent new ones.
+        let is_old = self.source.now_ms().abs_diff(manifest.mark.time_ms) >= self.options.base_interval_ms;
+        let base_bytes = manifest.snapshot.bytes + manifest.tables.bytes;
+        if manifest.recipients != self.recipients() {
+            Some("the encryption keys changed")
+        } else if self.source.published().applied_index <= manifest.mark.index {
+            None
+        } else if is_old {
+            Some("the base interval had passed")
+        } else {
+            (tenure.log_bytes > base_bytes.max(self.options.base_log_bytes_min))
+                .then_some("the log outgrew the last base")
+        }
+    }
+
+    /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
+    fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, reason: &str) -> Result<(), Error> {
+        self.may_export().map_err(Error::other)?;
+        let state = self.source.export().ok_or_else(|| Error::other("the member is fenced or stopping"))?;
+        let feature_level = self.source.published().feature_level;
+        let mut shared = self.shared();
+        let label = Label { id: shared.rng.next_u64(), time_ms: shared.clock.now_ms, feature_level };
+        drop(shared);
+        // Even a failed attempt may have completed the base.
+        upkeep.reviewed = None;
+        let (store, cipher) = (&*self.store, self.cipher.as_deref());
+        let base = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export())?;
+        drop(state);
+        let (revision, bytes) =
+            (base.manifest.mark.revision, base.manifest.snapshot.bytes + base.manifest.tables.bytes);
+        self.shared().uploaded_bytes += bytes;
+        if let Err(error) = retention::check_base(store, tenure.number, &base) {
+            // This is not the last copy: the member still has the state, and will upload it again.
+            if matches!(error, Error::Corrupt { .. }) {
+                let files = [layout::MANIFEST, &base.manifest.snapshot.name, &base.manifest.tables.name];
+                files.into_iter().try_for_each(|file| store.delete(&base.name.path(tenure.number, file)))?;
+            }
+            return Err(error);
+        }
+        let mut shared = self.shared();
+        upkeep.checked.intact = Some((base.name, shared.clock.now_ms));
+        shared.inform(format!(
+            "took and verified a base backup of {bytes} bytes at revision {revision}, because {reason}"
+        ));
+        Ok(())
+    }
+
+    fn may_export(&self) -> io::Result<()> {
+        let obstacle = if self.is_stopped() || self.source.published().fenced {
+            "the member is fenced or stopping"
+        } else if self.source.is_low_on_space() {
+            "the member's disk is nearly full; free some space"
+        } else {
+            return Ok(());
+        };
+        Err(io::Error::other(obstacle))
+    }
+
+    fn prune(&self, upkeep: &mut Upkeep, catalog: &Catalog) {
+        let result = retention::prune(&*self.store, catalog, self.source.now_ms(), self.options.retention_ms);
+        let is_transient = matches!(&result, Err(Error::Store(error)) if error.kind == StoreErrorKind::Unavailable);
+        let mut shared = self.shared();
+        let Some(pruned) = shared.report(Task::Prune, result) else {
+            // A retry reads a base back, so one that is likely to fail again waits for the next review.
+            if is_transient {
+                upkeep.review_at = upkeep.review_at.min(shared.clock.elapsed_ms + BACKOFF_MAX_MS);
+            }
+            return;
+        };
+        if let Some(kept) = pruned.kept {
+            shared.inform(format!(
+                "deleted {} bytes of expired backups; the oldest restorable revision is now {}",
+                pruned.bytes, kept.revision
+            ));
+        }
+        drop(shared);
+        for (name, error) in &pruned.damaged {
+            self.note_damage(&mut upkeep.checked, *name, error);
+        }
+        if pruned.kept.is_some() || !pruned.damaged.is_empty() {
+            upkeep.reviewed = None;
+        }
+    }
+
+    /// Reports the outcome of a task, and delays its next attempt if it failed.
+    fn conclude<T>(&self, task: Task, backoff: &mut Backoff, result: Result<T, Error>) -> Option<T> {
+        let mut shared = self.shared();
+        backoff.delay_ms =
+            if result.is_ok() { 0 } else { (backoff.delay_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS) };
+        backoff.until = shared.clock.elapsed_ms + backoff.delay_ms;
+        shared.report(task, result)
+    }
+}
