@@ -1,4 +1,4 @@
-//! Provides the parts that `export` and `import` share: the line format, a client with bounded responses, and reporting.
+//! Provides the parts that `export` and `import` share: the line format, the client and progress reporting.
 
 pub(crate) mod client;
 pub(crate) mod line;

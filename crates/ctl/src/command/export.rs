@@ -127,8 +127,8 @@ fn explain(error: &rpc::Error, revision: i64, has_started: bool) -> String {
         )
     } else if text.contains("has been compacted") {
         format!(
-            "revision {revision} has been compacted; export it from a snapshot with --snapshot FILE. To create one from \
-             a continuous backup, run `cetera backup restore URL --to-revision {revision} --output FILE`"
+            "revision {revision} has been compacted; export it from a snapshot with --snapshot FILE. To create one \
+             from a continuous backup, run `cetera backup restore URL --to-revision {revision} --output FILE`"
         )
     } else if text.contains("future revision") {
         format!(
@@ -158,8 +158,8 @@ fn from_snapshot(path: &Path, target: &Path, prefix: &[u8], revision: i64, outpu
     let found = Prefix::read(&database, prefix, revision).map_err(failed)?.map_err(|Unavailable { first, last }| {
         let problem = if revision < first { "has been compacted" } else { "is a future revision" };
         Exit::error(format!(
-            "revision {revision} {problem}: {name} has revisions {first} to {last}. Use another snapshot, or create one \
-             from a continuous backup with `cetera backup restore URL --to-revision {revision} --output FILE`"
+            "revision {revision} {problem}: {name} has revisions {first} to {last}. Use another snapshot, or create \
+             one from a continuous backup with `cetera backup restore URL --to-revision {revision} --output FILE`"
         ))
     })?;
     let pairs = found.pairs();

@@ -14,14 +14,15 @@ use crate::transfer::{is_json, line, open_seekable};
 use input::Input;
 use load::Loader;
 use std::ffi::OsStr;
+use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 pub(super) const COMMAND: Command = Command {
     usage: "import [options] <file>",
     short: "Loads keys from the output of export",
-    long: "Loads keys from a file, or from stdin if the file is \"-\". Each line is a JSON object with \"key\" and \"value\",
-or \"key_base64\" and \"value_base64\" for binary data. The whole input is validated before anything is written.
+    long: "Loads keys from a file, or from stdin if the file is \"-\". Each line is a JSON object with \"key\" and
+\"value\" (\"key_base64\" and \"value_base64\" for binary data). All lines are validated before anything is written.
 
 A key that exists with another value is skipped unless --overwrite is set, and a key that has the same value is
 never rewritten. No key is deleted. The import is not atomic, but it is safe to run again after an interruption.
@@ -78,8 +79,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     };
     let path = Path::new(OsStr::from_bytes(file));
     let name = if file == b"-" { "standard input".to_owned() } else { path.display().to_string() };
-    let mut input = Input::new(open_seekable(path).map_err(Exit::error)?, name, options);
+    let mut input = Input::new(open_seekable(path).map_err(Exit::error)?, name.clone(), options);
     let total = input.validate().map_err(|error| Exit::new(INVALID_INPUT, format!("{error}\nNothing was written.")))?;
+    if total == 0 {
+        let _ = writeln!(io::stderr(), "Warning: {name} has no keys; check that the export succeeded");
+    }
 
     let mut loader = Loader::new(Bounded::new(&session)?, options, total);
     let loaded = session.block_on(async {

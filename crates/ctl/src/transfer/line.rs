@@ -195,7 +195,10 @@ mod tests {
     fn a_line_has_fixed_fields() {
         let (key, value) = (Bytes::from_static(b"\xff"), "<é\u{2028}\0\n>".into());
         let pair = KeyValue { key, value, create_revision: 2, mod_revision: 3, version: 4, lease: 0xab };
-        let expected = r#"{"key_base64":"/w==","value":"<é\u2028\u0000\n>","create_revision":2,"mod_revision":3,"version":4,"lease":"00000000000000ab"}"#;
+        let expected = concat!(
+            r#"{"key_base64":"/w==","value":"<é\u2028\u0000\n>","#,
+            r#""create_revision":2,"mod_revision":3,"version":4,"lease":"00000000000000ab"}"#
+        );
         assert_eq!(format(&pair), format!("{expected}\n"));
     }
 

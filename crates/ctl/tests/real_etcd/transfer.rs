@@ -113,6 +113,8 @@ async fn keeps_existing_keys(at: &str) {
     let start = revision(&client).await;
     let (code, _, err) = import(at, &[], &(lines("b/", 200, "new") + "{\"key\":\"b/z\"}"));
     assert!(code == 3 && err.contains("standard input, line 201: the value is missing"), "{err}");
+    let (code, _, err) = import(at, &[], "");
+    assert!(code == 0 && err.contains("Warning: standard input has no keys"), "{err}");
     assert_eq!(counts(at, &["--dry-run", "--overwrite"], &input), [1, 1, 1, 0]);
     let (_, out, _) = import(at, &["--dry-run"], &input);
     assert!(

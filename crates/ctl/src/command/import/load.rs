@@ -1,8 +1,8 @@
 //! Writes validated pairs to a cluster in batches.
 //!
 //! The loader reads the keys of a batch, decides what to do with each, and writes them in one transaction. Without
-//! `--overwrite`, the transaction requires that none of its keys exists. After a conflict or a lost response, the loader
-//! reads the keys again, so every write is based on a fresh read.
+//! `--overwrite`, the transaction requires that none of its keys exists. After a conflict or a lost response, the
+//! loader reads the keys again, so every write is based on a fresh read.
 
 use super::Options;
 use super::input::{Input, request_bytes};
