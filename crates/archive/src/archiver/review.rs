@@ -8,13 +8,15 @@ use crate::layout::{self, BaseName};
 use crate::records::{self, Manifest, Mark, Timeline};
 use crate::{Error, retention};
 
-/// What this member has learned about bases by reading them back.
+/// What this member has learned by reading the archive back.
 #[derive(Default)]
 pub(super) struct Checked {
     /// The last base that was found intact, and when.
     pub(super) intact: Option<(BaseName, u64)>,
     /// The damaged bases that are still listed. They are ignored until retention deletes them.
     pub(super) damaged: Vec<BaseName>,
+    /// The last problem in the catalog that was logged.
+    problem: Option<String>,
 }
 
 /// The result of a full review.
@@ -47,6 +49,11 @@ impl Archiver {
             return Ok(None);
         }
         let mut catalog = Catalog::load(&*self.store, tenure.number, tenure.timeline.clone())?;
+        let problem = catalog.problems.last().map(Error::to_string);
+        if let Some(problem) = problem.as_ref().filter(|_| problem != checked.problem) {
+            self.shared().warn(format!("ignoring an object in the backup archive: {problem}"));
+        }
+        checked.problem = problem;
         catalog.chunks.retain(|(name, _)| Some(*name) != tenure.damaged_chunk);
         checked.damaged.retain(|name| catalog.bases.iter().any(|base| base.name == *name));
         let recipients = self.recipients();

@@ -1,29 +1,50 @@
 //! Runs archivers on a test cluster and an in-memory store, with a simulated clock.
 
-use std::sync::Arc;
+mod bases;
+mod log;
+mod timelines;
+
+use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
 
 use super::{Archiver, Options};
 use crate::catalog::{self, Catalog};
 use crate::chunk::Chunk;
-use crate::store::MemoryStore;
+use crate::status::FailureCause;
+use crate::store::{MemoryStore, Object, Store, StoreError, Upload};
 use crate::testing::{Cluster, Member};
 
 /// A cluster of three members, each with an archiver.
 struct World {
     cluster: Cluster,
     store: MemoryStore,
+    hooked: Arc<Hooked>,
     members: Vec<(Arc<Member>, Archiver)>,
 }
 
 impl World {
-    fn new() -> Self {
+    fn new() -> Arc<Self> {
         Self::with(Cluster::new(), MemoryStore::default(), Options::default())
     }
 
-    fn with(cluster: Cluster, store: MemoryStore, options: Options) -> Self {
+    /// Returns a cluster with a base and one chunk.
+    fn running(options: Options) -> Arc<Self> {
+        let world = Self::with(Cluster::new(), MemoryStore::default(), options);
+        world.settle();
+        world.write(1);
+        world.settle();
+        world
+    }
+
+    fn with(cluster: Cluster, store: MemoryStore, options: Options) -> Arc<Self> {
+        let hooked =
+            Arc::new(Hooked { store: store.clone(), hook: Mutex::default(), ignores_conditions: false.into() });
         let members = (1..=3).map(|id| cluster.member(id));
-        let members = members.map(|it| (it.clone(), Archiver::new(it, Arc::new(store.clone()), None, options.clone())));
-        Self { members: members.collect(), cluster, store }
+        let members = members.map(|it| (it.clone(), Archiver::new(it, hooked.clone(), None, options.clone())));
+        Arc::new(Self { members: members.collect(), cluster, store, hooked })
     }
 
     fn member(&self, id: usize) -> &Member {
@@ -32,6 +53,33 @@ impl World {
 
     fn archiver(&self, id: usize) -> &Archiver {
         &self.members[id - 1].1
+    }
+
+    /// Commits `count` writes.
+    fn write(&self, count: usize) {
+        for _ in 0..count {
+            self.cluster.put("key", format!("{:100}", self.cluster.index()));
+        }
+    }
+
+    /// Runs `action` once, just before the next store call whose verb and path contain `pattern`.
+    fn before(self: &Arc<Self>, pattern: &'static str, action: impl FnOnce(&World) + Send + 'static) {
+        let world = self.clone();
+        *self.hooked.hook.lock().unwrap() = Some((pattern, Box::new(move || action(&world))));
+    }
+
+    fn delete(&self, pattern: &str) {
+        let paths: Vec<_> = self.store.paths().into_iter().filter(|path| path.contains(pattern)).collect();
+        assert!(!paths.is_empty(), "no path contains {pattern}");
+        paths.iter().for_each(|path| self.store.delete(path).unwrap());
+    }
+
+    fn warnings(&self, id: usize) -> Vec<String> {
+        self.archiver(id).take_notices().into_iter().filter(|it| it.is_warning).map(|it| it.message).collect()
+    }
+
+    fn failure(&self, id: usize) -> Option<FailureCause> {
+        self.archiver(id).status().failure.map(|failure| failure.cause)
     }
 
     /// Lets `ms` pass, and then makes the calls that the threads of every member would.
@@ -75,6 +123,7 @@ impl World {
         let windows = catalog.windows();
         let latest = windows.last().map(|window| (window.to.index, window.to.revision));
         assert_eq!((latest, windows.len()), (Some((state.applied_index, state.view.revision())), gaps as usize + 1));
+        assert!(self.hooked.hook.lock().unwrap().is_none(), "a hook did not run");
         for (member, archiver) in &self.members {
             self.cluster.advance(1_000);
             archiver.sample();
@@ -87,27 +136,48 @@ impl World {
     }
 }
 
-#[test]
-fn the_leader_archives_and_the_followers_learn_of_it() {
-    let world = World::new();
-    assert!(world.archiver(1).is_due() && !world.archiver(2).is_due());
-    world.archiver(2).sample();
-    assert_eq!(world.member(2).lock().retained, Some(0));
-    world.settle();
-    world.assert_caught_up(0);
-    let revisions = ["a", "b", "c"].map(|key| {
-        let revision = world.cluster.put(key, "value");
-        world.archiver(1).sample();
-        revision
-    });
-    world.settle();
-    world.assert_caught_up(0);
-    let [chunk] = &world.chunks()[..] else { panic!("expected one chunk") };
-    assert_eq!(chunk.header.marks.iter().map(|mark| mark.revision).collect::<Vec<_>>(), revisions);
-    assert_eq!(chunk.header.hash, Some(world.cluster.export().hash.into()));
-    let logged = world.cluster.lock().wal.reader().read_after(2).unwrap();
-    assert!(chunk.entries(None).unwrap().map(Result::unwrap).eq(logged.into_iter().map(|entry| entry.data)));
-    assert_eq!([1, 2].map(|id| world.archiver(id).status().archiving), [true, false]);
-    assert_eq!(world.archiver(2).status().uploaded_bytes, 0);
-    assert_eq!(world.catalog().bases.len(), 1);
+type Hook = (&'static str, Box<dyn FnOnce() + Send>);
+
+/// A store that lets a test act in the middle of an archiver's call.
+struct Hooked {
+    store: MemoryStore,
+    hook: Mutex<Option<Hook>>,
+    ignores_conditions: AtomicBool,
+}
+
+impl Hooked {
+    fn enter(&self, verb: &str, path: &str) -> &MemoryStore {
+        let hook = self.hook.lock().unwrap().take_if(|(pattern, _)| format!("{verb} {path}").contains(*pattern));
+        if let Some((_, action)) = hook {
+            action();
+        }
+        &self.store
+    }
+}
+
+impl Store for Hooked {
+    fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
+        self.enter("list", dir).list(dir, after)
+    }
+
+    fn read(&self, path: &str) -> Result<Box<dyn Read + Send>, StoreError> {
+        self.enter("read", path).read(path)
+    }
+
+    fn put(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
+        self.enter("put", path).put(path, data)
+    }
+
+    fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
+        let store = self.enter("create", path);
+        if self.ignores_conditions.load(Ordering::Relaxed) { store.put(path, data) } else { store.create(path, data) }
+    }
+
+    fn upload(&self, path: &str) -> Result<Box<dyn Upload>, StoreError> {
+        self.enter("upload", path).upload(path)
+    }
+
+    fn delete(&self, path: &str) -> Result<(), StoreError> {
+        self.enter("delete", path).delete(path)
+    }
 }

@@ -1,0 +1,201 @@
+//! Tests how a leader resumes a timeline or claims one.
+
+use cetera_node::history::History;
+
+use super::*;
+use crate::layout;
+use crate::records::Cause;
+use crate::store::Faults;
+
+/// Starts another cluster on a copy of the world's archive.
+fn successor(world: &World, prepare: impl FnOnce(&Cluster)) -> Arc<World> {
+    let cluster = Cluster::new();
+    cluster.lock().now_ms = world.cluster.now_ms();
+    prepare(&cluster);
+    let next = World::with(cluster, world.store.fork(), Options::default());
+    next.settle();
+    next
+}
+
+#[test]
+fn a_new_leader_resumes_in_a_few_calls() {
+    let world = World::running(Options { chunk_bytes: 1, ..Options::default() });
+    world.write(50);
+    world.settle();
+    world.cluster.elect(2);
+    assert!(world.archiver(2).is_due());
+    let calls = world.store.calls();
+    world.archiver(2).sync();
+    // The timelines, the record, the head, the later chunks and bases, and then a chunk and the head.
+    assert_eq!(world.store.calls() - calls, 7);
+    world.settle();
+    world.assert_caught_up(0);
+    assert_eq!((world.chunks().len(), world.catalog().bases.len()), (52, 1));
+}
+
+#[test]
+fn a_new_leader_resumes_after_a_stale_missing_or_damaged_head() {
+    let changes: [fn(&mut Vec<u8>, &[u8]); 3] =
+        [|head, stale| *head = stale.to_vec(), |head, _| head.clear(), |head, _| head.truncate(9)];
+    for change in changes {
+        let (world, path) = (World::running(Options::default()), layout::head(1));
+        let stale = world.store.get(&path).unwrap();
+        world.write(1);
+        world.settle();
+        world.store.damage(&path, |head| change(head, &stale));
+        if world.store.get(&path).unwrap().is_empty() {
+            world.delete(&path);
+        }
+        world.cluster.drop_log();
+        world.cluster.elect(2);
+        world.settle();
+        world.assert_caught_up(0);
+        assert_eq!((world.catalog().number, world.chunks().len(), world.catalog().bases.len()), (1, 3, 1));
+    }
+}
+
+#[test]
+fn a_damaged_last_chunk_leads_to_a_new_base() {
+    let world = World::running(Options::default());
+    world.store.damage(&world.chunks()[0].path, |data| data[20] ^= 1);
+    world.delete("head.json");
+    world.cluster.elect(2);
+    world.settle();
+    assert_eq!(world.catalog().head.unwrap().base.unwrap().index, world.cluster.index());
+}
+
+#[test]
+fn a_deposed_leader_does_not_take_its_successors_chunks_for_a_rollback() {
+    for is_partitioned in [false, true] {
+        let world = World::running(Options::default());
+        world.cluster.elect(2);
+        world.before("list timelines", move |world| {
+            if is_partitioned {
+                world.member(2).partition();
+            }
+            world.cluster.elect(3);
+            world.write(3);
+            world.archiver(3).sync();
+        });
+        world.archiver(2).sync();
+        assert!(!world.archiver(2).status().archiving);
+        world.member(2).lock().partitioned = None;
+        world.settle();
+        world.assert_caught_up(0);
+        assert_eq!(world.catalog().number, 1);
+    }
+}
+
+#[test]
+fn a_log_that_does_not_continue_the_archive_starts_a_timeline() {
+    let world = World::running(Options::default());
+    world.write(3);
+    world.settle();
+    let logs: [fn(&Cluster); 3] = [
+        |_behind| {},
+        |same_term| (0..9).for_each(|_| _ = same_term.put("other", "")),
+        |new_term| {
+            new_term.elect(1);
+            (0..9).for_each(|_| _ = new_term.put("other", ""));
+        },
+    ];
+    for has_head in [true, false] {
+        for log in logs {
+            let next = successor(&world, log);
+            next.assert_caught_up(0);
+            assert_eq!((next.catalog().number, next.catalog().timeline.cause), (2, Cause::Rollback));
+            assert!(world.store.paths().iter().all(|path| next.store.get(path) == world.store.get(path)));
+        }
+        if has_head {
+            world.delete("head.json");
+        }
+    }
+}
+
+#[test]
+fn a_base_ahead_of_the_log_reveals_a_rollback() {
+    let world = World::new();
+    world.archiver(1).sync();
+    world.write(1);
+    world.archiver(1).maintain();
+    let next = successor(&world, |cluster| _ = cluster.put("other", ""));
+    assert_eq!(next.catalog().timeline.cause, Cause::Rollback);
+}
+
+#[test]
+fn a_new_history_claims_the_next_number() {
+    let world = World::running(Options::default());
+    let old = world.cluster.lock().history;
+    for (history, cluster_id, cause) in [
+        (History { id: 8, ..old }, 0xc1, Cause::Bootstrap),
+        (History { origin: 999, id: 8, ..old }, 0xc2, Cause::Restore),
+        (History { branch: 5, ..old }, 0xc1, Cause::ForceNewCluster),
+    ] {
+        let next = successor(&world, |cluster| {
+            let mut shared = cluster.lock();
+            (shared.history, shared.cluster_id) = (history, cluster_id);
+        });
+        next.assert_caught_up(0);
+        assert_eq!((next.catalog().number, next.catalog().timeline.cause), (2, cause));
+    }
+}
+
+#[test]
+fn another_clusters_archive_is_refused() {
+    let world = World::running(Options::default());
+    let next = successor(&world, |cluster| cluster.lock().cluster_id = 0xc2);
+    assert_eq!(next.store.paths(), world.store.paths());
+    for id in 1..=3 {
+        assert_eq!(next.failure(id), Some(FailureCause::Foreign));
+        let [warning] = &next.warnings(id)[..] else { panic!("expected one warning") };
+        let parts = ["cluster c1", "revision 2 at 2027-01-15T08:00:30Z", "cluster c2", "--backup-url"];
+        assert!(parts.iter().all(|part| warning.contains(part)), "{warning}");
+    }
+}
+
+#[test]
+fn a_lost_or_raced_claim_creates_one_timeline() {
+    let interruptions: [fn(&World); 2] = [
+        |world| world.store.set_faults(Faults { lost_percent: 100, ..Faults::default() }),
+        |world| {
+            world.cluster.elect(2);
+            world.archiver(2).sync();
+        },
+    ];
+    for interrupt in interruptions {
+        let world = World::new();
+        world.before("create", interrupt);
+        world.archiver(1).sync();
+        world.store.set_faults(Faults::default());
+        world.settle();
+        world.assert_caught_up(0);
+        assert_eq!(world.catalog().number, 1);
+    }
+}
+
+#[test]
+fn a_store_that_ignores_conditions_is_reported_once() {
+    assert_eq!(World::running(Options::default()).warnings(1), [""; 0]);
+    let world = World::new();
+    world.hooked.ignores_conditions.store(true, Ordering::Relaxed);
+    world.settle();
+    world.delete("");
+    world.step(60_000);
+    world.settle();
+    world.assert_caught_up(0);
+    assert_eq!(world.warnings(1).iter().filter(|warning| warning.contains("ignores conditional writes")).count(), 1);
+}
+
+#[test]
+fn a_lost_record_leads_to_a_new_timeline_within_a_minute() {
+    for lost in ["", "timelines/"] {
+        let world = World::running(Options::default());
+        world.delete(lost);
+        world.write(1);
+        world.step(60_000);
+        world.settle();
+        world.assert_caught_up(0);
+        // The first number still has a chunk of the old timeline.
+        assert_eq!(world.catalog().number, 2);
+    }
+}
