@@ -9,6 +9,8 @@ mod overlap;
 mod reader;
 mod replay;
 mod select;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::ops::ControlFlow;
@@ -79,7 +81,8 @@ fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
             found
         }
     };
-    let (state, time_ms) = found.ok_or_else(|| Error::other(format!("the log ends before {target}")))?;
+    let (mut state, time_ms) = found.ok_or_else(|| Error::other(format!("the log ends before {target}")))?;
+    state.view = state.view.releasing_pages();
     if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == state.applied_index) {
         reader.observer.warn(format!("the restored point is the last one before a gap: {gap}"));
     }

@@ -2,5 +2,5 @@
 
 mod catalog;
 mod fixture;
-mod format;
+pub(crate) mod format;
 mod retention;

@@ -59,13 +59,16 @@ impl Archive {
         self.catalogs.iter().filter_map(Catalog::reach).map(|mark| mark.revision).max().unwrap_or(0)
     }
 
-    /// Describes the nearest restorable points, each a timeline and a mark, with the flags that select them.
+    /// Describes a restorable point, with the flags that select it.
+    pub fn point(&self, timeline: u32, Mark { revision, time_ms, .. }: Mark) -> String {
+        let several = self.catalogs.len() + self.unreadable.len() > 1;
+        let timeline = if several { format!("--timeline {timeline} ") } else { String::new() };
+        format!("revision {revision} at {} (use {timeline}--to-revision {revision})", time_text(time_ms))
+    }
+
+    /// Describes the nearest restorable points, each a timeline and a mark.
     pub(super) fn nearest(&self, before: Option<(u32, Mark)>, after: Option<(u32, Mark)>) -> String {
-        let point = |(timeline, Mark { revision, time_ms, .. })| {
-            let several = self.catalogs.len() + self.unreadable.len() > 1;
-            let timeline = if several { format!("--timeline {timeline} ") } else { String::new() };
-            format!("revision {revision} at {} (use {timeline}--to-revision {revision})", time_text(time_ms))
-        };
+        let point = |(timeline, mark)| self.point(timeline, mark);
         match (before.map(point), after.map(point)) {
             (Some(before), Some(after)) => format!("the nearest restorable points are {before} and {after}"),
             (Some(point), None) | (None, Some(point)) => format!("the nearest restorable point is {point}"),
@@ -87,6 +90,13 @@ fn load_settled(store: &dyn Store, number: u32, timeline: &Timeline) -> Result<C
         catalog = Catalog::load(store, number, timeline.clone())?;
     }
     Ok(catalog)
+}
+
+/// Returns whether a timeline has no usable base, although it once had one.
+pub(super) fn has_lost_its_bases(catalog: &Catalog) -> bool {
+    let had_base = catalog.head.as_ref().is_some_and(|head| head.base.is_some())
+        || catalog.base_files.iter().any(|(_, file)| file.path.ends_with(layout::MANIFEST));
+    had_base && catalog.bases.is_empty()
 }
 
 /// A part of a timeline that cannot be restored.

@@ -91,6 +91,11 @@ pub(super) fn scratch_error(error: impl Display) -> Error {
     Error::other(format!("cannot use the temporary files: {error}; free some space or set --temp-dir"))
 }
 
+/// Describes an error, with the flag that fixes it if there is one.
+pub(super) fn explain(error: &Error) -> String {
+    if matches!(error, Error::Key { .. }) { format!("{error} in --key-file") } else { error.to_string() }
+}
+
 /// Returns whether an error concerns one object, so that other objects may still be usable.
 pub(super) fn is_damage(error: &Error) -> bool {
     match error {

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Write as _};
 
-use super::archive::{Archive, gaps, time_text};
-use super::reader::{Observer, Reader};
+use super::archive::{Archive, gaps, has_lost_its_bases, time_text};
+use super::reader::{Observer, Reader, explain};
 use crate::Error;
 use crate::catalog::{Base, Catalog, Window};
 use crate::records::{Cause, Mark};
@@ -85,9 +85,7 @@ pub(super) fn plan<'a>(
     let chunks = chunk_ends(catalog).filter(|end| end.index > window.from.index);
     let late = chunks.filter(|end| target.offset(*end) > 0).map(|end| end.index).min().unwrap_or(u64::MAX);
     let bases = catalog.bases.iter().filter(|base| (window.from.index..=window.to.index).contains(&base.name.index));
-    let leads = |base: &&Base| base.name.index == window.from.index || target.offset(base.manifest.mark) <= 0;
-    let bases = bases.take_while(|base| base.name.index < late && leads(base));
-    let bases = bases.filter(|base| target.offset(base.manifest.mark) <= 0).collect();
+    let bases = bases.take_while(|base| base.name.index < late && target.offset(base.manifest.mark) <= 0).collect();
     Ok(Plan { archive, catalog, window, target, bases })
 }
 
@@ -110,8 +108,7 @@ impl Plan<'_> {
         let after = usable().map(|base| base.manifest.mark).find(|mark| mark.index > index);
         let point = |mark| (catalog.number, mark);
         let nearest = archive.nearest(before.map(point), after.map(point));
-        let hint = if matches!(error, Error::Key { .. }) { " (set --key-file)" } else { "" };
-        Error::other(format!("cannot restore {target}: {error}{hint}; {nearest}"))
+        Error::other(format!("cannot restore {target}: {}; {nearest}", explain(error)))
     }
 }
 
@@ -137,7 +134,9 @@ fn choose_timeline<'a>(
     let doubt = if target != Target::Latest {
         (!older.is_empty()).then(|| format!("several timelines contain {target}"))
     } else if let Some((later, _)) = unreadable().find(|(later, _)| *later > number) {
-        Some(format!("timeline {later} is the newest, but it cannot be read"))
+        Some(format!("timeline {later} is newer, but it cannot be read"))
+    } else if let Some(later) = allowed.iter().rfind(|later| later.number > number && has_lost_its_bases(later)) {
+        Some(format!("timeline {} is newer, but its bases are missing or corrupt", later.number))
     } else if newest.timeline.cause == Cause::Bootstrap && !older.is_empty() {
         Some(format!("timeline {number} is the newest, but it began with a new cluster instead of a restore"))
     } else {
@@ -148,7 +147,8 @@ fn choose_timeline<'a>(
         return Err(Error::other(format!("{doubt}; choose one:{}", choices(&found))));
     }
     for later in allowed.iter().filter(|later| later.number > number && later.bases.is_empty()) {
-        observer.warn(format!("timeline {} is newer, but it has no base yet and cannot be restored", later.number));
+        let cause = if has_lost_its_bases(later) { "its bases are missing or corrupt" } else { "it has no base yet" };
+        observer.warn(format!("timeline {} is newer, but {cause}", later.number));
     }
     Ok(newest)
 }

@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 
 use cetera_state::{State, StateHash};
 
-use super::archive::{Archive, gaps};
+use super::archive::{Archive, gaps, has_lost_its_bases};
 use super::base;
-use super::reader::{Counts, Reader, is_damage};
+use super::reader::{Counts, Reader, explain, is_damage};
 use super::replay::{Halt, Replay};
 use crate::catalog::{Base, Catalog, Window};
 use crate::records::Mark;
@@ -19,13 +19,15 @@ pub struct Verified {
     pub counts: Counts,
     /// The corrupt objects, mismatches and gaps. Those that prevent a restore name the nearest restorable points.
     pub problems: Vec<String>,
+    /// The latest point that was found to be restorable.
+    pub latest: Option<Mark>,
 }
 
 /// Verifies a timeline of `archive`, continuing after problems. Fails only if the store or the scratch disk does.
 pub fn verify(reader: &Reader, archive: &Archive, catalog: &Catalog) -> Result<Verified, Error> {
     reader.observer.timeline(catalog.number, &catalog.timeline);
     let problems = catalog.problems.iter().map(Error::to_string).collect();
-    let mut run = Run { reader, archive, catalog, verified: Verified { problems, ..Verified::default() }, good: None };
+    let mut run = Run { reader, archive, catalog, verified: Verified { problems, ..Verified::default() } };
     let result = run.timeline();
     reader.clear_scratch();
     result.map(|()| run.verified)
@@ -36,15 +38,13 @@ struct Run<'a> {
     archive: &'a Archive,
     catalog: &'a Catalog,
     verified: Verified,
-    /// The last point that was found to be restorable.
-    good: Option<Mark>,
 }
 
 impl Run<'_> {
     fn timeline(&mut self) -> Result<(), Error> {
         let (catalog, number) = (self.catalog, self.catalog.number);
-        if catalog.bases.is_empty() && catalog.head.as_ref().is_some_and(|head| head.base.is_some()) {
-            self.verified.problems.push("all bases are missing, so no point can be restored".to_owned());
+        if has_lost_its_bases(catalog) {
+            self.verified.problems.push("all bases are missing or corrupt, so no point can be restored".to_owned());
         } else if catalog.bases.is_empty() {
             self.reader.observer.warn(format!("timeline {number} has no base yet, so it cannot be restored"));
         }
@@ -68,7 +68,7 @@ impl Run<'_> {
         for base in &bases[1..] {
             match self.import(base)? {
                 Ok(state) => later.push((*base, state.hash())),
-                Err(error) => self.verified.problems.extend(error.as_ref().map(Error::to_string)),
+                Err(error) => self.verified.problems.extend(error.as_ref().map(explain)),
             }
         }
         self.verified.counts.bases += later.len() as u64;
@@ -81,7 +81,7 @@ impl Run<'_> {
                 }
                 Err(error) => {
                     if let Some(error) = error {
-                        self.report(&error.to_string(), rest.first().map(|(base, _)| base.manifest.mark));
+                        self.report(&explain(&error), rest.first().map(|(base, _)| base.manifest.mark));
                     }
                     false
                 }
@@ -120,12 +120,12 @@ impl Run<'_> {
         self.verified.counts.hashes += (count - later.len()) as u64;
         for error in bypassed {
             if !self.was_pruned(&error, start)? {
-                self.verified.problems.push(error.to_string());
+                self.verified.problems.push(explain(&error));
             }
         }
         match ended {
             Ok(()) => {
-                self.good = Some(window.to);
+                self.verified.latest = Some(window.to);
                 return Ok(true);
             }
             Err(Halt { error, good: None } | Halt { error: error @ Error::Store(_), .. }) if !is_damage(&error) => {
@@ -133,8 +133,9 @@ impl Run<'_> {
             }
             Err(Halt { error, good }) => {
                 if !self.was_pruned(&error, good.unwrap_or(start))? {
-                    self.good = good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
-                    self.report(&error.to_string(), later.first().map(|(base, _)| base.manifest.mark));
+                    self.verified.latest =
+                        good.map(|good| Mark { revision: good.revision.min(window.to.revision), ..good });
+                    self.report(&explain(&error), later.first().map(|(base, _)| base.manifest.mark));
                 }
             }
         }
@@ -173,7 +174,7 @@ impl Run<'_> {
     /// Records a problem that makes the points between the last good one and `next` unrestorable.
     fn report(&mut self, problem: &str, next: Option<Mark>) {
         let point = |mark| (self.catalog.number, mark);
-        let nearest = self.archive.nearest(self.good.map(point), next.map(point));
+        let nearest = self.archive.nearest(self.verified.latest.map(point), next.map(point));
         self.verified.problems.push(format!("{problem}; {nearest}"));
     }
 }

@@ -13,7 +13,7 @@ const NAME: ChunkName = ChunkName { first: 7, last: 9, revision: 18, time_ms: 5 
 const ENTRIES: [&[u8]; 3] = [b"first entry", b"", b"last\nentry"];
 
 /// Prefixes the data with a key byte, which is enough to tell whether the right key is used.
-struct Keyed(u8);
+pub(crate) struct Keyed(pub(crate) u8);
 
 impl Cipher for Keyed {
     fn recipients(&self) -> Vec<String> {

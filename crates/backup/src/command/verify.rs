@@ -7,7 +7,7 @@ use cetera_cli::exit::Exit;
 use cetera_cli::{Command, Flag, Invocation};
 use serde_json::json;
 
-use super::output::{count, counts_text, field, with_counts};
+use super::output::{count, counts_text, field, mark_json, with_counts};
 use super::session::{self, Session};
 
 pub(super) const COMMAND: Command = Command {
@@ -28,13 +28,15 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let (mut lines, mut timelines, mut all_problems) = (Vec::new(), Vec::new(), Vec::new());
     let (mut total, mut total_time) = (Counts::default(), Duration::ZERO);
     for catalog in catalogs {
-        let Verified { counts, problems } = restore::verify(&session.reader(&scratch), &archive, catalog)?;
+        let Verified { counts, problems, latest } = restore::verify(&session.reader(&scratch), &archive, catalog)?;
         let (number, time) = (catalog.number, session.take_replay_time());
         let cluster_id = format!("{:x}", catalog.timeline.cluster_id.0);
         lines.push(format!("Timeline {number} of cluster {cluster_id}"));
         lines.push(field("Checked", counts_text(counts, time)));
+        lines.extend(latest.map(|latest| field("Latest", archive.point(number, latest))));
         lines.extend(problems.iter().map(|problem| field("Problem", problem)));
-        let value = json!({ "timeline": number, "cluster_id": cluster_id, "problems": problems });
+        let latest = latest.map(mark_json);
+        let value = json!({ "timeline": number, "cluster_id": cluster_id, "latest": latest, "problems": problems });
         timelines.push(with_counts(value, counts, time));
         all_problems.extend(problems.iter().map(|problem| format!("timeline {number}: {problem}")));
         total += counts;

@@ -28,7 +28,7 @@ fn help_fits_one_screen_and_lists_every_command() {
         let (code, help, _) = run("cetera", flag);
         assert_eq!(code, Some(0));
         assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
-        for word in ["ctl", "util", "migrate", "dev", "config", "gateway", "grpc-proxy", "--help-all"] {
+        for word in ["ctl", "util", "backup", "migrate", "dev", "config", "gateway", "grpc-proxy", "--help-all"] {
             assert!(help.contains(&format!("\n  {word} ")), "{word}");
         }
     }

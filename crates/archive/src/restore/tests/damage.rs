@@ -1,0 +1,165 @@
+//! Tests damaged archives, and archives that change while they are read.
+
+use super::fixture::Fixture;
+use crate::Store as _;
+use crate::records::{self, Manifest};
+use crate::restore::Target::{Latest, Revision, Time};
+use crate::restore::{self, Archive};
+use crate::retention::prune;
+use crate::store::Faults;
+use crate::testing::START_MS;
+use crate::tests::format::Keyed;
+
+#[test]
+fn a_missing_chunk_fails_the_latest_restore() {
+    for (lost, flag) in [(0, "--to-revision 1)"), (1, "--to-revision 4)"), (2, "--to-revision 7)")] {
+        let (fixture, chunks) = Fixture::with_three_chunks();
+        fixture.store.delete(&chunks[lost]).unwrap();
+        fixture.assert_fails(Latest, &["are missing", "reached revision 10", flag]);
+        fixture.assert_warned("before a gap");
+        fixture.assert_problems(&[&["gap", flag]]);
+    }
+}
+
+#[test]
+fn a_corrupt_chunk_fails_only_the_targets_that_need_it() {
+    let (mut fixture, chunks) = Fixture::with_three_chunks();
+    fixture.corrupt(&chunks[1]);
+    for target in [Latest, Revision(5), Time(START_MS + 4_001)] {
+        fixture.assert_fails(target, &[&chunks[1], "checksum mismatch", "--to-revision 4)"]);
+        fixture.assert_warned("after the restored point");
+    }
+    assert_eq!(fixture.restore(Time(START_MS + 4_000)).revision, 4);
+    assert_eq!(fixture.restore(Revision(3)).revision, 3);
+    assert!(fixture.warnings.borrow().is_empty());
+
+    fixture.base();
+    let last = fixture.puts(2);
+    assert_eq!(fixture.restore(Latest).revision, 12);
+    fixture.assert_fails(Revision(8), &["--to-revision 4)", "--to-revision 10)"]);
+    fixture.corrupt(&last);
+    fixture.assert_problems(&[&[&chunks[1], "--to-revision 4)", "--to-revision 10)"], &[&last, "--to-revision 10)"]]);
+}
+
+#[test]
+fn overlapping_chunks_replace_a_corrupt_one() {
+    let (fixture, chunks) = Fixture::with_three_chunks();
+    for (first, last) in [(1, 4), (4, 7), (7, 7), (7, 10)] {
+        fixture.chunk(first, last, |_, _| {});
+    }
+    fixture.assert_problems(&[]);
+    fixture.corrupt(&chunks[1]);
+    assert_eq!(fixture.restore(Latest).revision, 10);
+    fixture.assert_warned(&chunks[1]);
+    fixture.assert_problems(&[&[&chunks[1]]]);
+}
+
+#[test]
+fn overlapping_chunks_must_agree() {
+    for (first, last) in [(7, 7), (7, 10)] {
+        let (fixture, _) = Fixture::with_three_chunks();
+        let forked = fixture.chunk(first, last, |_, entries| *entries[0].last_mut().unwrap() ^= 1);
+        fixture.assert_fails(Latest, &[&forked, "differ", "--to-revision 5)"]);
+        fixture.assert_problems(&[&[&forked, "differ"]]);
+    }
+}
+
+#[test]
+fn wrong_hashes_marks_and_entries_are_detected() {
+    let (fixture, chunks) = Fixture::with_three_chunks();
+    fixture.chunk(6, 8, |header, _| header.hash.as_mut().unwrap().sum.0 ^= 1);
+    fixture.assert_fails(Latest, &[&chunks[1], "state hash", "--to-revision 4)"]);
+    fixture.assert_problems(&[&["state hash"]]);
+    fixture.chunk(6, 8, |header, _| header.marks[1].revision += 1);
+    fixture.assert_fails(Latest, &["revision 6 instead of 7", "--to-revision 4)"]);
+    fixture.chunk(6, 8, |_, entries| entries.swap(1, 2));
+    fixture.assert_fails(Latest, &["entry 7 is malformed", "--to-revision 5)"]);
+    fixture.chunk(6, 8, |header, _| header.timeline_id.0 += 1);
+    fixture.assert_fails(Latest, &["another cluster", "--to-revision 4)"]);
+}
+
+#[test]
+fn a_base_must_match_its_manifest_and_the_log() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    let path = fixture.base().replace("snapshot.db.zst", "manifest.json");
+    let intact: Manifest = records::read(&*fixture.store, &path).unwrap().unwrap();
+    let changes: [fn(&mut Manifest); 4] =
+        [|it| it.hash.sum.0 ^= 1, |it| it.outline.0 ^= 1, |it| it.snapshot.crc32c ^= 1, |it| it.tables.raw_bytes -= 1];
+    for change in changes {
+        let mut manifest = intact.clone();
+        change(&mut manifest);
+        fixture.store.put(&path, records::encode(&manifest)).unwrap();
+        assert_eq!(fixture.restore(Latest).revision, 10);
+        fixture.assert_warned("using the older base at revision 1");
+        fixture.assert_problems(&[&["is corrupt"]]);
+    }
+    fixture.store.put(&path, records::encode(&intact)).unwrap();
+    // A different value, in a chunk that has no hash to reveal it.
+    fixture.chunk(9, 11, |header, entries| {
+        header.hash = None;
+        let value = entries[2].windows(4).position(|field| field == b"\x12\x0210").unwrap();
+        entries[2][value + 3] ^= 1;
+    });
+    fixture.assert_problems(&[&["does not match the replay", "--to-revision 7)"]]);
+}
+
+#[test]
+fn a_corrupt_first_base_names_the_next() {
+    let mut fixture = Fixture::new();
+    let first = fixture.base();
+    fixture.puts(3);
+    fixture.base();
+    fixture.puts(3);
+    fixture.corrupt(&first);
+    fixture.assert_fails(Revision(2), &[&first, "checksum mismatch", "--to-revision 4)"]);
+    fixture.assert_problems(&[&[&first, "--to-revision 4)"]]);
+    assert_eq!(fixture.verify().latest.unwrap().revision, 7);
+}
+
+#[test]
+fn a_wrong_key_names_the_right_one_and_what_is_readable() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cipher = Some(Box::new(Keyed(1)));
+    fixture.puts(1);
+    fixture.base();
+    assert_eq!(fixture.restore(Latest).revision, 11);
+    fixture.assert_problems(&[]);
+    for cipher in [None, Some(Box::new(Keyed(2)) as _)] {
+        fixture.cipher = cipher;
+        fixture.assert_fails(Latest, &["cannot decrypt", "key-1 in --key-file", "--to-revision 10)"]);
+        fixture.assert_problems(&[&["cannot decrypt"], &["cannot decrypt", "--to-revision 10)"]]);
+    }
+}
+
+#[test]
+fn a_failing_store_never_yields_an_earlier_state() {
+    let (fixture, _) = Fixture::with_three_chunks();
+    let calls = fixture.store.calls();
+    fixture.restore(Latest);
+    for allowed in 0..fixture.store.calls() - calls {
+        fixture.store.set_faults(Faults { fail_after: Some(allowed), ..Faults::default() });
+        let error = fixture.restore_from(None, Latest).unwrap_err().to_string();
+        assert!(!error.contains("corrupt"), "{error}");
+    }
+}
+
+#[test]
+fn verification_tolerates_a_live_archive() {
+    let (mut fixture, chunks) = Fixture::with_three_chunks();
+    fixture.base();
+    fixture.puts(2);
+    fixture.store.set_now_ms(START_MS);
+    // A base can be complete before the chunk that leads to it.
+    fixture.cluster.put("key", "");
+    fixture.base();
+    fixture.assert_problems(&[]);
+    fixture.assert_warned("have not been uploaded");
+
+    let archive = Archive::load(&*fixture.store).unwrap();
+    let pruned = prune(&*fixture.store, &archive.catalogs[0], START_MS + 12_500, 1_000).unwrap();
+    assert_eq!(pruned.bases, 1);
+    assert!(fixture.store.get(&chunks[0]).is_none());
+    let verified = restore::verify(&fixture.reader(), &archive, &archive.catalogs[0]).unwrap();
+    assert_eq!((verified.problems, verified.counts.entries), (vec![], 2));
+    fixture.assert_warned("expired");
+}

@@ -1,0 +1,148 @@
+//! Tests the choice of the point and timeline to restore.
+
+use super::fixture::Fixture;
+use crate::records::{Cause, Mark};
+use crate::restore::Target::{Latest, Revision, Time};
+use crate::restore::{Archive, BUMP_MARGIN};
+use crate::store::MemoryStore;
+use crate::testing::START_MS;
+use crate::{Store as _, layout};
+
+#[test]
+fn a_revision_selects_the_last_state_that_has_it() {
+    let mut fixture = Fixture::new();
+    fixture.base();
+    let mut expected = Vec::new();
+    for step in 0..8 {
+        // Entries that create no revision follow, sometimes in the next chunk or after a base.
+        let revision = fixture.cluster.put("key", [step]);
+        let time_ms = fixture.mark().time_ms;
+        match step % 3 {
+            0 => drop(fixture.flush()),
+            1 => drop(fixture.base()),
+            _ => fixture.cluster.compact(revision),
+        }
+        fixture.cluster.elect(1);
+        expected.push((fixture.mark(), time_ms));
+    }
+    fixture.flush();
+    for (last, first_ms) in expected {
+        let restored = fixture.restore(Revision(last.revision));
+        assert_eq!(restored.index, last.index);
+        assert!((first_ms..=last.time_ms).contains(&restored.time_ms));
+    }
+    assert_eq!(fixture.restore(Revision(1)).index, 2);
+    fixture.assert_fails(Revision(10), &["after the end", "--to-revision 9"]);
+}
+
+#[test]
+fn a_time_selects_the_preceding_mark() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.base();
+    fixture.puts(2);
+    for revision in 1..=10 {
+        let time_ms = START_MS + 1_000 * revision as u64;
+        for target in [time_ms, time_ms + 999] {
+            assert_eq!(fixture.restore(Time(target)), Mark { index: revision as u64 + 1, revision, time_ms });
+        }
+    }
+    fixture.assert_fails(Time(START_MS + 999), &["before the oldest base", "--to-revision 1)"]);
+    fixture.assert_fails(Time(START_MS + 13_001), &["after the end", "--to-revision 12)"]);
+    // An idle cluster's head extends the window.
+    fixture.cluster.advance(60_000);
+    let idle = fixture.mark();
+    fixture.head(idle);
+    assert_eq!(fixture.restore(Time(START_MS + 13_001)).revision, 12);
+    assert_eq!(fixture.restore(Latest), idle);
+}
+
+#[test]
+fn a_time_excludes_entries_that_no_mark_covers() {
+    let mut fixture = Fixture::new();
+    fixture.base();
+    fixture.cluster.put("key", "early");
+    let early = fixture.mark();
+    for _ in 0..3 {
+        fixture.cluster.put("key", "unknown");
+    }
+    let late = fixture.mark();
+    for (first, last) in [(3, 4), (5, 5), (6, 6)] {
+        fixture.chunk(first, last, |_, _| {});
+    }
+    assert_eq!(fixture.restore(Time(late.time_ms - 1)), early);
+    assert_eq!(fixture.restore(Time(late.time_ms)), late);
+}
+
+#[test]
+fn a_slow_clock_never_admits_a_later_write() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.lock().now_ms = START_MS + 2_000;
+    fixture.puts(2);
+    fixture.base();
+    fixture.puts(8);
+    assert_eq!(fixture.restore(Time(START_MS + 6_000)).revision, 6);
+    assert_eq!(fixture.restore(Time(START_MS + 9_999)).revision, 9);
+    assert_eq!(fixture.restore(Time(START_MS + 10_000)).revision, 17);
+}
+
+#[test]
+fn a_target_in_a_gap_names_both_sides() {
+    let (mut fixture, chunks) = Fixture::with_three_chunks();
+    fixture.base();
+    fixture.puts(1);
+    fixture.store.delete(&chunks[1]).unwrap();
+    let phrases = ["in a gap", "entries 6 to 8 are missing", "--to-revision 4)", "--to-revision 10)"];
+    fixture.assert_fails(Revision(8), &phrases);
+    fixture.assert_fails(Time(START_MS + 4_001), &phrases);
+    assert_eq!(fixture.restore(Latest).revision, 11);
+    fixture.assert_problems(&[&["gap", "--to-revision 4)", "--to-revision 10)"]]);
+}
+
+#[test]
+fn the_newest_timeline_is_the_default_and_the_bump_passes_all() {
+    let (first, _) = Fixture::with_three_chunks();
+    let mut second = Fixture::timeline(first.store.clone(), 2, Cause::Restore, 100_000);
+    assert_eq!(first.restore(Latest).revision, 10);
+    first.assert_warned("timeline 2 is newer, but it has no base yet");
+
+    let base = second.base();
+    second.puts(2);
+    let restored = second.restore_from(None, Latest).unwrap();
+    assert_eq!((restored.timeline, restored.state.view.revision(), restored.bump), (2, 3, 7 + BUMP_MARGIN));
+    first.assert_fails(
+        Revision(2),
+        &["several timelines", "--timeline 1: cluster c1, revisions 1 to 10", "--timeline 2"],
+    );
+    assert_eq!(first.restore_from(Some(1), Revision(2)).unwrap().timeline, 1);
+    assert_eq!(first.restore(Revision(4)).revision, 4);
+    assert_eq!(first.restore(Time(START_MS + 2_000)).revision, 2);
+    first.assert_fails(Time(START_MS + 50_000), &["--timeline 1 --to-revision 10", "--timeline 2 --to-revision 1)"]);
+    assert!(first.restore_from(Some(3), Latest).unwrap_err().to_string().contains("it has 1, 2"));
+
+    // Falling back to the older timeline would silently lose the newer one's writes.
+    first.store.delete(&base).unwrap();
+    first.assert_fails(Latest, &["timeline 2 is newer, but its bases are missing", "--timeline 1"]);
+    first.store.damage(&layout::timeline(2), Vec::clear);
+    first.assert_fails(Latest, &["timeline 2 is newer, but it cannot be read", "--timeline 1"]);
+    assert_eq!(first.restore_from(Some(1), Latest).unwrap().timeline, 1);
+}
+
+#[test]
+fn a_doubtful_default_needs_a_choice() {
+    let (first, _) = Fixture::with_three_chunks();
+    Fixture::timeline(first.store.clone(), 2, Cause::Bootstrap, 100_000).base();
+    first.assert_fails(Latest, &["began with a new cluster", "--timeline 1", "--timeline 2"]);
+
+    let (mut first, _) = Fixture::with_three_chunks();
+    Fixture::timeline(first.store.clone(), 2, Cause::Restore, 0).base();
+    assert_eq!(first.restore_from(None, Latest).unwrap().timeline, 2);
+    first.cluster.advance(600_000);
+    first.puts(1);
+    first.assert_fails(Latest, &["timeline 1 was still written after timeline 2 began"]);
+}
+
+#[test]
+fn an_empty_archive_says_so() {
+    assert!(Archive::load(&MemoryStore::new(1)).unwrap_err().to_string().contains("no backup archive"));
+    Fixture::new().assert_fails(Latest, &["no complete base"]);
+}
