@@ -3,6 +3,7 @@
 //! A configuration file replaces both sources. This module checks each value against its type in [`table`];
 //! [`Config`](crate::Config) validates the values together.
 
+mod backup_url;
 mod command_line;
 mod environment;
 mod file;
@@ -28,6 +29,8 @@ pub enum Kind {
     Uint,
     /// A duration in Go's syntax.
     Duration,
+    /// A duration with a unit, which may also be `d` for days. It cannot be negative.
+    Period,
     /// A number of bytes with an optional unit, or `auto`.
     Size,
     /// Comma-separated URLs.
@@ -66,11 +69,12 @@ pub struct Flag {
 
 const REDACTED: &str = "********";
 
-/// Returns the value of the flag `name` for display, with passwords and private keys redacted.
+/// Returns the value of the flag `name` for display, with credentials and private keys redacted.
 pub fn shown(name: &str, text: &str) -> String {
     match (name, text.split_once(':')) {
         ("discovery-password", _) if !text.is_empty() => REDACTED.to_owned(),
         ("discovery-user", Some((user, _))) => format!("{user}:{REDACTED}"),
+        _ if name == "backup-url" || text.starts_with("s3://") => redact_keys(&backup_url::shown(text)).into_owned(),
         _ => redact_keys(text).into_owned(),
     }
 }
@@ -331,7 +335,7 @@ mod tests {
     fn there_are_etcds_113_flags_and_ours_with_canonical_defaults() {
         let flags: Vec<&Flag> = table::SECTIONS.iter().flat_map(|section| section.flags).collect();
         let own = table::SECTIONS.iter().find(|section| section.title == table::CETERA_ONLY).expect("there").flags;
-        assert_eq!((flags.len() - own.len(), own.len()), (113, 7));
+        assert_eq!((flags.len() - own.len(), own.len()), (113, 12));
         for flag in &flags {
             let canonical = syntax::canonical(flag.kind, flag.default);
             assert_eq!(canonical.as_deref(), Ok(flag.default), "{}", flag.name);

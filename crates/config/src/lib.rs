@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod backup;
 mod discovery;
 #[cfg(test)]
 mod file_tests;
@@ -34,6 +35,7 @@ use cetera_tls::Settings;
 
 use crate::flags::{Note, Origin, Stop, Values};
 
+pub use self::backup::BackupConfig;
 pub use self::discovery::Discovery;
 pub use self::found::Founding;
 pub use self::memory::MemoryLimit;
@@ -103,6 +105,8 @@ pub struct Config {
     pub metrics_options: MetricsConfig,
     /// `--audit-log` and `--audit-log-reads`.
     pub audit_log: Option<(PathBuf, bool)>,
+    /// The `--backup-*` flags, if `--backup-url` is set.
+    pub backup: Option<BackupConfig>,
     /// `--warning-apply-duration` and `--warning-unary-request-duration`.
     pub slow: (Duration, Duration),
     pub max_txn_ops: usize,
@@ -215,6 +219,7 @@ impl Config {
                 "" => None,
                 path => Some((path.into(), values.bool("audit-log-reads"))),
             },
+            backup: BackupConfig::read(&values)?,
             slow: (
                 values.duration("warning-apply-duration"),
                 nonzero_or(values.duration("warning-unary-request-duration"), SLOW_UNARY_DEFAULT),

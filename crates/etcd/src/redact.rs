@@ -9,6 +9,7 @@ use std::ops::Range;
 const REDACTED: &str = "[private key redacted]";
 const BEGIN: &str = "-----BEGIN";
 const END: &str = "-----END";
+const AGE_IDENTITY: &str = "AGE-SECRET-KEY-1";
 const DASHES: &str = "-----";
 /// The longest PEM label that is recognized.
 const LABEL_BYTES_MAX: usize = 48;
@@ -20,9 +21,9 @@ const LINE_BYTES_MIN: usize = 60;
 /// Replaces each private key in `text` with a placeholder.
 ///
 /// Recognizes PEM whose line breaks are intact, lost or escaped, the base64 body alone, and PEM that was base64-encoded
-/// once more. A double quote is never removed, so JSON stays valid.
+/// once more. Also recognizes age identities. A double quote is never removed, so JSON stays valid.
 pub fn redact_keys(text: &str) -> Cow<'_, str> {
-    replace(replace(Cow::Borrowed(text), pem_key), encoded_key)
+    replace(replace(replace(Cow::Borrowed(text), pem_key), encoded_key), age_key)
 }
 
 /// Clients choose some of the text that is logged, so `find` must not look far beyond the range it returns.
@@ -76,6 +77,15 @@ fn encoded_key(text: &str) -> Option<Range<usize>> {
     Some(start..end)
 }
 
+/// Finds the first age identity. The bare prefix is kept, because error messages use it to describe the format.
+fn age_key(text: &str) -> Option<Range<usize>> {
+    text.match_indices(AGE_IDENTITY).find_map(|(start, prefix)| {
+        let body = start + prefix.len();
+        let len = text[body..].bytes().take_while(u8::is_ascii_alphanumeric).count();
+        (len > 0).then_some(start..body + len)
+    })
+}
+
 fn is_base64(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'+' || byte == b'/'
 }
@@ -102,7 +112,8 @@ mod tests {
     #[test]
     fn keys_are_redacted_in_every_form() {
         let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{}\n-----END EC PRIVATE KEY-----", body());
-        for key in [pem, body(), format!("LS0tLS1CRUdJTi{}==", "x".repeat(200))] {
+        let age = format!("{AGE_IDENTITY}{}", "Q7".repeat(29));
+        for key in [pem, age, body(), format!("LS0tLS1CRUdJTi{}==", "x".repeat(200))] {
             for line_break in ["\n", "\r\n", "\r", " ", "", "\\n", "\\\\r\\\\n"] {
                 let text = format!("é key={0}: no such file \"{0}\"", key.replace('\n', line_break));
                 assert_eq!(redact_keys(&text), format!("é key={REDACTED}: no such file \"{REDACTED}\""));

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::{Kind, Note, Origin, Stop, Values};
+use super::{Kind, Note, Origin, Stop, Values, shown};
 
 impl Values {
     /// Parses the arguments that follow the program name.
@@ -10,13 +10,13 @@ impl Values {
         let mut rest = arguments.iter().map(|argument| argument.to_string_lossy().into_owned());
         while let Some(argument) = rest.next() {
             let Some(named) = argument.strip_prefix('-').filter(|named| !named.is_empty()) else {
-                return Err(Stop::Failure(format!("{argument:?} is not a valid flag")));
+                return Err(not_a_flag(&argument));
             };
             let named = named.strip_prefix('-').unwrap_or(named);
             if named.is_empty() {
                 // A bare `--` ends the flags, and positional arguments are not allowed.
                 return match rest.next() {
-                    Some(positional) => Err(Stop::Failure(format!("{positional:?} is not a valid flag"))),
+                    Some(positional) => Err(not_a_flag(&positional)),
                     None => Ok(()),
                 };
             }
@@ -50,4 +50,8 @@ impl Values {
         }
         Ok(())
     }
+}
+
+fn not_a_flag(argument: &str) -> Stop {
+    Stop::Failure(format!("{:?} is not a valid flag", shown("", argument)))
 }

@@ -27,7 +27,7 @@ impl Values {
             let Some(target) = self.target(&name).filter(|_| variable_of(&name) == variable) else {
                 // Container images keep passwords in variables such as `ETCD_ROOT_PASSWORD`.
                 let is_secret = name.contains("password") || name.contains("secret");
-                let text = if is_secret { REDACTED } else { &text };
+                let text = if is_secret { REDACTED.to_owned() } else { shown(&name, &text) };
                 notes.push(Note::Unrecognized(format!("{variable}={text}")));
                 continue;
             };

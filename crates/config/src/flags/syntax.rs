@@ -1,6 +1,8 @@
 //! Validates flag values and converts them to canonical form.
 
-use cetera_go::{parse_duration, parse_flag_int, parse_flag_uint};
+use std::time::Duration;
+
+use cetera_go::{parse_duration, parse_flag_int, parse_flag_uint, parse_unsigned_duration};
 use cetera_services::Url;
 use cetera_services::budget::Size;
 
@@ -18,6 +20,9 @@ pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
         Kind::Uint => parse_flag_uint(text).map(|n| n.to_string()).map_err(str::to_string),
         // A negative duration becomes zero.
         Kind::Duration => parse_duration(text).map(go_duration).map_err(|_| MALFORMED.to_string()),
+        Kind::Period => {
+            parse_period(text).map(go_duration).ok_or_else(|| "must be a duration such as 30s, 12h or 7d".to_string())
+        }
         Kind::Size if text.is_empty() || text.eq_ignore_ascii_case("auto") => Ok("auto".to_string()),
         Kind::Size if Size::parse(text).is_some() => Ok(text.trim().to_string()),
         Kind::Size => Err("must be a size such as 512MiB or 2GB, auto, or 0 for no limit".to_string()),
@@ -46,4 +51,16 @@ pub(super) fn canonical(kind: Kind, text: &str) -> Result<String, String> {
             _ => Err(format!("must be one of {LEVELS:?}")),
         },
     }
+}
+
+/// Parses a Go duration that may begin with a number of days, such as `7d` or `1d12h`.
+fn parse_period(text: &str) -> Option<Duration> {
+    let Some((days, rest)) = text.split_once('d') else { return parse_unsigned_duration(text) };
+    if days.contains(char::is_alphabetic) {
+        return None;
+    }
+    let rest = if rest.is_empty() { Duration::ZERO } else { parse_unsigned_duration(rest)? };
+    let period = parse_unsigned_duration(&format!("{days}h"))? * 24 + rest;
+    // The canonical spelling must be a valid Go duration.
+    i64::try_from(period.as_nanos()).is_ok().then_some(period)
 }

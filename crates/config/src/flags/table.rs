@@ -1,7 +1,7 @@
 //! Defines every flag of etcd 3.7 and of Cetera. Parsing, environment variables and `--help-all` use this table.
 
 use super::{Effect, Flag, Kind};
-use Kind::{Bool, Choice, Duration, Int, Level, List, Size, Text, Uint, Urls};
+use Kind::{Bool, Choice, Duration, Int, Level, List, Period, Size, Text, Uint, Urls};
 
 const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
     Flag { name, kind, default, effect: Effect::Active, help }
@@ -286,6 +286,27 @@ pub const SECTIONS: &[Section] = &[
         flags: &[
             flag("audit-log", Text, "", "File that records each change and the user who requested it."),
             flag("audit-log-reads", Bool, "false", "Also record reads in the audit log."),
+            flag(
+                "backup-url",
+                Text,
+                "",
+                "Back up continuously to file:///DIR or s3://BUCKET/PREFIX[?endpoint=URL&region=REGION]. Use the same \
+                 URL on all members. S3 credentials come from the AWS_* variables.",
+            ),
+            flag("backup-key-file", Text, "", "File with the age keys that the backup is encrypted to."),
+            flag(
+                "backup-retention",
+                Period,
+                "168h0m0s",
+                "How far back the backup can be restored, such as 36h or 30d. 0 keeps everything.",
+            ),
+            flag(
+                "backup-interval",
+                Period,
+                "5s",
+                "Interval between uploads of the log. Losing all members loses about this much of the latest writes.",
+            ),
+            flag("backup-base-interval", Period, "24h0m0s", "Interval between full snapshots in the backup."),
             flag(
                 "console",
                 Choice(&["auto", "off", "read-only", "read-write"]),
