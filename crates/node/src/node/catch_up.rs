@@ -136,12 +136,18 @@ impl Node {
     pub(super) fn archived(&mut self, unarchived: Unarchived, effects: &mut Effects) {
         self.retention.unarchived = Some(unarchived);
         // The log of a fenced member is evidence.
-        if self.retention.holds
-            && self.mode == Mode::Running
-            && !self.health.is_fenced()
-            && !self.quarantine.is_pending()
-        {
+        if self.mode != Mode::Running || self.health.is_fenced() || self.quarantine.is_pending() {
+            return;
+        }
+        if self.retention.holds {
             self.release_log(effects);
+        } else if self.checkpoints.index() == 0
+            && !self.checkpoints.is_in_progress()
+            && self.retention.wal.bytes_from(1).saturating_sub(self.checkpoints.log_bytes()) > unarchived.max_bytes
+        {
+            // Entries retained before a restart are released only after a checkpoint. On a full disk, no writes would
+            // make one due.
+            self.checkpoints.expedite(&self.published.view);
         }
     }
 
