@@ -1,7 +1,8 @@
 //! Archives a member's log and bases, and tracks how far the archive lags behind.
 //!
 //! Every member runs an [`Archiver`], but only the leader writes. Followers read the timeline's head, which tells them
-//! their lag and which entries to retain in case they become the leader.
+//! their lag and which entries to retain in case they become the leader. The one exception is
+//! [`Archiver::flush`], which any member calls when it stops.
 //!
 //! Invariants:
 //!
@@ -10,6 +11,7 @@
 //! - The head is written after the objects that it describes, and its mark is a state that the leader observed.
 //! - [`Archiver::sample`] and [`Archiver::status`] never wait for the store.
 
+mod flush;
 mod follow;
 mod marks;
 mod resume;
@@ -160,7 +162,7 @@ impl Archiver {
         self.shared().status(&published)
     }
 
-    /// Cancels a base that is being uploaded, and ends maintenance. `sync` can still upload the last entries.
+    /// Cancels a base that is being uploaded, and ends maintenance. `flush` can still upload the last entries.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }

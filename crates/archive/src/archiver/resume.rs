@@ -17,11 +17,11 @@ const CLAIM_ATTEMPTS: usize = 3;
 
 /// The end of a timeline.
 #[derive(Default)]
-struct End {
+pub(super) struct End {
     /// The head as it is stored.
     head: Option<Head>,
     /// The end of the log, and the chunk that ends there.
-    log: Option<(Mark, Option<String>)>,
+    pub(super) log: Option<(Mark, Option<String>)>,
     /// Whether entries are missing between the head and the end of the log.
     has_gap: bool,
     damaged_chunk: Option<ChunkName>,
@@ -98,7 +98,7 @@ impl Archiver {
 
 impl End {
     /// Reads the head and what was written after it. This takes a few calls, however long the timeline is.
-    fn read(store: &dyn Store, (number, id): (u32, Hex)) -> Result<Self, Error> {
+    pub(super) fn read(store: &dyn Store, (number, id): (u32, Hex)) -> Result<Self, Error> {
         let mut end = Self { head: read_head(store, (number, id))?, ..Self::default() };
         end.log = end.head.as_ref().map(|head| (head.mark, head.chunk.clone()));
         end.states.extend(end.head.as_ref().map(|head| (head.mark, head.epoch)));
@@ -140,7 +140,7 @@ impl End {
         Ok(())
     }
 
-    fn is_continued_by(&self, state: &StateExport) -> bool {
+    pub(super) fn is_continued_by(&self, state: &StateExport) -> bool {
         let applied = state.applied_index;
         self.states.iter().all(|(mark, epoch)| {
             mark.index <= applied

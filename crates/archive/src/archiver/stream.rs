@@ -82,7 +82,7 @@ impl Archiver {
         }
     }
 
-    fn fill_chunk(
+    pub(super) fn fill_chunk(
         &self,
         out: &mut dyn Write,
         wal: &WalReader,

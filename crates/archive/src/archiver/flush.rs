@@ -1,0 +1,65 @@
+//! Uploads the last entries of a member that is stopping, whether or not it leads.
+//!
+//! When a whole cluster stops, its last writes may be known only to members that have no leader or quorum. Applied
+//! entries are committed, so any member may add them to a timeline that its log continues. It writes only chunks: the
+//! next leader finds them after the head.
+
+use cetera_node::Published;
+
+use super::Archiver;
+use super::resume::End;
+use super::timelines::survey;
+use crate::layout::ChunkName;
+use crate::records::Mark;
+use crate::status::Failure;
+use crate::{Error, chunk};
+
+impl Archiver {
+    /// Uploads the applied entries that the archive lacks. This needs no quorum, and never waits for [`Archiver::sync`].
+    pub fn flush(&self) -> Result<(), Failure> {
+        let published = self.observe();
+        if published.withholds_state() || !published.history.history.is_decided() || self.flush_as_leader(&published)? {
+            return Ok(());
+        }
+        let Some((number, timeline)) = survey(&*self.store, &published)?.own else {
+            return Err(Error::other("the archive has no timeline for this cluster yet").into());
+        };
+        let end = End::read(&*self.store, (number, timeline.id))?;
+        let Some((mut mark, _)) = end.log else { return Err(Error::other("the archive has no base yet").into()) };
+        if mark.index >= published.applied_index {
+            return Ok(());
+        }
+        if !self.source.export().is_some_and(|state| end.is_continued_by(&state)) {
+            return Err(Error::other(format!("this member's log does not continue timeline {number}")).into());
+        }
+        let wal = self.source.wal();
+        while mark.index < published.applied_index {
+            let first = mark.index + 1;
+            // A quorum of other members can commit an entry before it reaches this member's log.
+            let samples = self.shared().marks.between(first, published.applied_index.min(wal.range().1));
+            if samples.is_empty() {
+                return Err(Error::other(format!("entry {first} has not reached this member's log")).into());
+            }
+            let (header, data) = chunk::encode(self.cipher.as_deref(), &mut |out| {
+                self.fill_chunk(out, &wal, timeline.id, first, &samples)
+            })
+            .map_err(|error| Error::other(format!("cannot archive the log from entry {first}: {error}")))?;
+            mark = Mark { index: header.last, ..*header.marks.last().unwrap_or(&mark) };
+            let name = ChunkName { first, last: mark.index, revision: mark.revision, time_ms: mark.time_ms };
+            self.store.put(&name.path(number), data)?;
+        }
+        Ok(())
+    }
+
+    /// Continues this member's tenure, which also advances the head. Returns whether the archive is then complete.
+    fn flush_as_leader(&self, published: &Published) -> Result<bool, Failure> {
+        let Ok(mut stream) = self.stream.try_lock() else { return Ok(false) };
+        let is_behind = || {
+            let shared = self.shared();
+            let tenure = shared.tenure.as_ref().filter(|tenure| tenure.holds(published))?;
+            Some(tenure.head.mark.index < published.applied_index)
+        };
+        while is_behind() == Some(true) && self.lead(&mut stream, published.term)? {}
+        Ok(is_behind() == Some(false))
+    }
+}
