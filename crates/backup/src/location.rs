@@ -1,6 +1,7 @@
 //! Parses the URL of an archive. Errors never quote the URL, because a rejected one may contain a secret.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use percent_encoding::percent_decode_str;
 use url::Url;
@@ -38,6 +39,11 @@ impl Location {
         };
         let (path, bucket) = parsed.map_err(|cause| format!("invalid backup URL: {cause} (example: {example})"))?;
         Ok(Self { url: url.to_owned(), path, bucket })
+    }
+
+    /// Returns the directory of a `file` URL.
+    pub fn directory(&self) -> Option<PathBuf> {
+        self.bucket.is_none().then(|| format!("/{}", self.path).into())
     }
 }
 

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cetera_node::Unarchived;
 use cetera_node::node::FRONTEND_REQUEST_BIT;
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
@@ -27,7 +28,7 @@ use cetera_state::member::Member;
 use cetera_storage::datadir::DataDir;
 use cetera_storage::revlog::RevLogOptions;
 use cetera_storage::vfs::{Vfs, list_if_present, real::RealVfs};
-use cetera_storage::wal::WalOptions;
+use cetera_storage::wal::{WalOptions, WalReader};
 
 use cetera_config::{found, urls};
 
@@ -44,6 +45,10 @@ use crate::versions;
 pub use cetera_config::{Founding, wal_dir};
 pub use fast_forward::FastForward;
 pub use publish::publish;
+
+/// The most log that a member retains while the backup store is unavailable. It covers hours of a typical load, and
+/// leaves most of the write-ahead log's size limit for new entries.
+const UNARCHIVED_BYTES_MAX: u64 = 1 << 30;
 
 /// The file system and resources that a member runs on.
 #[derive(Clone)]
@@ -74,6 +79,11 @@ impl Machine {
             checkpoint_log_bytes: test_override("CETERA_TEST_CHECKPOINT_BYTES"),
         }
     }
+
+    /// Returns the free disk space that both logs need to create their next files.
+    pub(crate) fn reserve_bytes(&self) -> u64 {
+        self.log_segment_bytes + 2 * self.wal_segment_bytes
+    }
 }
 
 pub struct Running {
@@ -88,8 +98,9 @@ pub struct Running {
     /// The check that an initial member must pass before it first participates.
     pub inquiry: Option<Inquiry>,
     pub snapshots: Arc<Mutex<SnapshotReceiver>>,
+    pub wal: WalReader,
     /// Keeps the data directory locked.
-    _data_dir: DataDir,
+    pub data_dir: DataDir,
 }
 
 impl Running {
@@ -125,6 +136,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         wal: WalOptions { segment_bytes: machine.wal_segment_bytes, salt: nonce, ..WalOptions::default() },
         log: RevLogOptions { segment_bytes: machine.log_segment_bytes },
         nospace_clear_below: config.nospace_alarm_clears.then(|| nospace_clear_below(config.quota_bytes)),
+        unarchived: config.backup.is_some().then(unarchived_at_start),
         ..Start::default()
     };
     if let Some(entries) = test_override("CETERA_TEST_CATCH_UP_ENTRIES") {
@@ -172,6 +184,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     if opened.report.sole_voter {
         node.campaign();
     }
+    let wal = opened.wal.reader();
     let shell = NodeShell {
         wal: opened.wal,
         vfs: Arc::clone(vfs),
@@ -181,7 +194,7 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         peers,
         sync: !config.unsafe_no_fsync,
         stay_awake: config.stay_awake,
-        reserve_bytes: machine.log_segment_bytes + 2 * machine.wal_segment_bytes,
+        reserve_bytes: machine.reserve_bytes(),
         response_threads: machine.cores,
         logins: Arc::new(Logins::new(LoginOptions {
             tokens: token_keys::tokens(&config.tokens)?,
@@ -201,7 +214,8 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         remotes,
         inquiry,
         snapshots: Arc::new(Mutex::new(opened.snapshots)),
-        _data_dir: opened.data_dir,
+        wal,
+        data_dir: opened.data_dir,
     })
 }
 
@@ -248,6 +262,11 @@ fn first_start(config: &Config) -> Result<FirstStart, String> {
 
 fn test_override(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
+}
+
+/// Returns the log to retain for the backup until the archive's position and the free disk space are known.
+pub(crate) fn unarchived_at_start() -> Unarchived {
+    Unarchived { after: 0, max_bytes: test_override("CETERA_TEST_BACKUP_LOG_BYTES").unwrap_or(UNARCHIVED_BYTES_MAX) }
 }
 
 /// Returns the feature level to request at startup. Only tests override the default.

@@ -5,6 +5,8 @@
 
 #![deny(unsafe_code)]
 
+#[cfg_attr(not(feature = "backup"), path = "backup_disabled.rs")]
+mod backup;
 pub mod bootstrap;
 pub mod compaction;
 #[cfg(feature = "fault-hooks")]

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use cetera_net::supervisor::Supervisor;
 use cetera_storage::vfs::Vfs;
 
+use crate::backup::{Backup, Target};
 use crate::bootstrap::{self, FastForward, Machine, Running};
 use crate::compaction;
 use crate::config::Config;
@@ -54,6 +55,7 @@ pub struct Member {
     /// Threads that exit with the node.
     background: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
+    backup: Option<Backup>,
     /// The file system for the migration monitor, until that starts.
     monitor_vfs: Option<Arc<dyn Vfs>>,
 }
@@ -64,6 +66,7 @@ impl Member {
     /// # Errors
     /// Returns a one-line description of the failure. Nothing is left running.
     pub fn start(config: Config, machine: &Machine, events: mpsc::Sender<Happening>) -> Result<Member, String> {
+        let target = Target::open(&config)?;
         let client_tls = parts::client_tls(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
         let peer_listeners = parts::bind_peers(&config)?;
@@ -74,14 +77,15 @@ impl Member {
         let settings = parts::settings(&config, &running);
         // Serve the metrics port even while the member waits for its cluster.
         let (metrics_listeners, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
-        let (peers, frontends, background) = (None, None, Vec::new());
+        let (peers, frontends, background, backup) = (None, None, Vec::new(), None);
         let (peers_handle, monitor_vfs) = (handle, Some(Arc::clone(&machine.vfs)));
         let mut member =
-            Member { config, running, peers, peers_handle, frontends, clients, background, audit, monitor_vfs };
+            Member { config, running, peers, peers_handle, frontends, clients, background, audit, backup, monitor_vfs };
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
         }
+        member.backup = target.map(|it| Backup::start(it, &member.config, &member.running, machine)).transpose()?;
         let monitor = memory::monitor(member.running.handle.clone(), member.config.memory_limit);
         member.background.push(monitor.map_err(|error| error.to_string())?);
         let handle = member.peers_handle.clone();
@@ -249,6 +253,10 @@ impl Member {
         }
         if let Some(audit) = self.audit.take() {
             audit.end();
+        }
+        // Clients can no longer write through this member, so the final upload covers all that it acknowledged.
+        if let Some(backup) = self.backup.take() {
+            backup.finish();
         }
         self.running.handle.stop();
         let result = self.running.threads.join_node().map_err(|fatal| fatal.to_string());

@@ -2,6 +2,8 @@
 //! locks.
 
 mod applies;
+#[cfg(feature = "backup")]
+pub(crate) mod backup;
 pub(crate) mod clients;
 mod durations;
 pub(crate) mod front;
@@ -222,6 +224,8 @@ pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: 
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     server::render(&mut out, published, quota_bytes, metrics);
     migration::render(&mut out, published);
+    #[cfg(feature = "backup")]
+    backup::render(&mut out);
     let out = &mut out;
     for (name, help, value) in [
         ("etcd_mvcc_range_total", "Total number of ranges seen by this member.", load(&metrics.ranges)),

@@ -1,0 +1,157 @@
+//! Runs continuous backup (`--backup-url`): the archiver's threads, its log messages and the final upload.
+//!
+//! - `cetera-marks` samples the member's position, limits the retained log, and reports the status.
+//! - `cetera-archive` uploads the log on the leader, and reads the archive's head on a follower.
+//! - `cetera-bases` takes and verifies bases and applies retention, at a low priority.
+//!
+//! The threads exit with the node, but are never joined, because they may be waiting for the store.
+
+mod source;
+mod target;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cetera_archive::archiver::{Archiver, Options};
+use cetera_rng::Rng;
+
+use self::source::NodeSource;
+pub(crate) use self::target::Target;
+use crate::bootstrap::{Machine, Running};
+use crate::config::Config;
+use crate::node_thread::NodeHandle;
+use crate::{clock, flags, log, metrics};
+
+/// How often each thread looks for work. It is also the precision of a restore by time.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a lasting failure is logged again.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
+/// Enough for a few requests to a healthy store, and well within the time that supervisors allow for a shutdown.
+const FINAL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
+/// On a busy CPU, a base gets about a tenth of a serving thread's time. Any less could stall it for hours, while its
+/// export keeps old files and index nodes alive.
+#[cfg(target_os = "linux")]
+const BASE_NICE: i32 = 10;
+
+#[derive(Clone)]
+pub(crate) struct Backup {
+    archiver: Arc<Archiver>,
+    node: NodeHandle,
+    interval: Duration,
+    finished: Arc<AtomicBool>,
+}
+
+impl Backup {
+    pub(crate) fn start(
+        Target { settings, store, cipher }: Target,
+        config: &Config,
+        running: &Running,
+        machine: &Machine,
+    ) -> Result<Backup, String> {
+        let url = flags::shown("backup-url", &settings.url);
+        log::info!("starting continuous backup", "url" = url, "encrypted" = cipher.is_some());
+        let ms = |duration: Duration| duration.as_millis().try_into().unwrap_or(u64::MAX);
+        let options = Options {
+            interval_ms: ms(settings.interval),
+            base_interval_ms: ms(settings.base_interval),
+            retention_ms: ms(settings.retention),
+            seed: Rng::new(clock::unix_ms() ^ (u64::from(std::process::id()) << 48)).next_u64(),
+            ..Options::default()
+        };
+        let source = NodeSource::new(running, machine, Duration::from_millis(config.request_timeout_ms()));
+        let archiver = Arc::new(Archiver::new(Arc::new(source), store, cipher, options));
+        metrics::backup::set(archiver.status());
+        let backup =
+            Backup { archiver, node: running.handle.clone(), interval: settings.interval, finished: Arc::default() };
+        backup.spawn("cetera-marks", Backup::sample)?;
+        backup.spawn("cetera-archive", Backup::sync)?;
+        backup.spawn("cetera-bases", Backup::maintain)?;
+        Ok(backup)
+    }
+
+    /// Stops the threads, and uploads the applied entries that the archive lacks. The node must still be running.
+    pub(crate) fn finish(self) {
+        self.finished.store(true, Ordering::Relaxed);
+        self.archiver.stop();
+        // After a fatal error, the member's state cannot be trusted.
+        if self.node.has_ended() {
+            return;
+        }
+        let (sender, receiver) = mpsc::channel();
+        let flush = move |backup: &Backup| drop(sender.send(backup.archiver.flush()));
+        let result = self.spawn("cetera-flush", flush).and_then(|()| {
+            let flushed = receiver.recv_timeout(FINAL_UPLOAD_TIMEOUT).map_err(|_| "the upload took too long")?;
+            flushed.map_err(|failure| failure.message)
+        });
+        self.log_notices();
+        match result {
+            Ok(()) => log::info!("finished the final backup upload"),
+            Err(error) => log::warning!(
+                "the final backup upload failed; the latest writes are archived when the cluster next has a leader",
+                "error" = error
+            ),
+        }
+    }
+
+    fn spawn(&self, name: &str, work: impl FnOnce(&Backup) + Send + 'static) -> Result<(), String> {
+        let backup = self.clone();
+        let thread = thread::Builder::new().name(name.into()).spawn(move || work(&backup));
+        thread.map(drop).map_err(|error| format!("cannot start the thread {name}: {error}"))
+    }
+
+    fn is_running(&self) -> bool {
+        !self.finished.load(Ordering::Relaxed) && !self.node.has_ended()
+    }
+
+    fn sample(&self) {
+        // The archiver itself reports when a failure begins and ends.
+        let mut remind_at = Instant::now() + REMINDER_INTERVAL;
+        while self.is_running() {
+            self.archiver.sample();
+            self.log_notices();
+            let (status, now) = (self.archiver.status(), Instant::now());
+            if let Some(failure) = status.failure.as_ref().filter(|_| now >= remind_at) {
+                let lag = Duration::from_millis(status.lag_ms);
+                log::warning!("the backup is still failing", "error" = failure.message, "lag" = lag);
+            }
+            if status.failure.is_none() || now >= remind_at {
+                remind_at = now + REMINDER_INTERVAL;
+            }
+            metrics::backup::set(status);
+            self.node.wait_for_end(POLL_INTERVAL);
+        }
+    }
+
+    fn log_notices(&self) {
+        for notice in self.archiver.take_notices() {
+            if notice.is_warning {
+                log::warning!(&notice.message);
+            } else {
+                log::info!(&notice.message);
+            }
+        }
+    }
+
+    fn sync(&self) {
+        let mut due_at = Instant::now();
+        while self.is_running() {
+            if Instant::now() >= due_at || self.archiver.is_due() {
+                due_at = Instant::now() + self.interval;
+                while self.archiver.sync() {}
+            }
+            self.node.wait_for_end(due_at.saturating_duration_since(Instant::now()).min(POLL_INTERVAL));
+        }
+    }
+
+    fn maintain(&self) {
+        // Only Linux sets the priority per thread. The call fails if the process already has a lower priority.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), BASE_NICE);
+        while self.is_running() {
+            self.archiver.maintain();
+            self.node.wait_for_end(POLL_INTERVAL);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Renders the metrics of continuous backup. A member without `--backup-url` has none.
+
+use std::sync::{Mutex, PoisonError};
+
+use cetera_archive::records::{Head, Mark};
+use cetera_archive::status::{FailureCause, Status};
+
+use super::{family, metric};
+
+static STATUS: Mutex<Option<Status>> = Mutex::new(None);
+
+const CAUSES: [(FailureCause, &str); 4] = [
+    (FailureCause::Unavailable, "unavailable"),
+    (FailureCause::Denied, "denied"),
+    (FailureCause::Foreign, "foreign"),
+    (FailureCause::Other, "other"),
+];
+
+pub(crate) fn set(status: Status) {
+    *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+}
+
+pub(super) fn render(out: &mut String) {
+    let Some(status) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+    let head = status.head.as_ref();
+    let (newest, oldest) = (head.map(|head| head.mark), head.and_then(|head| head.oldest));
+    let revision = |mark: Option<Mark>| mark.map_or(0, |mark| mark.revision.unsigned_abs());
+    let gaps = head.map_or(0, |head| head.gaps);
+    let restorable = head.is_some_and(|head| head.restorable);
+    for (name, help, value) in [
+        ("archiving", "Whether this member uploads the backup. 1 if so, 0 otherwise.", u64::from(status.archiving)),
+        ("timeline", "The number of this cluster's timeline in the backup.", status.timeline.unwrap_or(0).into()),
+        ("lag_entries", "The number of applied entries that are not known to be restorable.", status.lag_entries),
+        ("restorable", "Whether the last archived revision can be restored. 1 if so, 0 otherwise.", restorable.into()),
+        ("archived_revision", "The last archived revision.", revision(newest)),
+        ("oldest_revision", "The earliest restorable revision.", revision(oldest)),
+        ("gaps", "The number of gaps between the earliest and the last archived revision.", gaps.into()),
+    ] {
+        metric(out, "gauge", &format!("cetera_backup_{name}"), help, value);
+    }
+    let time = |read: fn(&Head) -> Option<u64>| head.and_then(read).unwrap_or(0);
+    for (name, help, ms) in [
+        ("lag", "The age of the oldest applied entry that is not known to be restorable.", status.lag_ms),
+        ("archived_timestamp", "The time up to which the log is archived.", time(|it| Some(it.mark.time_ms))),
+        ("oldest_timestamp", "The earliest restorable time.", time(|it| Some(it.oldest?.time_ms))),
+        ("last_base_timestamp", "The time of the newest complete base.", time(|it| Some(it.base?.time_ms))),
+        ("last_verified_timestamp", "The time when a base was last read back intact.", time(|it| it.verified_ms)),
+        ("last_gap_timestamp", "The time when the latest gap was detected.", time(|it| it.last_gap_ms)),
+    ] {
+        metric(out, "gauge", &format!("cetera_backup_{name}_seconds"), help, ms as f64 / 1_000.0);
+    }
+    let current = status.failure.map(|failure| failure.cause);
+    let series = CAUSES.map(|(cause, name)| (format!("cause=\"{name}\""), u64::from(current == Some(cause))));
+    let help = "Whether the backup is failing for this cause. 1 if so, 0 otherwise.";
+    family(out, "gauge", "cetera_backup_failing", help, series);
+    metric(
+        out,
+        "counter",
+        "cetera_backup_errors_total",
+        "The total number of failed backup operations.",
+        status.errors,
+    );
+    let help = "The total number of bytes that this member uploaded.";
+    metric(out, "counter", "cetera_backup_uploaded_bytes_total", help, status.uploaded_bytes);
+}
