@@ -1,7 +1,7 @@
 //! Runs SeaweedFS on loopback as an S3 server for tests.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::process::{Guarded, done, free_port};
 
-/// It starts in about three seconds on an idle machine.
+/// It needs about 15 seconds, nearly all of them idle.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A running S3 server with one bucket. It is killed when it is dropped, or when the thread that started it ends.
@@ -18,6 +18,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(90);
 pub struct SeaweedFs {
     process: Guarded,
     port: u16,
+    /// Unix sockets that it creates at fixed paths, and leaves behind when it is killed.
+    sockets: Vec<String>,
 }
 
 impl SeaweedFs {
@@ -51,26 +53,38 @@ impl SeaweedFs {
         command.args(["-volume.max=64", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock"]);
         command.args(["-s3", "-s3.config=identities.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"]);
         let [master, volume, filer, port] = [free_port()?, free_port()?, free_port()?, free_port()?];
+        let mut sockets = Vec::new();
         for (service, port) in [("master", master), ("volume", volume), ("filer", filer), ("s3", port)] {
             // The default gRPC port is 10,000 higher, and may be in use.
-            command.arg(format!("-{service}.port={port}")).arg(format!("-{service}.port.grpc={}", free_port()?));
+            let grpc = free_port()?;
+            command.arg(format!("-{service}.port={port}")).arg(format!("-{service}.port.grpc={grpc}"));
+            sockets.push(format!("/tmp/seaweedfs-{service}-grpc-{grpc}.sock"));
         }
         // It would read credentials and settings from the environment and the home directory.
-        command.env_clear().env("HOME", dir).current_dir(dir);
+        command.env_clear().env("HOME", dir).env("WEED_MASTER_VOLUME_GROWTH_COPY_1", "1").current_dir(dir);
         let log = File::create(dir.join("log"))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         // SAFETY: prctl with these arguments changes only the new process and is async-signal-safe.
         unsafe { command.pre_exec(|| done(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL))) };
 
-        let (mut server, started) = (Self { process: Guarded(command.spawn()?), port }, Instant::now());
-        // Storing a file through the filer creates the bucket, and succeeds only once a volume is writable.
-        let probe = format!("/buckets/{}/.ready", Self::BUCKET);
-        while !(status(port, "GET", "/", "") == Some(403) && status(filer, "PUT", &probe, "ready") == Some(201)) {
-            if server.process.try_wait()?.is_some() || started.elapsed() > START_TIMEOUT {
-                let log = std::fs::read_to_string(dir.join("log"))?;
-                return Err(io::Error::other(format!("SeaweedFS did not start:\n{log}")));
+        let (mut server, started) = (Self { process: Guarded(command.spawn()?), port, sockets }, Instant::now());
+        let probes = [
+            (port, "GET /".to_owned(), 403),
+            // Storing a file through the filer creates the bucket and its first volume.
+            (filer, format!("PUT /buckets/{}/.ready", Self::BUCKET), 201),
+            // Once a volume exists, version 4.18 refuses writes until 15 seconds after it started.
+            (master, format!("POST /dir/assign?collection={}", Self::BUCKET), 200),
+        ];
+        for (port, request, expected) in probes {
+            while status(port, &request) != Some(expected) {
+                if server.process.try_wait()?.is_some() || started.elapsed() > START_TIMEOUT {
+                    let log = std::fs::read_to_string(dir.join("log"))?;
+                    return Err(io::Error::other(format!(
+                        "SeaweedFS did not answer {request} with {expected}:\n{log}"
+                    )));
+                }
+                std::thread::sleep(Duration::from_millis(100));
             }
-            std::thread::sleep(Duration::from_millis(50));
         }
         Ok(server)
     }
@@ -86,13 +100,21 @@ impl SeaweedFs {
     }
 }
 
-/// Sends an unsigned HTTP request and returns the status of the response.
-fn status(port: u16, method: &str, path: &str, body: &str) -> Option<u16> {
+impl Drop for SeaweedFs {
+    fn drop(&mut self) {
+        for socket in &self.sockets {
+            let _ = std::fs::remove_file(socket);
+        }
+    }
+}
+
+/// Sends an unsigned HTTP request with a small body, and returns the status of the response.
+fn status(port: u16, request: &str) -> Option<u16> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(START_TIMEOUT)).ok()?;
-    let headers = format!("Host: 127.0.0.1:{port}\r\nContent-Length: {}\r\n", body.len());
-    stream.write_all(format!("{method} {path} HTTP/1.0\r\n{headers}\r\n{body}").as_bytes()).ok()?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).ok()?;
-    response.split(' ').nth(1)?.parse().ok()
+    let request = format!("{request} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nContent-Length: 5\r\n\r\nready");
+    stream.write_all(request.as_bytes()).ok()?;
+    let mut line = String::new();
+    BufReader::new(stream).read_line(&mut line).ok()?;
+    line.split(' ').nth(1)?.parse().ok()
 }
