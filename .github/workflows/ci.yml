@@ -24,6 +24,12 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
+      # Installs SeaweedFS, and prebuilt linters.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
       - run: .ci/run
 
   portability:

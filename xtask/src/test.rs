@@ -45,6 +45,7 @@ fn quick() -> Result {
 fn all() -> Result {
     // Neither cargo nor the Go compiler keeps every core busy all the time, so they run concurrently.
     let etcd = spawn(|| shell::output(&mut script("etcd")));
+    let seaweedfs = spawn(|| shell::output(&mut script("seaweedfs")));
     shell::run(&mut script("lint"))?;
     check::run()?;
     for name in ["tests/toolchain", "tests/etcd", "tests/outside"] {
@@ -52,10 +53,11 @@ fn all() -> Result {
     }
     console::page(false)?;
     let etcd = join(etcd)?.trim().to_owned();
+    let seaweedfs = join(seaweedfs)?.trim().to_owned();
     // This build reuses the packages that were compiled for etcd.
     let suites = spawn(upstream::compile);
     let simulator = spawn(simulate);
-    rust_tests(&WORKSPACE, Some(&etcd))?;
+    rust_tests(&WORKSPACE, Some([("REAL_ETCD", &etcd), ("SEAWEEDFS", &seaweedfs)]))?;
 
     let server = binary("cetera");
     tool("crash", &["--server", &server, "--rounds", "6"])?;
@@ -78,13 +80,14 @@ fn all() -> Result {
     Ok(())
 }
 
-/// Runs `cargo test` and the recorded scripts. Given the directory of etcd's binaries, includes the tests that need them.
-fn rust_tests(packages: &[&str], etcd: Option<&str>) -> Result {
+/// Runs `cargo test` and the recorded scripts. Given the variables that locate etcd and SeaweedFS, includes the
+/// tests that need them.
+fn rust_tests(packages: &[&str], programs: Option<[(&str, &str); 2]>) -> Result {
     let cargo_test = |targets: &[&str]| {
         let mut command = Command::new(env!("CARGO"));
         command.current_dir(shell::root()).args(["test", "--no-fail-fast"]).args(packages).args(targets);
-        if let Some(etcd) = etcd {
-            command.args(["--", "--include-ignored"]).env("REAL_ETCD", etcd);
+        if let Some(programs) = programs {
+            command.args(["--", "--include-ignored"]).envs(programs);
         }
         command
     };
