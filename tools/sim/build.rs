@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATES: [&str; 10] = ["proto", "raft", "storage", "mvcc", "state", "node", "bolt", "services", "plant", "go"];
+const CRATES: [&str; 11] =
+    ["archive", "proto", "raft", "storage", "mvcc", "state", "node", "bolt", "services", "plant", "go"];
 const TOOLS: [&str; 2] = ["check", "sim"];
 
 fn main() {

@@ -19,6 +19,9 @@ pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 /// The number of simulator seeds for each cluster size.
 const SIM_SEEDS: [(&str, &str); 3] = [("1", "60"), ("3", "60"), ("5", "30")];
 
+/// The same with continuous backup.
+const BACKUP_SEEDS: [(&str, &str); 2] = [("1", "8"), ("3", "32")];
+
 /// The packages that only `--all` builds and tests.
 const SLOW_PACKAGES: [&str; 4] =
     ["--exclude=cetera-chaos", "--exclude=cetera-check", "--exclude=cetera-cron", "--exclude=cetera-fuzz"];
@@ -121,6 +124,9 @@ fn simulate() -> Result {
     run(&["test", "--lib", "--test=*"], &SIMULATOR)?;
     for (members, count) in SIM_SEEDS {
         run(&simulator("sim"), &["--members", members, "--count", count, "--twice"])?;
+    }
+    for (members, count) in BACKUP_SEEDS {
+        run(&simulator("sim"), &["--backup", "--members", members, "--count", count, "--twice"])?;
     }
     run(&simulator("sim"), &["--runbooks", "--count", "120", "--twice"])
 }

@@ -201,6 +201,11 @@ impl Checks {
         self.lineages[self.lineage_of[member]].committed
     }
 
+    /// Returns the state hash at an index of the first history, if a member had it with this compaction finished.
+    pub(crate) fn state_sum(&self, index: u64, finished: i64) -> Option<u64> {
+        self.lineages[0].states.get(&(index, finished)).map(|seen| seen.sum)
+    }
+
     fn lineage(&mut self, member: usize) -> &mut Lineage {
         &mut self.lineages[self.lineage_of[member]]
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb;
 
+use crate::backup::Backup;
 use crate::checks::Checks;
 use crate::client::{Conn, News};
 use crate::connection::Connections;
@@ -45,6 +46,10 @@ pub(crate) enum Thread {
     Front(u16),
     /// A front's tick.
     FrontTick(u16),
+    /// The archiver samples the published state.
+    Sample,
+    /// A worker of the archiver continues.
+    Archiver(u8),
 }
 
 /// What can happen in the world.
@@ -78,6 +83,8 @@ pub(crate) enum Happening {
     FaultBegins { fault: usize },
     /// A fault ends.
     FaultEnds { fault: usize },
+    /// The faults of the backup's store change.
+    StoreChanges,
     /// The run looks at where it stands.
     Look,
 }
@@ -140,6 +147,8 @@ pub(crate) struct Core {
     pub(crate) told_operator: Vec<(u64, Done)>,
     /// By how much the members' clocks jumped.
     pub(crate) jumped_us: Vec<u64>,
+    /// Set if the members archive.
+    pub(crate) backup: Option<Backup>,
 }
 
 impl Core {
@@ -165,6 +174,7 @@ impl Core {
             lines: BTreeMap::new(),
             told_operator: Vec::new(),
             jumped_us: vec![0; machines],
+            backup: None,
         }
     }
 

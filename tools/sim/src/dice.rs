@@ -15,6 +15,8 @@ pub enum Stream {
     Operator = 4,
     /// The actions of a runbook.
     Runbook = 5,
+    /// The backup's options, and the faults and delays of its store.
+    Backup = 6,
     /// What clients want; one stream each, above this number.
     Clients = 1_000,
 }

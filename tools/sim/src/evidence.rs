@@ -42,6 +42,8 @@ pub struct Total {
     pub starts: u64,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
+    /// See [`Report::backup`].
+    pub backup: BTreeMap<&'static str, u64>,
     /// Faults that began while another one lasted.
     pub overlaps: u64,
     /// Comparisons of states and of log entries.
@@ -66,6 +68,9 @@ impl Total {
         self.starts += report.starts;
         for (kind, count) in &report.faults {
             *self.faults.entry(kind).or_default() += count;
+        }
+        for (kind, count) in &report.backup {
+            *self.backup.entry(kind).or_default() += count;
         }
         self.overlaps += report.overlaps;
         self.compared += report.entries + report.hashes;

@@ -5,6 +5,7 @@
 //! the write-ahead log, `jobs` does the background work, `front` runs etcd's services for the connections of clients. What ends a life is
 //! here too: a kill leaves the disk as it was written, a power loss leaves what the platter had.
 
+mod archiver;
 mod front;
 mod jobs;
 mod life;
@@ -18,6 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cetera_node::Unarchived;
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Start};
 use cetera_plant::{Bug, is_planted};
@@ -238,6 +240,7 @@ impl Host {
         if let Some(Flags { initial_members, cluster_id }) = self.flags.clone() {
             wanted = Start { initial_members, cluster_id, force_new_cluster: self.force_new_cluster, ..wanted };
         }
+        wanted.unarchived = core.backup.as_ref().map(|backup| Unarchived { after: 0, max_bytes: backup.log_bytes });
         let opened = recovery::open(&vfs, Path::new(DATA_DIR), wanted);
         let outcome = opened.as_ref().map(|opened| opened.report.clone()).map_err(ToString::to_string);
         core.trace.note(core.now_us, Kind::Life, self.index as u64, u64::from(self.lives), u64::from(outcome.is_ok()));
@@ -265,6 +268,7 @@ impl Host {
         for front in 0..core.options.fronts {
             self.schedule(0, Thread::FrontTick(front as u16), core);
         }
+        self.start_archiver(core);
     }
 
     fn start_failed(&mut self, error: &str, core: &mut Core) {
@@ -410,6 +414,8 @@ impl Host {
             Thread::Work => self.work_ends(core),
             Thread::Front(front) => self.front_turn(front, core),
             Thread::FrontTick(front) => self.front_tick(front, core),
+            Thread::Sample => self.sample(core),
+            Thread::Archiver(worker) => self.resume_worker(worker, core),
         }
         self.check_disk_space(core);
     }

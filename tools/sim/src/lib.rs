@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 pub mod actors;
+mod backup;
 mod cast;
 mod checks;
 pub mod client;
@@ -26,6 +27,7 @@ mod packet;
 pub mod plain;
 pub mod plan;
 mod probe;
+mod restores;
 mod rotted;
 pub mod run;
 mod runbook;

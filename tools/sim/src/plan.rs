@@ -34,6 +34,8 @@ pub struct Plan {
     pub quota: bool,
     /// Whether the run is a sequence of operator actions (restores, replacements, mistakes) instead of random faults.
     pub runbook: bool,
+    /// Whether the members archive to a faulty object store, from which the run finally restores.
+    pub backup: bool,
 }
 
 /// Of so many seeds in a row, one has users, and another one a quota.
@@ -60,6 +62,7 @@ impl Plan {
             users: kind == SEED_WITH_USERS,
             quota: kind == SEED_WITH_QUOTA,
             runbook: false,
+            backup: false,
         }
     }
 
@@ -275,6 +278,11 @@ impl Options {
             token_ttl_ms: plan.users.then(|| dice.pick(&[300, 1_000, 5_000, 300_000])),
         }
     }
+
+    /// Returns the most log that a member retains for a member that is catching up, or for the backup archive.
+    pub(crate) fn following_log_bytes(&self) -> u64 {
+        self.laggard_log_bytes.unwrap_or(self.wal_max_bytes / limits::FOLLOWING_LOG_SHARE)
+    }
 }
 
 /// Makes ordinary revisions count as large in most runs, so that watchers receive them in parts.
@@ -311,6 +319,8 @@ pub struct Report {
     pub undecided: u64,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
+    /// The faults of the backup's store and the checks of its archive, by kind.
+    pub backup: BTreeMap<&'static str, u64>,
     /// Faults that began while another one lasted.
     pub overlaps: u64,
     /// Starts of members.

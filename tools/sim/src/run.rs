@@ -4,7 +4,8 @@
 //! 2. All faults end at once. Within a bound every living member must serve a write and a linearizable read.
 //! 3. Clients come to rest; all members reach the same applied index and are equal.
 //! 4. Every member is started anew from its disk, some after a power loss, and is what it was.
-//! 5. The history of the clients is judged.
+//! 5. With a backup, the archive catches up, and restores match what the cluster had.
+//! 6. The history of the clients is judged.
 
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
@@ -39,6 +40,8 @@ const JOBS_OF_A_SNAPSHOT: u64 = 3;
 const JOBS_THAT_FOLLOW: u64 = 16;
 /// What is on its way to watchers arrives within this time.
 const DRAIN_US: u64 = 1_500_000;
+/// The archive catches up within this time after its store heals, including the archiver's backoff.
+const ARCHIVE_US: u64 = 120_000_000;
 /// A run that is longer than this went wrong.
 const RUN_US_MAX: u64 = 1_200_000_000;
 
@@ -131,7 +134,9 @@ fn judge(plan: &Plan, cast: Cast<'_>, world: &mut World, report: &mut Report) {
     let calm = stages(plan, world, report);
     world.core.connections.finish(world.core.now_us, calm);
     if calm.is_some() {
+        check_backup(world, heal_backup);
         restart(world);
+        check_backup(world, |world| catch_up(world).and_then(|()| world.check_restores()));
         rotted::look(world);
     }
     let history = std::mem::take(&mut world.core.connections.history);
@@ -300,6 +305,32 @@ fn restart(world: &mut World) {
     world.compare_stores();
 }
 
+/// Checks that the retained log is within its limit even if the store is still down. Then heals the store, and checks
+/// that the members release their logs.
+fn heal_backup(world: &mut World) -> Result<(), String> {
+    // A snapshot that is kept for reuse also holds the log, until it expires.
+    let shrinks = |world: &mut World, retained| {
+        until(world, ARCHIVE_US, |world| world.oversized_log(retained).is_none());
+        world.oversized_log(retained).map_or(Ok(()), Err)
+    };
+    let log_bytes = world.backup().log_bytes;
+    shrinks(world, log_bytes)?;
+    world.backup().heal();
+    catch_up(world)?;
+    shrinks(world, 0).map_err(|what| format!("after the archive caught up, {what}"))
+}
+
+fn catch_up(world: &mut World) -> Result<(), String> {
+    until(world, ARCHIVE_US, World::is_archived).then_some(()).ok_or("the archive does not catch up".to_owned())
+}
+
+/// Runs a check if the members archive.
+fn check_backup(world: &mut World, check: impl FnOnce(&mut World) -> Result<(), String>) {
+    if let Some(Err(what)) = world.core.backup.is_some().then(|| check(world)) {
+        world.core.checks.violated(format!("backup: {what}"));
+    }
+}
+
 pub(crate) fn finish(world: World, report: &mut Report) {
     let World { core, hosts, nemesis, operator, .. } = world;
     let history = &core.connections.history;
@@ -322,6 +353,7 @@ pub(crate) fn finish(world: World, report: &mut Report) {
     if core.snapshots > 0 {
         report.faults.insert("snapshot", core.snapshots);
     }
+    report.backup = core.backup.map(|backup| backup.counts).unwrap_or_default();
     report.overlaps = nemesis.overlaps;
     report.starts = core.starts;
     report.refused_starts = hosts.iter().filter(|host| host.refused.is_some()).count() as u64;

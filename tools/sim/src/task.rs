@@ -5,6 +5,9 @@ use cetera_node::event::{Rejection, Reply};
 /// Tickets of the operator begin here: below are those of members that publish themselves.
 pub(crate) const OPERATOR_SLOTS: u64 = 1 << 40;
 
+/// Tickets of the archiver begin here, and end before those of the operator.
+pub(crate) const BACKUP_SLOTS: u64 = 1 << 39;
+
 /// Something to be done.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Task {

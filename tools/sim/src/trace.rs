@@ -33,6 +33,8 @@ pub(crate) enum Kind {
     PeerGone,
     /// Something over the line of a snapshot.
     Wire,
+    /// A step of an archiver.
+    Backup,
 }
 
 const MULTIPLY: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -11,6 +11,7 @@ use prost::Message as _;
 
 use self::nemesis::Nemesis;
 use self::operator::Operator;
+use crate::backup::Backup;
 use crate::client::{CallId, Client, Conn, Io, News, WatchKey};
 use crate::clock::Clock;
 use crate::connection::WatchSend;
@@ -55,6 +56,10 @@ impl World {
         let operator = Operator::new(plan, &options);
         let mut core = Core::new(options, ids, dice, Trace::new(plan.trace));
         core.connections.history.first_revision = 1;
+        if plan.backup {
+            core.backup = Some(Backup::new(plan.seed, core.ids.len()));
+            core.after(0, Happening::StoreChanges);
+        }
         let mut hosts = Vec::new();
         for index in 0..core.ids.len() {
             let shows_us = core.dice.within(0, 1 << 40);
@@ -138,8 +143,17 @@ impl World {
             Happening::Operate => self.operate(),
             Happening::FaultBegins { fault } => self.fault_begins(fault),
             Happening::FaultEnds { fault } => self.fault_ends(fault),
+            Happening::StoreChanges => self.store_changes(),
         }
         false
+    }
+
+    fn store_changes(&mut self) {
+        let core = &mut self.core;
+        if let Some((name, lasts_us)) = core.backup.as_mut().and_then(|backup| backup.change_faults(core.now_us)) {
+            core.trace.say(core.now_us, "FAULT", || name.to_owned());
+            core.after(lasts_us, Happening::StoreChanges);
+        }
     }
 
     fn down(&mut self, conn: Conn, call: u64, answer: Answer) {

@@ -16,6 +16,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 sim [--seed N | --first A --count N] [--members 1..5]
   --runbooks         random sequences of operator actions instead of faults; the seed selects the members
+  --backup           members archive to a faulty object store, and each run restores from it
   --trace            the readable trace of each run, to standard output
   --twice            every seed twice: both runs must be the same
   --without KINDS    leave out kinds of faults (a,b,c)
@@ -41,6 +42,7 @@ struct Args {
     shrink: bool,
     users: bool,
     runbooks: bool,
+    backup: bool,
     without: Vec<FaultKind>,
     clients: Option<usize>,
     plant: Option<Bug>,
@@ -60,6 +62,7 @@ impl Args {
                 "--twice" => this.twice = true,
                 "--shrink" => this.shrink = true,
                 "--runbooks" => this.runbooks = true,
+                "--backup" => this.backup = true,
                 "--users" => this.users = true,
                 _ => {
                     let value = args.next().ok_or_else(|| format!("{flag} wants a value\n\n{HELP}"))?;
@@ -70,7 +73,8 @@ impl Args {
         if this.members.is_some_and(|members| !(1..=5).contains(&members)) {
             return Err("--members is 1 to 5".to_owned());
         }
-        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.users || this.shrink;
+        let shapes_faults =
+            !this.without.is_empty() || this.clients.is_some() || this.users || this.backup || this.shrink;
         if this.runbooks
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
@@ -108,6 +112,7 @@ impl Args {
         let plan = if self.runbooks { Plan::runbook(seed) } else { Plan::new(seed, members) };
         Plan {
             users: self.users || plan.users,
+            backup: self.backup,
             plant: self.plant,
             without: self.without.clone(),
             clients: self.clients,
@@ -143,7 +148,8 @@ fn seeds(args: &Args) -> Result<bool, String> {
     let members = args.members.unwrap_or(3);
     let begun = Instant::now();
     let total = batch(args, members, args.first, args.count, None);
-    let usual = args.plant.is_none() && args.without.is_empty() && args.clients.is_none() && !args.users;
+    let usual =
+        args.plant.is_none() && args.without.is_empty() && args.clients.is_none() && !args.users && !args.backup;
     if let Some(file) = args.evidence.as_deref().filter(|_| usual) {
         evidence::write_down(file, members, args.first, &total).map_err(|error| error.to_string())?;
     }
@@ -267,6 +273,10 @@ fn summary(total: &Total, members: usize, took: Duration) {
         total.compared,
         total.recovered_elections as f64 / 1e3
     ));
+    if !total.backup.is_empty() {
+        let counts: Vec<String> = total.backup.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+        say(&format!("  backup: {}", counts.join(", ")));
+    }
 }
 
 fn runbook_summary(total: &Total, took: Duration) {
@@ -285,8 +295,8 @@ fn runbook_summary(total: &Total, took: Duration) {
 
 /// What time there is.
 fn soak(args: &Args, minutes: u64) -> Result<bool, String> {
-    if args.plant.is_some() || !args.without.is_empty() || args.clients.is_some() || args.users {
-        return Err("a soak is of the usual runs: no --plant, --without, --clients or --users".to_owned());
+    if args.plant.is_some() || !args.without.is_empty() || args.clients.is_some() || args.users || args.backup {
+        return Err("a soak is of the usual runs: no --plant, --without, --clients, --users or --backup".to_owned());
     }
     let until = Instant::now() + Duration::from_secs(60 * minutes);
     let file = args.evidence.clone().unwrap_or_else(|| Path::new("target").join("sim-evidence.jsonl"));
@@ -334,6 +344,9 @@ fn smaller(args: &Args) -> Result<bool, String> {
     }
     if args.users {
         again.push_str(" --users");
+    }
+    if args.backup {
+        again.push_str(" --backup");
     }
     if let Some(clients) = shrunk.plan.clients {
         again.push_str(&format!(" --clients {clients}"));

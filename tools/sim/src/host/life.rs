@@ -16,6 +16,7 @@ use cetera_services::{LoginOptions, Logins, NodeAccess, RequestIds, ResponseSize
 use cetera_storage::datadir::DataDir;
 use cetera_storage::vfs::Vfs;
 
+use super::archiver::Archiving;
 use super::front::Front;
 use super::jobs::Jobs;
 use super::log::Log;
@@ -151,6 +152,7 @@ pub(super) struct Life {
     pub(super) fronts: Vec<Front>,
     pub(super) publish: Publish,
     pub(super) lines: Lines,
+    pub(super) archiving: Option<Archiving>,
     pub(super) vfs: Arc<dyn Vfs>,
     pub(super) checkpoints: PathBuf,
     /// Holds the lock of the directory.
@@ -164,7 +166,7 @@ impl Life {
         vfs: Arc<dyn Vfs>,
         (index, life): (usize, u32),
         now: Duration,
-        core: &Core,
+        core: &mut Core,
     ) -> Self {
         let Opened { mut node, wal, checkpoints, snapshots, data_dir, ids: (member_id, _), report, .. } = opened;
         if report.sole_voter {
@@ -206,6 +208,7 @@ impl Life {
             turns: Turns::new(node, options, now),
             access,
             settings,
+            archiving: Archiving::new(wal.reader(), published, index, core),
             log: Log::new(wal),
             jobs: Jobs::default(),
             fronts,

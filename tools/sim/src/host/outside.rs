@@ -15,9 +15,10 @@ use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
 
 use super::Host;
+use super::archiver::store_ms;
 use super::life::Life;
 use crate::core::Core;
-use crate::task::{OPERATOR_SLOTS, outcome};
+use crate::task::{BACKUP_SLOTS, OPERATOR_SLOTS, outcome};
 use crate::trace::Kind;
 
 /// A process whose node is stepped. Once its machine has no power, nothing leaves it any more.
@@ -86,6 +87,9 @@ impl Environment for Process<'_> {
         core.checks.stepped(index, node);
         if let Some(published) = &effects.publish {
             core.checks.look(index, node, published);
+            if let Some(backup) = core.backup.as_mut().filter(|_| !published.fenced) {
+                backup.record(&published.view, store_ms(core.now_us));
+            }
         }
     }
 
@@ -146,6 +150,8 @@ impl Environment for Process<'_> {
             let Some(life) = self.powered() else { return };
             if ticket.frontend == INTERNAL_FRONTEND && ticket.slot > OPERATOR_SLOTS {
                 self.core.told_operator.push((ticket.slot, outcome(&reply)));
+            } else if ticket.frontend == INTERNAL_FRONTEND && ticket.slot >= BACKUP_SLOTS {
+                self.host.archiver_reply(ticket.slot, reply, self.core);
             } else if ticket.frontend == INTERNAL_FRONTEND {
                 self.host.published_reply(ticket.slot, &reply, self.core);
             } else {
@@ -158,6 +164,7 @@ impl Environment for Process<'_> {
     fn release_log(&mut self, index: u64) -> bool {
         if let Some(life) = self.powered() {
             life.jobs.enqueue_release(index);
+            self.host.check_release(index, self.core);
             self.host.jobs_kick(self.core);
         }
         true

@@ -1,0 +1,148 @@
+//! Checks the backup archive at the end of a run, with the real restore and verification.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use cetera_archive::catalog::{Catalog, Window};
+use cetera_archive::restore::{Archive, Reader, Target, restore, verify};
+use cetera_check::history::{History, News};
+use cetera_proto::mvccpb::{Event, KeyValue, event::EventType};
+use cetera_state::StateExport;
+use cetera_storage::revlog::RevLogOptions;
+use cetera_storage::vfs::{MemoryVfs, Vfs as _};
+use prost::Message as _;
+
+use crate::backup::{Backup, keys};
+use crate::world::World;
+
+/// The number of random revisions that are restored from each window.
+const RESTORES: usize = 3;
+
+impl World {
+    pub(crate) fn backup(&mut self) -> &mut Backup {
+        self.core.backup.as_mut().expect("the run has a backup")
+    }
+
+    /// Returns whether the cluster is at rest, and the archive's last window and head reach its state.
+    pub(crate) fn is_archived(&mut self) -> bool {
+        let is_settled = self.is_settled();
+        let Some(catalog) = self.core.backup.as_ref().filter(|_| is_settled).and_then(Backup::catalog) else {
+            return false;
+        };
+        let head = catalog.head.as_ref().filter(|head| head.restorable).map(|head| head.mark.index);
+        let applied = self.hosts.iter().find_map(|host| host.applied());
+        head == applied && catalog.windows().last().map(|window| window.to.index) == applied
+    }
+
+    /// Describes a member that holds more log than its checkpoints and `retained` bytes account for.
+    pub(crate) fn oversized_log(&self, retained: u64) -> Option<String> {
+        let options = &self.core.options;
+        // The log also retains entries for members that are down, and releases only whole segments.
+        let is_whole = self.hosts.iter().all(|host| host.refused.is_none() && !self.waits_for_state(host.index));
+        let retained = if is_whole { retained } else { u64::MAX }.min(options.following_log_bytes());
+        let limit = retained + 2 * (options.keep.1 as u64 + options.checkpoint_log_bytes + options.wal_segment_bytes);
+        self.hosts.iter().filter(|host| !self.waits_for_state(host.index)).find_map(|host| {
+            let bytes = host.archived_wal()?.bytes_from(1);
+            (bytes > limit).then(|| format!("member {} holds {bytes} bytes of log; the limit is {limit}", host.index))
+        })
+    }
+
+    /// Restores from an archive that has caught up.
+    pub(crate) fn check_restores(&mut self) -> Result<(), String> {
+        let backup = self.core.backup.as_mut().expect("the run has a backup");
+        let (store, vfs, scratch) = (backup.store.fork(), Arc::new(MemoryVfs::new()), Path::new("/scratch"));
+        vfs.create_dir_all(scratch).expect("the disk has no faults");
+        let log = RevLogOptions { segment_bytes: 256 << 10 };
+        let reader = Reader { store: &store, cipher: None, vfs, scratch, log, observer: &() };
+        let archive = Archive::load(&store).map_err(|error| error.to_string())?;
+        let [catalog] = &archive.catalogs[..] else {
+            return Err(format!("one history has {} timelines", archive.catalogs.len()));
+        };
+        let windows = catalog.windows();
+        backup.count("gaps", windows.len() as u64 - 1);
+        let verified = verify(&reader, &archive, catalog).map_err(|error| error.to_string())?;
+        let mismatches: Vec<_> = verified.problems.iter().filter(|problem| !problem.starts_with("gap: ")).collect();
+        if !mismatches.is_empty() {
+            return Err(format!("verification finds {mismatches:?}"));
+        }
+        backup.count("hashes", verified.counts.hashes);
+
+        let restored = |target| match restore(&reader, &archive, None, target) {
+            Ok(restored) => Ok(restored.state),
+            Err(error) => Err(format!("cannot restore {target}: {error}")),
+        };
+        let watched = watched(&self.core.connections.history);
+        for target in choose_targets(backup, catalog) {
+            let state = restored(target)?;
+            let revision = state.view.revision();
+            let recorded = backup.revisions.get(&revision).ok_or(format!("no member published revision {revision}"))?;
+            let behind_ms = backup.skew_ms.iter().map(|skew_ms| skew_ms.min(&0).unsigned_abs()).max().unwrap_or(0);
+            let is_wrong = match target {
+                Target::Time(time_ms) => recorded.time_ms > time_ms + behind_ms,
+                target => target != Target::Revision(revision),
+            };
+            if is_wrong || keys(&state.view) != recorded.keys {
+                return Err(format!("{target} restores revision {revision}, which does not match {recorded:?}"));
+            }
+            compare_values(&state, &watched)?;
+            if self
+                .core
+                .checks
+                .state_sum(state.applied_index, state.hash.finished)
+                .is_some_and(|it| it != state.hash.sum)
+            {
+                return Err(format!("revision {revision} has another state hash than the cluster had"));
+            }
+            backup.count("restores", 1);
+        }
+
+        let latest = restored(Target::Latest)?;
+        compare_values(&latest, &watched)?;
+        let mut healthy = self.hosts.iter().filter(|host| !self.core.checks.rotten[host.index]);
+        let node = healthy.find_map(|host| host.node()).expect("a majority is healthy");
+        let (state, hash_kv) = (node.state(), |view: &cetera_mvcc::View| view.hash_kv(0).ok().map(|it| it.hash));
+        let found = (latest.applied_index, latest.hash, latest.outline, hash_kv(&latest.view));
+        let expected = (state.applied_index(), state.hash(), state.outline(), hash_kv(&node.published().view));
+        if found != expected {
+            return Err(format!("the latest point is {found:?}, but the cluster is at {expected:?}"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first and the last recorded revision of each window, some random ones, and a random time.
+fn choose_targets(backup: &mut Backup, catalog: &Catalog) -> Vec<Target> {
+    let mut targets = Vec::new();
+    for Window { from, to } in catalog.windows() {
+        let recorded: Vec<i64> = backup.revisions.range(from.revision..=to.revision).map(|(it, _)| *it).collect();
+        if let (Some(first), Some(last)) = (recorded.first(), recorded.last()) {
+            let random = (0..RESTORES).map(|_| backup.dice.pick(&recorded));
+            targets.extend(random.chain([*first, *last]).collect::<BTreeSet<_>>().into_iter().map(Target::Revision));
+        }
+        targets.push(Target::Time(backup.dice.within(from.time_ms, to.time_ms)));
+    }
+    targets
+}
+
+/// Returns the puts that clients saw through watches, by key and revision.
+fn watched(history: &History) -> BTreeMap<(&[u8], i64), &KeyValue> {
+    let told = history.watchers.iter().flat_map(|watcher| &watcher.told);
+    let events = told.flat_map(|told| match &told.news {
+        News::Events { events, .. } => &events[..],
+        _ => &[],
+    });
+    let puts = events.filter(|event: &&Event| event.r#type() == EventType::Put).filter_map(|event| event.kv.as_ref());
+    puts.map(|kv| ((&kv.key[..], kv.mod_revision), kv)).collect()
+}
+
+fn compare_values(state: &StateExport, watched: &BTreeMap<(&[u8], i64), &KeyValue>) -> Result<(), String> {
+    for (_, live) in state.view.live(&[0], &[0]) {
+        let stored = state.view.at(live.location).map_err(|error| error.to_string())?;
+        let kv = KeyValue::decode(stored).map_err(|error| error.to_string())?;
+        if let Some(seen) = watched.get(&(&kv.key[..], kv.mod_revision)).filter(|seen| ***seen != kv) {
+            return Err(format!("revision {} has {kv:?}, but a client saw {seen:?}", state.view.revision()));
+        }
+    }
+    Ok(())
+}
