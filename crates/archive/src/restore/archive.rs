@@ -139,8 +139,12 @@ pub fn gaps(catalog: &Catalog) -> Vec<Gap> {
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { after, until, missing_through, .. } = self;
-        let state = if self.is_pending { "have not been uploaded" } else { "are missing" };
-        write!(f, "log entries {} to {missing_through} {state} after revision {}", after.index + 1, after.revision)?;
+        match after.index + 1 {
+            first if first == *missing_through => write!(f, "log entry {first} is")?,
+            first => write!(f, "log entries {first} to {missing_through} are")?,
+        }
+        let state = if self.is_pending { "not uploaded yet" } else { "missing" };
+        write!(f, " {state} after revision {}", after.revision)?;
         let until = format!("revision {} at {}", until.revision, time_text(until.time_ms));
         match self.is_tail {
             true => write!(f, ", although the cluster reached {until}"),

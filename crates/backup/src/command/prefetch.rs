@@ -94,3 +94,37 @@ impl Store for Prefetch {
         self.store.delete(path)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cetera_archive::store::{MemoryStore, StoreErrorKind};
+
+    use super::*;
+
+    #[test]
+    fn prefetching_is_bounded_and_changes_no_result() {
+        let store = Arc::new(MemoryStore::new(1));
+        let paths: Vec<_> = (100..200).map(|number| format!("log/{number}")).collect();
+        for path in &paths {
+            store.put(path, path.clone().into()).unwrap();
+        }
+        let prefetch = Prefetch::new(store.clone());
+        let read = |path: &str| prefetch.read(path).map(|input| std::io::read_to_string(input).unwrap());
+        prefetch.announce(paths.iter().map(|path| (path.clone(), path.len() as u64)).collect());
+        // Both objects change after the listing.
+        store.put(&paths[1], "longer than listed".into()).unwrap();
+        store.delete(&paths[2]).unwrap();
+
+        assert_eq!(read(&paths[0]).unwrap(), paths[0]);
+        assert_eq!(prefetch.queue.lock().unwrap().started.len(), REQUESTS_MAX - 1);
+        assert_eq!(read(&paths[1]).unwrap(), "longer than listed");
+        assert_eq!(read(&paths[2]).unwrap_err().kind, StoreErrorKind::NotFound);
+        for path in [&paths[50]].into_iter().chain(&paths[3..]) {
+            assert_eq!(read(path).unwrap(), *path);
+        }
+
+        prefetch.announce(paths.iter().map(|path| (path.clone(), BYTES_MAX / 2)).collect());
+        assert_eq!(read(&paths[0]).unwrap(), paths[0]);
+        assert_eq!(prefetch.queue.lock().unwrap().started.len(), 1);
+    }
+}

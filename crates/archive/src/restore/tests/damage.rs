@@ -153,7 +153,7 @@ fn verification_tolerates_a_live_archive() {
     fixture.cluster.put("key", "");
     fixture.base();
     fixture.assert_problems(&[]);
-    fixture.assert_warned("have not been uploaded");
+    fixture.assert_warned("is not uploaded yet");
 
     let archive = Archive::load(&*fixture.store).unwrap();
     let pruned = prune(&*fixture.store, &archive.catalogs[0], START_MS + 12_500, 1_000).unwrap();
