@@ -90,18 +90,24 @@ fn objects(store: &dyn Store) {
 }
 
 fn racing_creates(store: &dyn Store) {
-    for round in 0..5 {
-        let (path, barrier) = (&format!("race/{round}"), &Barrier::new(6));
+    let race = |path: &str| {
+        let barrier = &Barrier::new(3);
         let create = |racer: u8| {
             barrier.wait();
             store.create(path, vec![racer].into()).map(|()| racer).map_err(|error| assert_eq!(error.kind, Exists))
         };
         let winners: Vec<_> = scope(|scope| {
-            let racers: Vec<_> = (0..6).map(|racer| scope.spawn(move || create(racer))).collect();
+            let racers = [0, 1, 2].map(|racer| scope.spawn(move || create(racer)));
             racers.into_iter().filter_map(|racer| racer.join().unwrap().ok()).collect()
         });
         assert_eq!(winners, read(store, path).unwrap());
-    }
+    };
+    // The races run at once, because SeaweedFS makes each loser wait for about a second.
+    scope(|scope| {
+        for number in 0..8 {
+            scope.spawn(move || race(&format!("race/{number}")));
+        }
+    });
 }
 
 fn uploads(store: &dyn Store, part_bytes: usize) {

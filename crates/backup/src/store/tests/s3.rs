@@ -17,10 +17,6 @@ fn open(endpoint: &str) -> Client {
     client(&format!("s3://bucket/prefix?endpoint={endpoint}"), Access::Write, &KEYS, TIMEOUT).unwrap()
 }
 
-fn impatient(mock: &Mock) -> Client {
-    Client { timeout: Duration::from_millis(500), ..open(&mock.url) }
-}
-
 #[test]
 fn errors_name_the_cause_and_never_echo_the_response() {
     for (status, code, kind, cause) in [
@@ -79,18 +75,20 @@ fn stalled_requests_time_out() {
 
 #[test]
 fn a_stalled_download_resumes_while_it_makes_progress() {
-    let stalling = |rest: &'static str| {
-        Mock::start(move |head| match (header(head, "range"), header(head, "if-match")) {
+    let resume_with = |rest: &'static str| {
+        let mock = Mock::start(move |head| match (header(head, "range"), header(head, "if-match")) {
             (Some("bytes=3-"), Some("\"1\"")) => rest.to_owned(),
             _ => response(200, "abcdef").replace("def", ""),
-        })
+        });
+        std::thread::spawn(move || read(&Client { timeout: Duration::from_secs(1), ..open(&mock.url) }, "a"))
     };
     let rest = "HTTP/1.1 206 X\r\nContent-Range: bytes 3-5/6\r\nContent-Length: 3\r\n\r\ndef";
-    assert_eq!(read(&impatient(&stalling(rest)), "a").unwrap(), b"abcdef");
-    let stalled = stalling(rest.trim_end_matches("def"));
-    assert_fails(read(&impatient(&stalled), "a"), Unavailable, "cannot read a: timed out");
-    let replaced = stalling("HTTP/1.1 412 X\r\nContent-Length: 0\r\n\r\n");
-    assert_fails(read(&impatient(&replaced), "a"), Unavailable, "replaced during the download");
+    let downloads =
+        [rest, rest.trim_end_matches("def"), "HTTP/1.1 412 X\r\nContent-Length: 0\r\n\r\n"].map(resume_with);
+    let [resumed, stalled, replaced] = downloads.map(|download| download.join().unwrap());
+    assert_eq!(resumed.unwrap(), b"abcdef");
+    assert_fails(stalled, Unavailable, "cannot read a: timed out");
+    assert_fails(replaced, Unavailable, "replaced during the download");
 }
 
 #[test]
