@@ -1,5 +1,6 @@
 //! Implements `cetera backup`, which lists, verifies and restores an archive and never writes to it.
 
+mod keygen;
 mod list;
 mod output;
 mod prefetch;
@@ -24,7 +25,7 @@ URL is file:///DIRECTORY or s3://BUCKET/PREFIX?endpoint=URL&region=REGION. S3 cr
 the AWS_* environment variables. The commands never write to the archive, and are safe to run while
 the cluster does. They exit with 0 on success, and with 1 on a problem or an error.",
     persistent: &session::FLAGS,
-    children: &[list::COMMAND, verify::COMMAND, restore::COMMAND],
+    children: &[list::COMMAND, verify::COMMAND, restore::COMMAND, keygen::COMMAND],
     ..Command::new("backup", "List, verify and restore continuous backups", no_command)
 };
 
@@ -46,5 +47,5 @@ pub fn main(args: Vec<OsString>) -> i32 {
 }
 
 fn no_command(invocation: &Invocation) -> Result<(), Exit> {
-    cetera_cli::misused(invocation, "expected one of the commands list, verify and restore")
+    cetera_cli::misused(invocation, "expected one of the commands list, verify, restore and keygen")
 }
