@@ -5,7 +5,9 @@ const server = process.env["CETERA"] ?? "http://127.0.0.1:2379";
 
 export default defineConfig({
   base: "./",
-  server: { proxy: { "/v3": server, "/cetera": server, "/version": server, "/ui/settings.json": server } },
+  server: {
+    proxy: { "/v3": server, "/cetera": server, "/version": server, "/metrics": server, "/ui/settings.json": server },
+  },
   build: {
     target: "es2022",
     modulePreload: { polyfill: false },

@@ -35,6 +35,7 @@ test("the leader shows replication lag", async () => {
   await page.getByRole("navigation", { name: "Folder path" }).getByRole("button", { name: "/", exact: true }).click();
   await page.getByRole("button", { name: /^large\/folder\/ ?20 kB/ }).waitFor();
   await page.getByRole("img", { name: "Requests", exact: true }).waitFor();
+  await page.getByRole("region", { name: "Backup" }).getByText("--backup-url").waitFor();
   await expectAccessible(page);
   expectNoComplaint(page);
 });

@@ -270,7 +270,7 @@ test("a read-only console hides editing controls and explains how to enable them
     await page.getByRole("treeitem", { name: "folder/" }).click();
     await page.getByRole("tree").press("Delete");
     expect(await page.getByRole("dialog").count()).toBe(0);
-    expect(await page.getByRole("button", { name: /^(Edit|Delete|New key)/ }).count()).toBe(0);
+    expect(await page.getByRole("button", { name: /^(Edit|Delete|New key|Import)/ }).count()).toBe(0);
 
     const help = /restart the server with this flag and reload the page:\s*--console=read-write/;
     await page.getByRole("button", { name: "Enable editing" }).click();

@@ -1,5 +1,5 @@
 /** Runs real servers for the tests, each with its own data directory and ports. */
-import { spawn, type ChildProcess } from "node:child_process";
+import { execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -102,6 +102,11 @@ export class Server {
     const text = await reply.text();
     if (!reply.ok) throw new Error(`${path}: ${reply.status} ${text}`);
     return JSON.parse(text) as Reply;
+  }
+
+  /** Runs `cetera ctl` against this member and returns its output. */
+  ctl(...args: string[]): Buffer {
+    return execFileSync(program ?? "", ["ctl", `--endpoints=${this.url}`, ...args], { stdio: "pipe" });
   }
 
   put(key: string | Buffer, value: string | Buffer, lease = "0"): Promise<unknown> {

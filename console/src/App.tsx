@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { fetchBackup } from "./api/backup";
 import { connected } from "./api/http";
 import { fetchPermissions } from "./api/permissions";
 import { fetchSettings, fetchStatus } from "./api/server";
@@ -13,6 +14,7 @@ import { ReadOnlyHelp } from "./ReadOnly";
 import { go, route, views, type View as Name } from "./route";
 import { plain } from "./text";
 import { Top } from "./Top";
+import { Import } from "./transfer/Import";
 import { Dialog } from "./ui/Dialog";
 import { isShortcut } from "./ui/keyboard";
 import { Notices } from "./ui/notice";
@@ -20,6 +22,8 @@ import { words } from "./words";
 
 /** The interval between status and permission requests while the tab is visible. */
 const POLL_MS = 2000;
+/** The backup status is polled less often, because each request returns all of the member's metrics. */
+const BACKUP_POLL_MS = 10_000;
 
 const VIEWS: Record<Name, () => ComponentChildren> = { keys: KeysView, live: LiveView, cluster: ClusterView };
 
@@ -30,21 +34,16 @@ export function App() {
   useEffect(() => {
     void fetchSettings().catch(() => (connected.value = false));
   }, []);
-  useEffect(() => {
-    const ask = () => {
-      if (document.hidden || loginWanted.value) return;
-      // Failures are reported through `connected` and `loginWanted`.
-      void fetchStatus().catch(() => undefined);
-      if (session.value) void fetchPermissions(session.value.user).catch(() => undefined);
-    };
-    ask();
-    const timer = setInterval(ask, POLL_MS);
-    document.addEventListener("visibilitychange", ask);
-    return () => {
-      clearInterval(timer);
-      document.removeEventListener("visibilitychange", ask);
-    };
-  }, []);
+  useEffect(
+    () =>
+      poll(POLL_MS, () => {
+        // Failures are reported through `connected` and `loginWanted`.
+        void fetchStatus().catch(() => undefined);
+        if (session.value) void fetchPermissions(session.value.user).catch(() => undefined);
+      }),
+    [],
+  );
+  useEffect(() => poll(BACKUP_POLL_MS, () => void fetchBackup()), []);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (!isShortcut(event)) return;
@@ -69,6 +68,7 @@ export function App() {
       <Top onHelp={() => setHelping(true)} onReadOnly={() => showReadOnlyHelp(true)} />
       {loginWanted.value ? <Login /> : <View />}
       {!loginWanted.value && <Edit />}
+      {!loginWanted.value && <Import />}
       {!loginWanted.value && <Notices />}
       {showsReadOnlyHelp && (
         <Dialog title={enableEditing} onClose={() => showReadOnlyHelp(false)}>
@@ -93,4 +93,18 @@ export function App() {
       )}
     </>
   );
+}
+
+/** Calls `request` now and at each interval, unless the tab is hidden or needs a login. Returns a function that stops. */
+function poll(intervalMs: number, request: () => void): () => void {
+  const ask = () => {
+    if (!document.hidden && !loginWanted.value) request();
+  };
+  ask();
+  const timer = setInterval(ask, intervalMs);
+  document.addEventListener("visibilitychange", ask);
+  return () => {
+    clearInterval(timer);
+    document.removeEventListener("visibilitychange", ask);
+  };
 }

@@ -1,3 +1,4 @@
+import { backup } from "./api/backup";
 import { connected } from "./api/http";
 import { hasLeader, isReadOnly, status } from "./api/server";
 import { logOut, session } from "./api/session";
@@ -12,6 +13,7 @@ const THEME_ICONS = { auto: "half", light: "sun", dark: "moon" } as const;
 export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: () => void }) {
   const text = words.value;
   const now = status.value;
+  const backupState = typeof backup.value === "object" ? backup.value.state : undefined;
   return (
     <header class="top">
       <a class="brand" href="#/keys">
@@ -37,6 +39,11 @@ export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: ()
         ))}
       </nav>
       <div class="state" role="status">
+        {(backupState === "failing" || backupState === "lagging" || backupState === "interrupted") && (
+          <a class={`badge backup-${backupState}`} href="#/cluster">
+            {text.backup.problems[backupState]}
+          </a>
+        )}
         {!connected.value || !hasLeader.value ? (
           <span class="lost">{connected.value ? text.noLeader : text.lost}</span>
         ) : (

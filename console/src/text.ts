@@ -68,3 +68,6 @@ export const count = (number: number): string => COUNTS.format(number);
 
 /** Formats a lease or member ID in hex, as etcdctl does. */
 export const hexId = (id: string): string => BigInt.asUintN(64, BigInt(id)).toString(16);
+
+/** Formats Unix seconds as `2026-01-31T09:30:00Z`, a form that `cetera backup restore --to-time` accepts. */
+export const dateTime = (seconds: number): string => new Date(seconds * 1000).toISOString().replace(/\.\d+/, "");

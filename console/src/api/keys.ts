@@ -17,7 +17,7 @@ export interface Pair {
   lease: string;
 }
 
-interface PairJson {
+export interface PairJson {
   key?: string;
   value?: string;
   create_revision?: string;

@@ -1,9 +1,11 @@
 import { useEffect, useState } from "preact/hooks";
+import { fetchBackup } from "../api/backup";
 import { alarms, members, numbers, type Alarm, type Member, type Numbers } from "../api/cluster";
 import { status } from "../api/server";
 import { count, size } from "../text";
 import { reason } from "../ui/notice";
 import { words } from "../words";
+import { Backup } from "./Backup";
 import { Maintenance } from "./Maintenance";
 import { Members } from "./Members";
 import { Plot } from "./Plot";
@@ -26,6 +28,7 @@ export function ClusterView() {
   useEffect(() => {
     const abort = new AbortController();
     const ask = async () => {
+      void fetchBackup();
       try {
         setAll(await members(abort.signal));
         setPast(await numbers(abort.signal));
@@ -57,6 +60,7 @@ export function ClusterView() {
       {error !== undefined && <p class="message error">{reason(error)}</p>}
       <Members members={all} progress={progress} alarms={raised} onChange={() => setAsked(asked + 1)} />
       <Maintenance />
+      <Backup />
       <section class="card plots" aria-labelledby="plots-title">
         <header>
           <h2 id="plots-title">{cluster.hour}</h2>

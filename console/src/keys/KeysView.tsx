@@ -1,9 +1,12 @@
-import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { mayCreate } from "../api/permissions";
 import { isReadOnly } from "../api/server";
+import type { Bytes } from "../bytes";
 import { ReadOnlyHelp } from "../ReadOnly";
 import { go, route } from "../route";
 import { size } from "../text";
+import { Export } from "../transfer/Export";
+import { openImport } from "../transfer/importing";
 import { Icon } from "../ui/Icon";
 import { isComposing, isShortcut } from "../ui/keyboard";
 import { copy, reason } from "../ui/notice";
@@ -19,7 +22,8 @@ const DELIMITERS = ["/", ":", ".", "-"];
 
 /** Shows the key tree next to the selected key. */
 export function KeysView() {
-  const { tree, empty, retry } = words.value;
+  const { tree, empty, retry, exporting, importing } = words.value;
+  const [exported, setExported] = useState<Bytes | undefined>(undefined);
   const input = useRef<HTMLInputElement>(null);
   const key = route.value.key;
   const search = current.value;
@@ -52,36 +56,58 @@ export function KeysView() {
   return (
     <main class={`keys ${key !== undefined ? "has-key" : isEmpty ? "is-empty" : ""}`}>
       <section class="side">
-        <div class="search">
-          <Icon name="search" />
-          <input
-            ref={input}
-            type="search"
-            aria-label={tree.search}
-            placeholder={tree.search}
-            value={search?.text ?? ""}
-            autocomplete="off"
-            spellcheck={false}
-            onInput={(event) => begin(event.currentTarget.value)}
-            onKeyDown={(event) => {
-              if (isComposing(event)) return;
-              if (event.key === "Escape") begin("");
-              if (event.key === "ArrowDown") {
-                event.preventDefault();
-                document.querySelector<HTMLElement>(".side .tree")?.focus();
-              }
-              const first = search?.keys[0];
-              if (event.key === "Enter" && first !== undefined) go({ view: "keys", key: first });
-            }}
-          />
-          {search ? (
-            <button type="button" class="quiet square" aria-label={tree.clear} onClick={() => begin("")}>
-              <Icon name="close" />
+        <header>
+          <div class="search">
+            <Icon name="search" />
+            <input
+              ref={input}
+              type="search"
+              aria-label={tree.search}
+              placeholder={tree.search}
+              value={search?.text ?? ""}
+              autocomplete="off"
+              spellcheck={false}
+              onInput={(event) => begin(event.currentTarget.value)}
+              onKeyDown={(event) => {
+                if (isComposing(event)) return;
+                if (event.key === "Escape") begin("");
+                if (event.key === "ArrowDown") {
+                  event.preventDefault();
+                  document.querySelector<HTMLElement>(".side .tree")?.focus();
+                }
+                const first = search?.keys[0];
+                if (event.key === "Enter" && first !== undefined) go({ view: "keys", key: first });
+              }}
+            />
+            {search ? (
+              <button type="button" class="quiet square" aria-label={tree.clear} onClick={() => begin("")}>
+                <Icon name="close" />
+              </button>
+            ) : (
+              <kbd aria-hidden="true">/</kbd>
+            )}
+          </div>
+          <button
+            type="button"
+            class="quiet square"
+            aria-label={exporting.title}
+            title={exporting.title}
+            onClick={() => setExported(here.value)}
+          >
+            <Icon name="download" />
+          </button>
+          {mayCreate.value && (
+            <button
+              type="button"
+              class="quiet square"
+              aria-label={importing.title}
+              title={importing.title}
+              onClick={openImport}
+            >
+              <Icon name="upload" />
             </button>
-          ) : (
-            <kbd aria-hidden="true">/</kbd>
           )}
-        </div>
+        </header>
         {failure.value !== undefined && !search && (
           <div class="message error" role="alert">
             <p>{reason(failure.value)}</p>
@@ -128,6 +154,12 @@ export function KeysView() {
               {empty.create}
             </button>
           )}
+          {mayCreate.value && (
+            // A narrow screen hides the sidebar of an empty store.
+            <button type="button" class="only-narrow" onClick={openImport}>
+              {importing.title}
+            </button>
+          )}
           {isReadOnly.value && <ReadOnlyHelp />}
         </article>
       ) : (
@@ -137,6 +169,7 @@ export function KeysView() {
           {isReadOnly.value && <ReadOnlyHelp />}
         </article>
       )}
+      {exported !== undefined && <Export folder={exported} onClose={() => setExported(undefined)} />}
     </main>
   );
 }

@@ -1,0 +1,32 @@
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { browse, expectAccessible, expectNoComplaint, open, poll } from "./page";
+import { Server } from "./server";
+
+test("the backup status follows the archive", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "cetera-console-"));
+  const archive = join(directory, "archive");
+  const browser = await browse();
+  const [server] = (await Server.group(1, `--backup-url=file://${archive}`, "--backup-interval=100ms")) as [Server];
+  onTestFinished(async () => {
+    await Promise.all([browser.close(), server.end()]);
+    rmSync(directory, { recursive: true });
+  });
+  await server.put("key", "value");
+  const page = await open(browser, `${server.url}/ui/#/cluster`);
+  const shown = (role: "region" | "banner", name = "") =>
+    expect.poll(() => poll(page).then(() => page.getByRole(role, { name }).innerText()));
+  await shown("region", "Backup").toMatch(/Healthy\s+Timeline 1.*Restorable to\s+Revision 2\s+\d{4}-/s);
+
+  // A file in place of the directory makes every upload fail.
+  renameSync(archive, join(directory, "moved"));
+  writeFileSync(archive, "");
+  await server.put("key", "later");
+  await shown("region", "Backup").toMatch(/Failing.*See this member's log/s);
+  await expectAccessible(page);
+  await page.getByRole("link", { name: "Keys" }).click();
+  await shown("banner").toContain("Backup failing");
+  expectNoComplaint(page);
+});
