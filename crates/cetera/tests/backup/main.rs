@@ -3,7 +3,7 @@
 //! `CETERA_SERVER` selects another build of Cetera, and `CETERA_BACKUP_SCALE` multiplies the length of the tests that
 //! run under load. Tests that run etcd are `#[ignore]`d and read the directory of its binaries from `REAL_ETCD`.
 
-#![cfg(target_os = "linux")]
+#![cfg(all(target_os = "linux", feature = "backup"))]
 #![allow(clippy::unwrap_used, reason = "only tests call these functions")]
 
 #[path = "../migration"]
@@ -14,3 +14,6 @@ mod migration {
 use migration::fixture;
 
 mod archive;
+mod flags;
+mod outage;
+mod shutdown;
