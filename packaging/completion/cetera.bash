@@ -15,7 +15,7 @@ _cetera() {
         flags=$("${words[0]}" --help-all 2>/dev/null | grep -o '^  --[a-z0-9-]*')
         mapfile -t COMPREPLY < <(compgen -W "$flags" -- "$last")
     elif (( ${#words[@]} == 2 )); then
-        mapfile -t COMPREPLY < <(compgen -W "config ctl dev gateway grpc-proxy util" -- "$last")
+        mapfile -t COMPREPLY < <(compgen -W "backup config ctl dev gateway grpc-proxy migrate util" -- "$last")
     fi
 }
 complete -o default -F _cetera cetera

@@ -8,7 +8,7 @@ function __cetera_complete
     else if string match -q -- '-*' "$last"
         $words[1] --help-all 2>/dev/null | string replace -rf '^  (--[a-z0-9-]+) .*' '$1'
     else if test (count $words) -eq 1
-        printf '%s\n' config ctl dev gateway grpc-proxy util
+        printf '%s\n' backup config ctl dev gateway grpc-proxy migrate util
     end
 end
 complete -c cetera -a '(__cetera_complete)'

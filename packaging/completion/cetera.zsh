@@ -12,7 +12,7 @@ _cetera() {
     elif [[ ${words[CURRENT]} == -* ]]; then
         found=(${(f)"$("${words[1]}" --help-all 2>/dev/null | sed -n 's/^  \(--[a-z0-9-]*\) .*/\1/p')"})
     elif (( CURRENT == 2 )); then
-        found=(config ctl dev gateway grpc-proxy util)
+        found=(backup config ctl dev gateway grpc-proxy migrate util)
     fi
     if (( $#found )); then
         _describe 'cetera' found
