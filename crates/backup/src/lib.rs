@@ -1,6 +1,6 @@
 //! Stores backups in a directory or in S3, and implements `cetera backup`.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod command;
 mod keys;

@@ -1,4 +1,4 @@
-//! Creates private temporary directories that are removed when they are dropped, or on SIGINT or SIGTERM.
+//! Creates private temporary directories that are removed when they are dropped, or on SIGINT, SIGTERM or SIGHUP.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 /// The command keeps running during the removal after a signal, and may create another file.
@@ -52,7 +52,7 @@ fn directories() -> MutexGuard<'static, Option<Vec<PathBuf>>> {
 
 /// Cleans up on a thread of its own, because the command may be blocked on the store.
 fn handle_signals() -> io::Result<()> {
-    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    let mut signals = Signals::new([SIGINT, SIGTERM].into_iter().chain((!ignores_hangup()).then_some(SIGHUP)))?;
     let handle = move || {
         let Some(signal) = signals.forever().next() else { return };
         let directories = directories();
@@ -65,4 +65,52 @@ fn handle_signals() -> io::Result<()> {
         std::process::exit(128 + signal);
     };
     std::thread::Builder::new().name("signals".to_owned()).spawn(handle).map(drop)
+}
+
+/// Returns whether SIGHUP is ignored, as it is under `nohup`. Installing a handler would undo that.
+#[allow(unsafe_code)]
+fn ignores_hangup() -> bool {
+    // SAFETY: zero is valid for every field, and without a new action the call only writes the current one.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(SIGHUP, std::ptr::null(), &raw mut action) == 0 && action.sa_sigaction == libc::SIG_IGN
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::Command;
+
+    use signal_hook::low_level::raise;
+
+    use super::*;
+
+    /// Runs again as a child process, which signals itself.
+    #[test]
+    #[allow(unsafe_code)]
+    fn a_hangup_removes_the_files_unless_it_is_ignored() {
+        if let Some(parent) = std::env::var_os("SCRATCH_TEST_PARENT") {
+            let is_ignored = std::env::var("SCRATCH_TEST_IGNORE").unwrap() == "true";
+            // SAFETY: neither disposition runs a handler.
+            unsafe { libc::signal(SIGHUP, if is_ignored { libc::SIG_IGN } else { libc::SIG_DFL }) };
+            let scratch = Scratch::create(parent.as_ref()).unwrap();
+            fs::write(scratch.path().join("file"), "data").unwrap();
+            raise(SIGHUP).unwrap();
+            if is_ignored {
+                raise(SIGTERM).unwrap();
+            }
+            loop {
+                std::thread::park();
+            }
+        }
+        for (is_ignored, signal) in [(false, SIGHUP), (true, SIGTERM)] {
+            let parent = tempfile::tempdir().unwrap();
+            let mut child = Command::new(std::env::current_exe().unwrap());
+            child.arg("a_hangup_removes_the_files_unless_it_is_ignored");
+            child.env("SCRATCH_TEST_PARENT", parent.path()).env("SCRATCH_TEST_IGNORE", is_ignored.to_string());
+            assert_eq!(child.output().unwrap().status.signal(), Some(signal));
+            assert_eq!(parent.path().read_dir().unwrap().count(), 0);
+        }
+    }
 }
