@@ -2,7 +2,8 @@
 
 use std::fmt::{self, Write as _};
 
-use super::archive::{Archive, gaps, has_lost_its_bases, time_text};
+use super::BUMP_MARGIN;
+use super::archive::{Archive, Gap, gaps, has_lost_its_bases, time_text};
 use super::reader::{Observer, Reader, explain};
 use crate::Error;
 use crate::catalog::{Base, Catalog, Window};
@@ -33,6 +34,10 @@ impl Target {
 
     pub(super) fn is_reached_by(self, mark: Mark) -> bool {
         self.offset(mark) >= 0
+    }
+
+    fn is_lost_in(self, gap: &Gap) -> bool {
+        self.offset(gap.after) < 0 && self.is_reached_by(gap.until)
     }
 
     fn is_in(self, window: &Window) -> bool {
@@ -131,8 +136,12 @@ fn choose_timeline<'a>(
     let Some((newest, older)) = found.split_last() else { return Err(outside(archive, allowed, target, observer)) };
     let number = newest.number;
     let began_ms = newest.timeline.created_ms.saturating_add(OVERLAP_MS_MAX);
+    let newer = || allowed.iter().filter(|later| later.number > number);
     let doubt = if target != Target::Latest {
-        (!older.is_empty()).then(|| format!("several timelines contain {target}"))
+        let lost_in = newer().rfind(|later| gaps(later).iter().any(|gap| target.is_lost_in(gap)));
+        let lost =
+            lost_in.map(|later| format!("timeline {} is newer, but {target} is in one of its gaps", later.number));
+        (!older.is_empty()).then(|| format!("several timelines contain {target}")).or(lost)
     } else if let Some((later, _)) = unreadable().find(|(later, _)| *later > number) {
         Some(format!("timeline {later} is newer, but it cannot be read"))
     } else if let Some(later) = allowed.iter().rfind(|later| later.number > number && has_lost_its_bases(later)) {
@@ -146,7 +155,14 @@ fn choose_timeline<'a>(
     if let Some(doubt) = doubt {
         return Err(Error::other(format!("{doubt}; choose one:{}", choices(&found))));
     }
-    for later in allowed.iter().filter(|later| later.number > number && later.bases.is_empty()) {
+    // Without a bump, a newer timeline reuses revisions. Its copy of the target may have expired or not be uploaded yet.
+    if let Target::Revision(_) = target
+        && let Some(later) = newer().rfind(|it| it.reach().is_some_and(|end| target.offset(end) < BUMP_MARGIN.into()))
+    {
+        let doubt = format!("timeline {} is newer, and may have other data at {target}", later.number);
+        observer.warn(format!("using timeline {number}; {doubt}"));
+    }
+    for later in newer().filter(|later| later.bases.is_empty()) {
         let cause = if has_lost_its_bases(later) { "its bases are missing or corrupt" } else { "it has no base yet" };
         observer.warn(format!("timeline {} is newer, but {cause}", later.number));
     }
@@ -178,7 +194,7 @@ fn outside(archive: &Archive, allowed: &[Catalog], target: Target, observer: &dy
     let starts = windows().map(|(number, window)| (number, window.from));
     let after = starts.filter(|(_, from)| target.offset(*from) > 0).min_by_key(|(_, from)| target.offset(*from));
     let mut all_gaps = allowed.iter().flat_map(gaps);
-    let gap = all_gaps.rfind(|gap| target.offset(gap.after) < 0 && target.is_reached_by(gap.until));
+    let gap = all_gaps.rfind(|gap| target.is_lost_in(gap));
     let cause = match (gap, before, after) {
         (_, None, None) => {
             let others = choices(&archive.catalogs.iter().collect::<Vec<_>>());

@@ -128,6 +128,22 @@ fn the_newest_timeline_is_the_default_and_the_bump_passes_all() {
 }
 
 #[test]
+fn an_abandoned_timeline_does_not_silently_supply_a_reused_revision() {
+    let (first, _) = Fixture::with_three_chunks();
+    let mut second = Fixture::timeline(first.store.clone(), 2, Cause::Rollback, 100_000);
+    second.base();
+    second.puts(2);
+    let lost = second.puts(3);
+    assert_eq!(first.restore(Revision(8)).revision, 8);
+    first.assert_warned("using timeline 1; timeline 2 is newer");
+
+    first.store.delete(&lost).unwrap();
+    first.assert_fails(Revision(5), &["timeline 2 is newer, but revision 5 is in one of its gaps", "--timeline 1"]);
+    assert_eq!(first.restore_from(Some(1), Revision(5)).unwrap().timeline, 1);
+    assert!(first.warnings.borrow().is_empty());
+}
+
+#[test]
 fn a_doubtful_default_needs_a_choice() {
     let (first, _) = Fixture::with_three_chunks();
     Fixture::timeline(first.store.clone(), 2, Cause::Bootstrap, 100_000).base();
