@@ -69,6 +69,9 @@ fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
     for error in &replay.bypassed {
         reader.observer.warn(format!("{error}; other chunks have the same entries"));
     }
+    for error in &replay.refuted {
+        reader.observer.warn(format!("{error}; a later hash confirms the replay"));
+    }
     let found = match (ended, target) {
         (Ok(()), Target::Latest) => Some((replay.state.export().map_err(scratch_error)?, window.to.time_ms)),
         (Ok(()), _) => found,

@@ -49,6 +49,8 @@ pub(super) struct Replay<'a> {
     pub(super) state: State,
     /// The errors of the chunks that turned out not to be needed.
     pub(super) bypassed: Vec<Error>,
+    /// The hash mismatches after which a later hash matched, so that the archived hash was at fault.
+    pub(super) refuted: Vec<Error>,
     reader: &'a Reader<'a>,
     catalog: &'a Catalog,
     counts: &'a mut Counts,
@@ -60,6 +62,9 @@ pub(super) struct Replay<'a> {
     passed: Mark,
     /// The last point at which the state matched a hash.
     matched: Mark,
+    /// The first hash mismatch since `matched`. A leader can archive the hash of a corrupt state before it is fenced.
+    /// Its log is still sound, so the replay continues, but fails unless a later hash matches.
+    disputed: Option<Error>,
     overlaps: Overlaps,
 }
 
@@ -79,6 +84,7 @@ impl<'a> Replay<'a> {
             overlaps: Overlaps::new(start, &chunks),
             state,
             bypassed: Vec::new(),
+            refuted: Vec::new(),
             reader,
             catalog,
             counts,
@@ -88,6 +94,7 @@ impl<'a> Replay<'a> {
             marks: BTreeMap::new(),
             passed: start,
             matched: start,
+            disputed: None,
         };
         let bases = catalog.bases.iter().map(|base| base.manifest.mark);
         replay.add_marks(bases.chain(catalog.head.as_ref().map(|head| head.mark)));
@@ -120,7 +127,10 @@ impl<'a> Replay<'a> {
             flow = Err(Halt { error, good: Some(self.position()) });
         }
         self.bypassed = failed.into_iter().map(|(_, error)| error).collect();
-        flow.map(drop)
+        match (flow, self.disputed.take()) {
+            (Ok(_) | Err(Halt { good: Some(_), .. }), Some(error)) => Err(Halt { error, good: Some(self.matched) }),
+            (flow, _) => flow.map(drop),
+        }
     }
 
     fn chunk(&mut self, name: ChunkName, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
@@ -145,7 +155,7 @@ impl<'a> Replay<'a> {
         self.add_marks(chunk.header.marks.iter().copied());
         loop {
             if self.state.applied_index() == name.last {
-                self.compare_hash(&chunk)?;
+                self.compare_hash(&chunk);
                 // Bounds the records that the log buffers if the disk is full.
                 self.state.view().map_err(local)?;
             }
@@ -186,18 +196,19 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    fn compare_hash(&mut self, chunk: &Chunk) -> Result<(), Fault> {
+    fn compare_hash(&mut self, chunk: &Chunk) {
         let own = Hash::from(self.state.hash());
         let Some(hash) = chunk.header.hash.filter(|hash| hash.finished_compaction == own.finished_compaction) else {
-            return Ok(());
+            return;
         };
         if hash != own {
             let cause = format!("the state hash at revision {} does not match the replay", self.state.revision());
-            return Err(self.mismatch(&chunk.path, &cause));
+            self.disputed.get_or_insert(Error::corrupt(&chunk.path, cause));
+            return;
         }
         self.counts.hashes += 1;
         self.matched = self.position();
-        Ok(())
+        self.refuted.extend(self.disputed.take());
     }
 
     /// Calls `visit`. All marks through index `known` have been read.

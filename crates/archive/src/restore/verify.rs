@@ -116,7 +116,8 @@ impl Run<'_> {
             }
             Ok(ControlFlow::Continue(()))
         });
-        let Replay { bypassed, .. } = replay;
+        let Replay { bypassed, refuted, .. } = replay;
+        self.verified.problems.extend(refuted.iter().map(|error| format!("{error}; a later hash confirms the replay")));
         self.verified.counts.hashes += (count - later.len()) as u64;
         for error in bypassed {
             if !self.was_pruned(&error, start)? {

@@ -68,14 +68,30 @@ fn overlapping_chunks_must_agree() {
 fn wrong_hashes_marks_and_entries_are_detected() {
     let (fixture, chunks) = Fixture::with_three_chunks();
     fixture.chunk(6, 8, |header, _| header.hash.as_mut().unwrap().sum.0 ^= 1);
+    fixture.chunk(9, 11, |header, _| header.hash = None);
     fixture.assert_fails(Latest, &[&chunks[1], "state hash", "--to-revision 4)"]);
-    fixture.assert_problems(&[&["state hash"]]);
+    fixture.assert_problems(&[&["state hash", "--to-revision 4)"]]);
     fixture.chunk(6, 8, |header, _| header.marks[1].revision += 1);
     fixture.assert_fails(Latest, &["revision 6 instead of 7", "--to-revision 4)"]);
     fixture.chunk(6, 8, |_, entries| entries.swap(1, 2));
     fixture.assert_fails(Latest, &["entry 7 is malformed", "--to-revision 5)"]);
     fixture.chunk(6, 8, |header, _| header.timeline_id.0 += 1);
     fixture.assert_fails(Latest, &["another cluster", "--to-revision 4)"]);
+}
+
+#[test]
+fn a_corrupt_leaders_hash_does_not_block_the_points_that_a_later_hash_confirms() {
+    let (mut fixture, chunks) = Fixture::with_three_chunks();
+    fixture.puts(2);
+    fixture.chunk(6, 8, |header, _| header.hash.as_mut().unwrap().sum.0 ^= 1);
+    for (target, revision) in [(Latest, 12), (Revision(10), 10), (Time(START_MS + 11_000), 11)] {
+        assert_eq!(fixture.restore(target).revision, revision);
+        fixture.assert_warned(&chunks[1]);
+    }
+    for target in [Revision(7), Revision(8), Time(START_MS + 8_000)] {
+        fixture.assert_fails(target, &[&chunks[1], "state hash", "--to-revision 4)"]);
+    }
+    fixture.assert_problems(&[&[&chunks[1], "a later hash confirms"]]);
 }
 
 #[test]
