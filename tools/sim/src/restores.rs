@@ -35,15 +35,14 @@ impl World {
         head == applied && catalog.windows().last().map(|window| window.to.index) == applied
     }
 
-    /// Describes a member that holds more log than its checkpoints and `retained` bytes account for.
-    pub(crate) fn oversized_log(&self, retained: u64) -> Option<String> {
+    /// Describes a member that retains checkpointed entries in a log of more than `limit` bytes.
+    pub(crate) fn oversized_log(&self, limit: u64) -> Option<String> {
         let options = &self.core.options;
-        // The log also retains entries for members that are down, and releases only whole segments.
+        // The log also retains entries for members that are down.
         let is_whole = self.hosts.iter().all(|host| host.refused.is_none() && !self.waits_for_state(host.index));
-        let retained = if is_whole { retained } else { u64::MAX }.min(options.following_log_bytes());
-        let limit = retained + 2 * (options.keep.1 as u64 + options.checkpoint_log_bytes + options.wal_segment_bytes);
+        let limit = if is_whole { limit } else { u64::MAX }.min(options.following_log_bytes());
         self.hosts.iter().filter(|host| !self.waits_for_state(host.index)).find_map(|host| {
-            let bytes = host.archived_wal()?.bytes_from(1);
+            let bytes = host.retained_bytes(options.keep.0 as u64)?;
             (bytes > limit).then(|| format!("member {} holds {bytes} bytes of log; the limit is {limit}", host.index))
         })
     }

@@ -28,6 +28,9 @@ pub(super) struct Archiving {
     workers: [(Worker, Option<Reply>); 2],
     /// When the next `sync` is due, unless one is running.
     sync_at_us: Option<u64>,
+    /// The indexes of this process's last checkpoint, and of its last release of the log.
+    pub(super) checkpoint: u64,
+    released: u64,
 }
 
 impl Archiving {
@@ -44,7 +47,14 @@ impl Archiving {
             maintaining.maintain();
             false
         });
-        Some(Self { archiver, member, workers: [(sync, None), (maintain, None)], sync_at_us: Some(0) })
+        Some(Self {
+            archiver,
+            member,
+            workers: [(sync, None), (maintain, None)],
+            sync_at_us: Some(0),
+            checkpoint: 0,
+            released: 0,
+        })
     }
 }
 
@@ -131,14 +141,18 @@ impl Host {
         Some(result)
     }
 
-    /// Returns the write-ahead log of a running member that archives.
-    pub(crate) fn archived_wal(&self) -> Option<&WalReader> {
-        Some(&self.life.as_ref()?.archiving.as_ref()?.member.wal)
+    /// Returns the size of the log, if it includes checkpointed entries that the node no longer keeps in memory.
+    pub(crate) fn retained_bytes(&self, keep_entries: u64) -> Option<u64> {
+        let Archiving { member, checkpoint, released, .. } = self.life.as_ref()?.archiving.as_ref()?;
+        let first = member.wal.range().0.max(released + 1);
+        (first + keep_entries <= *checkpoint).then(|| member.wal.bytes_from(first))
     }
 
     /// Checks that the node, which releases its log through `index`, causes no gap while the log is within its limit.
-    pub(super) fn check_release(&self, index: u64, core: &mut Core) {
-        let (Some(wal), Some(backup)) = (self.archived_wal(), &core.backup) else { return };
+    pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
+        let (Some(archiving), Some(backup)) = (self.archiving(), &core.backup) else { return };
+        archiving.released = archiving.released.max(index);
+        let wal = &archiving.member.wal;
         let (first, _) = wal.range();
         if index < first || wal.bytes_from(first) > backup.log_bytes.min(core.options.following_log_bytes()) {
             return;

@@ -210,6 +210,9 @@ impl Host {
         match running {
             Running::Done(done) => {
                 core.trace.say(core.now_us, &format!("m{}", self.index), || format!("job ends: {done:?}"));
+                if let (JobDone::Checkpoint { index, .. }, Some(archiving)) = (&done, &mut life.archiving) {
+                    archiving.checkpoint = *index;
+                }
                 self.send(Event::Job(done), core);
             }
             Running::Prepared(prepared) => {
