@@ -46,10 +46,23 @@ impl Retention {
         let bytes = |is_active| if is_active { self.following_bytes } else { self.silent_bytes };
         let needed = sent.map(|index| (index, self.following_bytes));
         let needed = needed.chain(others.map(|it| (it.matched, bytes(it.is_active))));
-        let needed = needed.chain(self.unarchived.map(|it| (it.after, it.max_bytes.min(self.following_bytes))));
+        let needed = needed.chain(self.unarchived.map(|it| {
+            let bytes = it.max_bytes.min(self.following_bytes);
+            // Until the archive's position is known, as after a restart, any part of the log may be enough for it.
+            (if it.after == 0 { self.longest_tail(lowest, covered, bytes) } else { it.after }, bytes)
+        }));
         // A new leader has a matched index of 0 for a member that has not responded yet.
         let needed = needed.map(|(from, bytes)| (from.max(lowest), bytes));
         let fits = needed.filter(|(from, bytes)| self.wal.bytes_from(*from + 1) <= *bytes);
         fits.map(|(from, _)| from).fold(covered, u64::min)
+    }
+
+    /// Returns the lowest index in `low..=high` after which the log fits in `bytes`, or `high` if there is none.
+    fn longest_tail(&self, mut low: u64, mut high: u64, bytes: u64) -> u64 {
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.wal.bytes_from(middle + 1) <= bytes { high = middle } else { low = middle + 1 }
+        }
+        high
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct Archiving {
     /// The indexes of this process's last checkpoint, and of its last release of the log.
     pub(super) checkpoint: u64,
     released: u64,
+    /// Whether the node has been told the archive's position.
+    is_positioned: bool,
 }
 
 impl Archiving {
@@ -54,6 +56,7 @@ impl Archiving {
             sync_at_us: Some(0),
             checkpoint: 0,
             released: 0,
+            is_positioned: false,
         })
     }
 }
@@ -135,6 +138,7 @@ impl Host {
         }
         let retain = archiving.member.lock().retain;
         if let Some(after) = retain {
+            archiving.is_positioned |= after > 0;
             core.trace.say(core.now_us, &name, || format!("retains the log after {after}"));
             self.send(Event::Archived(Unarchived { after, max_bytes: backup.log_bytes }), core);
         }
@@ -151,10 +155,12 @@ impl Host {
     /// Checks that the node, which releases its log through `index`, causes no gap while the log is within its limit.
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
         let (Some(archiving), Some(backup)) = (self.archiving(), &core.backup) else { return };
-        archiving.released = archiving.released.max(index);
         let wal = &archiving.member.wal;
-        let (first, _) = wal.range();
-        if index < first || wal.bytes_from(first) > backup.log_bytes.min(core.options.following_log_bytes()) {
+        let first = wal.range().0.max(archiving.released + 1);
+        archiving.released = archiving.released.max(index);
+        // A member that does not know the archive's position must retain as much as fits.
+        let needed = if archiving.is_positioned { first } else { index };
+        if index < first || wal.bytes_from(needed) > backup.log_bytes.min(core.options.following_log_bytes()) {
             return;
         }
         // The archive needs no entries before its first base.
