@@ -48,7 +48,7 @@ cargo xtask COMMAND
   soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
   bench --peer PATH [--cluster] [--server PATH]
                         Benchmark the dist build against another etcd-compatible server
-  bench --kubernetes|--scale|--overload [--peer PATH] [--server PATH] [--only PART,...]
+  bench --kubernetes|--scale|--overload|--backup [--peer PATH] [--server PATH] [--only PART,...]
                         Run a benchmark with a million keys or more; --help lists its options
   upstream [common|e2e|robustness] [--server PATH] [--ci] [--jobs N] [TEST]...
                         Run etcd's own test suites against the release build, or the subset for CI
@@ -171,7 +171,9 @@ fn measure(program: &str, rest: &[String]) -> Result {
 /// Runs a comparison on the dist build, which is what users install, unless `rest` names another server.
 fn bench(rest: &[String]) -> Result {
     let mut rest = rest.to_vec();
-    let kind = rest.iter().position(|arg| ["--cluster", "--kubernetes", "--scale", "--overload"].contains(&&**arg));
+    let kind = rest
+        .iter()
+        .position(|arg| ["--cluster", "--kubernetes", "--scale", "--overload", "--backup"].contains(&&**arg));
     let program = match kind.map(|n| rest.remove(n)).as_deref() {
         None => "compare",
         Some("--cluster") => "cluster",

@@ -3,7 +3,7 @@
 mod clients;
 mod objects;
 mod report;
-mod workload;
+pub(crate) mod workload;
 
 use cetera_testbed::cli::{Arg, ArgMatches, option, value};
 
@@ -58,13 +58,9 @@ impl Benchmark for Kubernetes {
     const PARTS: &[&str] = &["one", "three"];
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        figures.set("keys", self.keys as f64);
-        figures.set("seconds", self.seconds as f64);
-        figures.set("update_offered", self.updates_per_second);
-        figures.set("get_offered", self.gets_per_second);
-        figures.set("list_offered", self.lists_per_second);
-        let members = Members::secure(job.program, job.dir, if job.part == "one" { 1 } else { 3 }).await?;
-        workload::run(self, &members, figures).await
+        let members = Members::secure(job.program, job.dir, if job.part == "one" { 1 } else { 3 }, &[]).await?;
+        let revisions = workload::fill(self, &members, figures).await?;
+        workload::sustain(self, &members, revisions, figures).await
     }
 
     fn report(&self, results: &Results, options: &Options) -> Result<String, String> {

@@ -3,6 +3,7 @@
 //! The benchmarks start server processes, generate load over loopback, and measure responses, CPU time, memory and disk
 //! usage. They treat the server as a black box, so they also run against etcd.
 
+pub mod backup;
 pub mod cluster;
 pub mod compare;
 pub mod files;

@@ -34,15 +34,29 @@ const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for the last responses and events.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs the workload on started members.
-pub(super) async fn run(settings: &Kubernetes, members: &Members, figures: &mut Figures) -> Result<(), String> {
+/// Records the settings and loads the objects into started members. Returns the revisions of the objects.
+pub(crate) async fn fill(settings: &Kubernetes, members: &Members, figures: &mut Figures) -> Result<Vec<i64>, String> {
+    figures.set("keys", settings.keys as f64);
+    figures.set("seconds", settings.seconds as f64);
+    figures.set("update_offered", settings.updates_per_second);
+    figures.set("get_offered", settings.gets_per_second);
+    figures.set("list_offered", settings.lists_per_second);
     let started = Instant::now();
     let limit = LOAD_TIMEOUT * settings.keys.div_ceil(1_000_000) as u32;
     let revisions = members.guard(limit, load(settings.keys, members)).await?;
     figures.set("load_s", started.elapsed().as_secs_f64());
     figures.set("load_cpu_s", members.cpu().as_secs_f64());
     eprintln!("loaded {} keys in {:.0} s", settings.keys, started.elapsed().as_secs_f64());
+    Ok(revisions)
+}
 
+/// Runs all clients on the objects that [`fill`] loaded.
+pub(crate) async fn sustain(
+    settings: &Kubernetes,
+    members: &Members,
+    revisions: Vec<i64>,
+    figures: &mut Figures,
+) -> Result<(), String> {
     let clients = members.guard(READY_TIMEOUT, Clients::start(settings, members, revisions)).await?;
     let length = Duration::from_secs(settings.seconds);
     let warm_up = async {

@@ -41,7 +41,7 @@ impl Members {
     ///
     /// # Errors
     /// If one of them does not start.
-    pub async fn secure(program: &Path, dir: &Path, count: usize) -> Result<Members, String> {
+    pub async fn secure(program: &Path, dir: &Path, count: usize, flags: &[String]) -> Result<Members, String> {
         let describe = |error: std::io::Error| format!("{}: {error}", dir.display());
         let mut launches = Vec::new();
         for mut place in Place::group(count, 0).map_err(describe)? {
@@ -52,6 +52,7 @@ impl Members {
             launch.flags = ["--auto-tls", "--peer-auto-tls"].map(str::to_owned).into();
             // The last occurrence of a flag wins.
             launch.flags.extend(["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls={peer}")));
+            launch.flags.extend_from_slice(flags);
             launches.push(launch);
         }
         Members::start(launches).await

@@ -1,0 +1,126 @@
+//! Measures what continuous backup adds to the Kubernetes workload, and how fast a restore replays the log.
+
+mod archive;
+mod report;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use cetera_testbed::cli::{Arg, ArgMatches, option, value};
+use tokio::time::sleep;
+
+use self::archive::Archive;
+pub use self::archive::PUBLIC_TEST_IDENTITY;
+use crate::kubernetes::{Kubernetes, workload};
+use crate::load::requests::{Order, Puts};
+use crate::load::unary::Load;
+use crate::side_by_side::record::{Figures, Side};
+use crate::suite::members::{Members, megabytes};
+use crate::suite::results::Results;
+use crate::suite::run::{Benchmark, Job, Options};
+
+/// The time allowed for each step of a part.
+const TIMEOUT: Duration = Duration::from_secs(300);
+/// A server is idle if it uses less than [`IDLE_CPU`] in this time, which exceeds the pause between two bases.
+const IDLE_WINDOW: Duration = Duration::from_secs(2);
+const IDLE_CPU: Duration = Duration::from_millis(100);
+/// The value size of the puts that a restore replays.
+const VALUE_BYTES: usize = 100;
+
+/// The benchmark's settings.
+#[derive(Debug)]
+pub struct Backup {
+    workload: Kubernetes,
+    puts: u32,
+}
+
+impl Backup {
+    /// Declares the options that [`Backup::read`] reads.
+    pub fn args() -> impl Iterator<Item = Arg> {
+        let puts = option::<u32>("puts", "Puts that the part `restore` replays").default_value("1000000");
+        Kubernetes::args().into_iter().chain([puts])
+    }
+
+    /// Reads the settings.
+    ///
+    /// # Errors
+    /// See [`Kubernetes::read`].
+    pub fn read(args: &ArgMatches) -> Result<Backup, String> {
+        Ok(Backup { workload: Kubernetes::read(args)?, puts: value(args, "puts") })
+    }
+
+    async fn sustain(&self, job: &Job<'_>, archive: Option<Archive>, figures: &mut Figures) -> Result<(), String> {
+        let flags = archive.as_ref().map_or_else(Vec::new, Archive::flags);
+        let members = Members::secure(job.program, job.dir, 1, &flags).await?;
+        let archived = async || match &archive {
+            Some(archive) => archive.catch_up(&members.address()).await,
+            None => Ok(()),
+        };
+        members.guard(TIMEOUT, archived()).await?;
+        let started = Instant::now();
+        let revisions = workload::fill(&self.workload, &members, figures).await?;
+        members.guard(TIMEOUT, archived()).await?;
+        members.guard(TIMEOUT, idle(&members)).await?;
+        figures.set("settled_s", (started.elapsed() - IDLE_WINDOW).as_secs_f64());
+        figures.set("settled_cpu_s", members.cpu().as_secs_f64());
+        figures.set("load_peak_mb", megabytes(members.take_peak()));
+        workload::sustain(&self.workload, &members, revisions, figures).await?;
+        members.guard(TIMEOUT, archived()).await
+    }
+
+    async fn restore(&self, job: &Job<'_>, archive: Archive, figures: &mut Figures) -> Result<(), String> {
+        let members = Members::single(job.program, job.dir, &archive.flags()).await?;
+        let (address, puts) = (members.address(), Puts::new(Order::shuffled(self.puts, 1), VALUE_BYTES));
+        let fill = async {
+            archive.catch_up(&address).await?;
+            Load::start(&address, 4, 256, Rc::new(RefCell::new(puts))).finish(true).await?;
+            archive.catch_up(&address).await
+        };
+        members.guard(TIMEOUT, fill).await?;
+        drop(members);
+        archive.keep_first_base().map_err(|error| format!("cannot delete the later bases: {error}"))?;
+        let started = Instant::now();
+        let revision = archive.restore()?;
+        figures.set("restore_s", started.elapsed().as_secs_f64());
+        figures.set("entries", self.puts.into());
+        if revision == i64::from(self.puts) + 1 {
+            Ok(())
+        } else {
+            Err(format!("the restore ended at revision {revision}"))
+        }
+    }
+}
+
+impl Benchmark for Backup {
+    const NAME: &str = "backup";
+    const PARTS: &[&str] = &["off", "on", "restore"];
+
+    fn runs(&self, _part: &str, side: Side) -> usize {
+        usize::from(side == Side::Ours)
+    }
+
+    async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
+        let archive = || Archive::create(job).map_err(|error| format!("{}: {error}", job.dir.display()));
+        match job.part {
+            "off" => self.sustain(job, None, figures).await,
+            "on" => self.sustain(job, Some(archive()?), figures).await,
+            _ => self.restore(job, archive()?, figures).await,
+        }
+    }
+
+    fn report(&self, results: &Results, _options: &Options) -> Result<String, String> {
+        Ok(report::tables(results))
+    }
+}
+
+/// Waits until the server has finished its background work.
+async fn idle(members: &Members) -> Result<(), String> {
+    loop {
+        let before = members.cpu();
+        sleep(IDLE_WINDOW).await;
+        if members.cpu().saturating_sub(before) < IDLE_CPU {
+            return Ok(());
+        }
+    }
+}
