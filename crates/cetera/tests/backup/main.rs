@@ -14,6 +14,14 @@ mod migration {
 use migration::fixture;
 
 mod archive;
+mod disaster;
+mod etcd;
+mod faults;
 mod flags;
+mod history;
+mod load;
 mod outage;
+mod recovery;
 mod shutdown;
+mod store_faults;
+mod undo;

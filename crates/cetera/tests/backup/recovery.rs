@@ -1,0 +1,35 @@
+//! Follows the reports of `cetera backup` as an operator would.
+
+use serde_json::Value;
+
+use crate::archive::Archive;
+use crate::fixture::{Cluster, Member, cetera};
+
+/// Returns the first and last revision of each window that `backup list` shows for a timeline.
+#[track_caller]
+pub(crate) fn windows(archive: &Archive, timeline: u32) -> Vec<(i64, i64)> {
+    let report = archive.json("list", &["--timeline", &timeline.to_string()]);
+    let windows = report["timelines"][0]["windows"].as_array().unwrap_or_else(|| panic!("{report}"));
+    let revision = |point: &Value| point["revision"].as_i64().unwrap();
+    windows.iter().map(|window| (revision(&window["from"]), revision(&window["to"]))).collect()
+}
+
+/// Creates the data directory of every member with the command that a restore printed.
+pub(crate) fn restore_cluster(cluster: &mut Cluster, report: &Value) {
+    let command = report["next_command"].as_str().unwrap_or_else(|| panic!("{report}"));
+    for member in &cluster.members {
+        let flags = member_flags(member);
+        let arguments = command.split(' ').skip(1).chain(flags.iter().map(String::as_str));
+        cetera(&arguments.collect::<Vec<_>>()).unwrap();
+    }
+}
+
+/// Returns the flags of `snapshot restore` that identify a member.
+pub(crate) fn member_flags(member: &Member) -> [String; 4] {
+    [
+        format!("--name={}", member.name()),
+        format!("--data-dir={}", member.launch.data_dir.display()),
+        format!("--initial-cluster={}", member.launch.place.cluster),
+        format!("--initial-advertise-peer-urls={}", member.peer_url()),
+    ]
+}
