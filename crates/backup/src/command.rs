@@ -23,7 +23,7 @@ const BACKUP: Command = Command {
 
 URL is file:///DIRECTORY or s3://BUCKET/PREFIX?endpoint=URL&region=REGION. S3 credentials come from
 the AWS_* environment variables. The commands never write to the archive, and are safe to run while
-the cluster does. They exit with 0 on success, and with 1 on a problem or an error.",
+the cluster is running. They exit with 0 on success, and with 1 on a problem or an error.",
     persistent: &session::FLAGS,
     children: &[list::COMMAND, verify::COMMAND, restore::COMMAND, keygen::COMMAND],
     ..Command::new("backup", "List, verify and restore continuous backups", no_command)

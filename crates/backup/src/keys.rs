@@ -113,7 +113,7 @@ fn diagnose(line: &str) -> &'static str {
     if starts_with(&["age-encryption.org/", "-----begin age"]) {
         "starts an encrypted file; decrypt it first with `age --decrypt`"
     } else if starts_with(&["ssh-", "-----begin", "age-plugin-", "age-secret-key-pq-", "age1pq1", "age1yubikey1"]) {
-        "has an unsupported type of key; use an X25519 key from `cetera backup keygen` or `age-keygen`"
+        "has an unsupported key type; use an X25519 key from `cetera backup keygen` or `age-keygen`"
     } else if starts_with(&["age1", "age-secret-key-1"]) {
         "has an incomplete or mistyped key; each line must hold exactly one key"
     } else {

@@ -1,4 +1,4 @@
-//! Implements `cetera backup restore`, which writes one point of the archive as an ordinary snapshot file.
+//! Implements `cetera backup restore`, which writes the state at a revision or time as an ordinary snapshot file.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -16,7 +16,7 @@ use super::scratch::Scratch;
 use super::session::{self, Session};
 
 pub(super) const COMMAND: Command = Command {
-    long: "Write one point of the archive as a snapshot file, and print the command that restores it.
+    long: "Write the state at a revision or time as a snapshot file, and print the command that restores it.
 
 The default is the latest state of the newest timeline. If the requested point cannot be restored,
 the command fails and names the nearest one that can. It never overwrites a file.",

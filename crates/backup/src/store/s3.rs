@@ -85,9 +85,12 @@ pub(super) fn configure(bucket: &Bucket, variables: Variables) -> Result<(Amazon
     Ok((store, Credentials { provider, source }))
 }
 
+/// Options for the S3 builder, each with its value if it is set.
+type Settings = Vec<(Key, Option<String>)>;
+
 /// The builder falls back to the instance metadata service unless another source is complete, so every branch but the
 /// first must return a complete source or fail.
-fn select_credentials(bucket: &Bucket, env: &Environment) -> Result<(Source, Vec<(Key, Option<String>)>), String> {
+fn select_credentials(bucket: &Bucket, env: &Environment) -> Result<(Source, Settings), String> {
     let needs = |name: &str, by: &str| env.get(name).ok_or_else(|| format!("{by} is set, but {name} is not"));
     if bucket.instance_credentials {
         Ok((Source::Instance, Vec::new()))

@@ -76,7 +76,7 @@ impl Summary {
     }
 
     pub(super) fn text(&self) -> String {
-        let title = if self.dry_run { "Dry run (nothing was written) of" } else { "Processed" };
+        let title = if self.dry_run { "Dry run (nothing was written). Checked" } else { "Processed" };
         let exists = self.exists.text("the cluster has another value; use --overwrite to replace it");
         let lease_gone = self.lease_gone.text("the lease is gone; use --leases drop to import without leases");
         format!("{title} {}: {}\n{exists}{lease_gone}", keys(self.total), self.counts())
