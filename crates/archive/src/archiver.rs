@@ -2,7 +2,7 @@
 //!
 //! Every member runs an [`Archiver`], but only the leader writes. Followers read the timeline's head, which tells them
 //! their lag and which entries to retain in case they become the leader. The one exception is
-//! [`Archiver::flush`], which any member calls when it stops.
+//! [`Archiver::flush`], which any member calls when it stops, or when a new leader does not continue the log.
 //!
 //! Invariants:
 //!
@@ -185,6 +185,11 @@ impl Archiver {
         let mut shared = lock(&self.shared);
         shared.clock.set(self.source.now_ms());
         shared
+    }
+
+    /// Returns how long a new leader waits for entries that it lacks. A follower needs two polls to notice that.
+    fn handover_ms(&self) -> u64 {
+        3 * self.options.interval_ms
     }
 
     fn recipients(&self) -> Vec<String> {

@@ -148,6 +148,8 @@ pub(crate) struct Member {
 pub(crate) struct Local {
     /// The state that the member keeps publishing while it is partitioned.
     pub(crate) partitioned: Option<Arc<Published>>,
+    /// Replaces the cluster's log.
+    pub(crate) wal: Option<WalReader>,
     pub(crate) fenced: bool,
     pub(crate) low_on_space: bool,
     /// The last argument of [`Source::retain`].
@@ -157,6 +159,20 @@ pub(crate) struct Local {
 impl Member {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Local> {
         self.local.lock().unwrap()
+    }
+
+    /// Gives the member a log that starts after the applied index, as if it had installed a snapshot.
+    pub(crate) fn forget_log(&self) {
+        let vfs = Arc::new(MemoryVfs::new());
+        let mut wal = Wal::create(
+            vfs,
+            Path::new("/wal"),
+            WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() },
+            Bytes::new(),
+        )
+        .unwrap();
+        wal.restart(self.cluster.index()).unwrap();
+        self.lock().wal = Some(wal.reader());
     }
 
     pub(crate) fn partition(&self) {
@@ -206,7 +222,7 @@ impl Source for Member {
     }
 
     fn wal(&self) -> WalReader {
-        self.cluster.lock().wal.reader()
+        self.lock().wal.clone().unwrap_or_else(|| self.cluster.lock().wal.reader())
     }
 
     fn confirm(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Uploads the last entries of a member that is stopping, whether or not it leads.
+//! Uploads the entries that the archive lacks from any member, whether or not it leads.
 //!
 //! When a whole cluster stops, its last writes may be known only to members that have no leader or quorum. Applied
 //! entries are committed, so any member may add them to a timeline that its log continues. It writes only chunks: the

@@ -77,7 +77,7 @@ impl Archiver {
             base: None,
             verified_ms: None,
             gaps: 0,
-            last_gap_ms: None,
+            last_gap_ms: shared.lost_ms.take(),
             restorable: false,
         });
         let is_restorable = summary.restorable && !end.has_gap && end.damaged_chunk.is_none();

@@ -43,6 +43,7 @@ impl Archiver {
             if shared.tenure.take_if(|current| current.id() == tenure.id()).is_some() {
                 shared.set_head(None, None);
                 shared.is_sync_requested = true;
+                shared.lost_ms = Some(shared.clock.now_ms);
                 let path = layout::timeline(tenure.number);
                 shared.warn(format!("{path} was deleted from the backup archive or replaced, so its timeline ends"));
             }

@@ -72,6 +72,8 @@ pub(super) struct Shared {
     /// The last term in which this member tried to archive.
     pub(super) attempted_term: u64,
     pub(super) is_sync_requested: bool,
+    /// When the timeline's record was found to be gone. The next timeline reports that as a gap.
+    pub(super) lost_ms: Option<u64>,
     /// The elapsed time at which the member is next told what to retain.
     pub(super) retain_at: u64,
     pub(super) uploaded_bytes: u64,
@@ -92,6 +94,7 @@ impl Shared {
             tenure: None,
             attempted_term: 0,
             is_sync_requested: false,
+            lost_ms: None,
             retain_at: 0,
             uploaded_bytes: 0,
             notices: VecDeque::new(),

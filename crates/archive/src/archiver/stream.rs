@@ -28,12 +28,16 @@ pub(super) struct Stream {
     /// The elapsed times at which the head last advanced, and was last written.
     advanced_at: u64,
     written_at: u64,
+    /// The last term in which this member lacked the entries after the head, and the elapsed time until which it waits
+    /// for another member to upload them.
+    handover: (u64, u64),
 }
 
 impl Archiver {
     /// Does the leader's part of [`Archiver::sync`].
     pub(super) fn lead(&self, stream: &mut Stream, term: u64) -> Result<bool, Failure> {
-        if self.shared().tenure.is_none() {
+        let is_resuming = self.shared().tenure.is_none();
+        if is_resuming {
             self.resume(&mut stream.claims, term)?;
         }
         let published = self.observe();
@@ -46,7 +50,16 @@ impl Archiver {
         let wal = self.source.wal();
         let (wal_first, wal_last) = wal.range();
         if wal_first > first {
-            self.skip_gap(stream, &tenure)?;
+            let now = self.shared().clock.elapsed_ms;
+            if stream.handover.0 != term {
+                stream.handover = (term, now + self.handover_ms());
+            }
+            if is_resuming && !published.is_alone && now < stream.handover.1 {
+                // The next attempt lists the chunks again.
+                self.shared().tenure = None;
+            } else {
+                self.skip_gap(stream, &tenure)?;
+            }
             return Ok(false);
         }
         // A quorum of other members can commit an entry before it reaches this member's log.

@@ -13,7 +13,7 @@ use crate::{Error, layout, retention};
 /// A review lists every chunk, which takes over a hundred requests for a week of backups.
 const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
 /// A probe takes two requests.
-const PROBE_INTERVAL_MS: u64 = 60_000;
+const PROBE_INTERVAL_MS: u64 = 15_000;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
 const BACKOFF_MIN_MS: u64 = 1_000;
 const BACKOFF_MAX_MS: u64 = 30_000;
@@ -72,7 +72,8 @@ impl Archiver {
         let now = self.shared().clock.elapsed_ms;
         let tenure = self.tenure().filter(|_| now >= upkeep.review_backoff.until)?;
         if upkeep.reviewed == Some(tenure.run) && now < upkeep.review_at {
-            if now < upkeep.probe_at {
+            // During an outage, a probe would only repeat the failure.
+            if now < upkeep.probe_at || self.shared().is_failing(Task::Log) {
                 return None;
             }
             let result = self.probe(&tenure, upkeep.newest.as_ref());

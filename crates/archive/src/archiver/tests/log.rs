@@ -183,6 +183,35 @@ fn entries_that_the_log_has_dropped_become_a_gap_and_a_new_base() {
 }
 
 #[test]
+fn other_members_upload_the_entries_that_a_new_leader_lacks() {
+    let world = World::running(Options::default());
+    world.write(2);
+    world.member(3).forget_log();
+    // The former leader is gone, so only member 2 has the entries.
+    world.member(1).lock().fenced = true;
+    world.cluster.elect(3);
+    world.step(5_000);
+    world.step(5_000);
+    assert_eq!(world.catalog().windows().last().unwrap().to.index, world.cluster.index());
+    world.member(3).lock().wal = None;
+    world.member(1).lock().fenced = false;
+    world.settle();
+    world.assert_caught_up(0);
+    assert_eq!(world.archiver(3).status().head.unwrap().last_gap_ms, None);
+}
+
+#[test]
+fn a_new_leader_stops_waiting_for_entries_that_no_member_has() {
+    let world = World::running(Options::default());
+    world.write(2);
+    world.cluster.drop_log();
+    world.cluster.elect(3);
+    world.settle();
+    world.settle();
+    world.assert_caught_up(1);
+}
+
+#[test]
 fn faults_and_elections_lose_no_entry() {
     for seed in 0..6 {
         let options = Options { chunk_bytes: 1_000, base_interval_ms: 60_000, seed, ..Options::default() };

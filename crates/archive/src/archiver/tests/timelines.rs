@@ -187,14 +187,18 @@ fn a_store_that_ignores_conditions_is_reported_once() {
 }
 
 #[test]
-fn a_lost_record_leads_to_a_new_timeline_within_a_minute() {
+fn a_lost_record_leads_to_a_new_timeline_and_is_reported_as_a_gap() {
     for lost in ["", "timelines/"] {
         let world = World::running(Options::default());
         world.delete(lost);
         world.write(1);
-        world.step(60_000);
+        world.step(15_000);
         world.settle();
+        assert_eq!(world.archiver(1).status().timeline, Some(2));
+        // An idle follower looks for a new timeline once a minute.
+        world.step(60_000);
         world.assert_caught_up(0);
+        assert!(world.archiver(2).status().head.unwrap().last_gap_ms.is_some());
         // The first number still has a chunk of the old timeline.
         assert_eq!(world.catalog().number, 2);
     }
