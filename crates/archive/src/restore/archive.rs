@@ -3,12 +3,14 @@
 use std::fmt;
 
 use crate::catalog::Catalog;
-use crate::records::{self, FORMAT, Mark, Timeline};
+use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
 use crate::{Error, Store, layout};
 
 /// A listing is not atomic, so one that races with an upload or a cleanup can show a gap that never existed. It is
 /// repeated until two in a row agree, up to this many times.
 const LISTINGS_MAX: usize = 4;
+/// If no record is left, the timelines numbered below this are searched for bases.
+const UNLISTED_MAX: u32 = 32;
 
 #[derive(Debug)]
 pub struct Archive {
@@ -22,8 +24,10 @@ impl Archive {
     /// Lists the archive, which may be in use. Fails if it has no timeline.
     pub fn load(store: &dyn Store) -> Result<Self, Error> {
         let mut archive = Self { catalogs: Vec::new(), unreadable: Vec::new() };
+        let mut last = 0;
         for object in store.list(layout::TIMELINES, None)? {
             let Some(number) = layout::parse_timeline(&object.path) else { continue };
+            last = number;
             match records::read::<Timeline>(store, &object.path) {
                 Ok(None) => {}
                 Ok(Some(Timeline { format, .. })) if format != FORMAT => {
@@ -31,14 +35,28 @@ impl Archive {
                     archive.unreadable.push((number, Error::Other(message)));
                 }
                 Ok(Some(timeline)) => archive.catalogs.push(load_settled(store, number, &timeline)?),
-                Err(error @ Error::Corrupt { .. }) => archive.unreadable.push((number, error)),
+                Err(error @ Error::Corrupt { .. }) => match load_without_record(store, number)? {
+                    Some(catalog) => archive.add_damaged(catalog, error),
+                    None => archive.unreadable.push((number, error)),
+                },
                 Err(error) => return Err(error),
+            }
+        }
+        // If the newest records were deleted, an older timeline must not pass for the newest.
+        for number in last.saturating_add(1)..last.saturating_add(if last == 0 { UNLISTED_MAX } else { 2 }) {
+            if let Some(catalog) = load_without_record(store, number)? {
+                archive.add_damaged(catalog, Error::corrupt(&layout::timeline(number), "it is missing"));
             }
         }
         if archive.catalogs.is_empty() && archive.unreadable.is_empty() {
             return Err(Error::other("there is no backup archive at this location; use the server's --backup-url"));
         }
         Ok(archive)
+    }
+
+    fn add_damaged(&mut self, mut catalog: Catalog, error: Error) {
+        catalog.problems.push(Error::other(format!("{error}, so the timeline's cluster ID and origin are unknown")));
+        self.catalogs.push(catalog);
     }
 
     /// Returns the timeline with this number, or all readable ones.
@@ -75,6 +93,23 @@ impl Archive {
             (None, None) => "no other point of this timeline is known to be restorable".to_owned(),
         }
     }
+}
+
+/// Loads a timeline whose record is lost, with the ID in its newest manifest. Returns `None` if it has no manifest.
+fn load_without_record(store: &dyn Store, number: u32) -> Result<Option<Catalog>, Error> {
+    let files = store.list(&layout::bases(number), None)?;
+    for file in files.iter().rev().filter(|file| file.path.ends_with(layout::MANIFEST)) {
+        let (id, created_ms) = match records::read::<Manifest>(store, &file.path) {
+            Ok(Some(manifest)) => (manifest.timeline_id, manifest.mark.time_ms),
+            Ok(None) | Err(Error::Corrupt { .. }) => continue,
+            Err(error) => return Err(error),
+        };
+        // With this cause, the user must choose between this timeline and older ones.
+        let cause = Cause::Bootstrap;
+        let timeline = Timeline { format: FORMAT, id, cluster_id: Hex(0), history: String::new(), cause, created_ms };
+        return load_settled(store, number, &timeline).map(Some);
+    }
+    Ok(None)
 }
 
 fn load_settled(store: &dyn Store, number: u32, timeline: &Timeline) -> Result<Catalog, Error> {

@@ -206,7 +206,9 @@ fn outside(archive: &Archive, allowed: &[Catalog], target: Target, observer: &dy
         }
         (Some(gap), ..) => format!("it is in a gap: {gap}"),
         (None, None, Some(_)) => "it is before the oldest base".to_owned(),
-        (None, Some(_), None) => "it is after the end of the archive".to_owned(),
+        (None, Some(_), None) => {
+            "it is after the end of the archive (if the cluster is running, retry after its next upload)".to_owned()
+        }
         (None, Some(_), Some(_)) => "it is between two timelines".to_owned(),
     };
     Error::other(format!("cannot restore {target}: {cause}; {}", archive.nearest(before, after)))

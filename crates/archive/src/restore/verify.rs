@@ -48,6 +48,15 @@ impl Run<'_> {
         } else if catalog.bases.is_empty() {
             self.reader.observer.warn(format!("timeline {number} has no base yet, so it cannot be restored"));
         }
+        if let (Some(oldest), Some(base)) = (catalog.head.as_ref().and_then(|head| head.oldest), catalog.bases.first())
+            && oldest.index < base.name.index
+        {
+            let (was, is) = (oldest.revision, base.manifest.mark.revision);
+            self.reader.observer.warn(format!(
+                "timeline {number} starts at revision {is}, but the leader last saw it start at {was}; unless retention \
+                 has just run, a base was lost"
+            ));
+        }
         let gaps = gaps(catalog);
         for window in catalog.windows() {
             self.window(window)?;

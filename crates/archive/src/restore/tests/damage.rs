@@ -2,7 +2,8 @@
 
 use super::fixture::Fixture;
 use crate::Store as _;
-use crate::records::{self, Manifest};
+use crate::layout;
+use crate::records::{self, Head, Manifest};
 use crate::restore::Target::{Latest, Revision, Time};
 use crate::restore::{self, Archive};
 use crate::retention::prune;
@@ -178,4 +179,31 @@ fn verification_tolerates_a_live_archive() {
     let verified = restore::verify(&fixture.reader(), &archive, &archive.catalogs[0]).unwrap();
     assert_eq!((verified.problems, verified.counts.entries), (vec![], 2));
     fixture.assert_warned("expired");
+}
+
+#[test]
+fn a_timeline_is_restored_without_its_record() {
+    let (fixture, _) = Fixture::with_three_chunks();
+    let latest = fixture.restore(Latest);
+    fixture.store.damage(&layout::timeline(1), Vec::clear);
+    assert_eq!(fixture.restore(Latest), latest);
+    fixture.assert_problems(&[&["timelines/00000001.json is corrupt", "cluster ID and origin are unknown"]]);
+    fixture.store.delete(&layout::timeline(1)).unwrap();
+    assert_eq!(fixture.restore(Latest), latest);
+    fixture.assert_problems(&[&["timelines/00000001.json", "missing"]]);
+}
+
+#[test]
+fn verify_warns_if_the_oldest_base_is_gone() {
+    let mut fixture = Fixture::new();
+    let (oldest, first) = (fixture.mark(), fixture.base());
+    fixture.puts(2);
+    fixture.base();
+    let path = layout::head(1);
+    let head: Head = records::read(&*fixture.store, &path).unwrap().unwrap();
+    fixture.store.put(&path, records::encode(&Head { oldest: Some(oldest), ..head })).unwrap();
+    let dir = first.rsplit_once('/').unwrap().0;
+    fixture.store.list(dir, None).unwrap().iter().for_each(|file| fixture.store.delete(&file.path).unwrap());
+    fixture.assert_problems(&[]);
+    fixture.assert_warned("a base was lost");
 }

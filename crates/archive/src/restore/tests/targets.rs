@@ -122,6 +122,7 @@ fn the_newest_timeline_is_the_default_and_the_bump_passes_all() {
     // Falling back to the older timeline would silently lose the newer one's writes.
     first.store.delete(&base).unwrap();
     first.assert_fails(Latest, &["timeline 2 is newer, but its bases are missing", "--timeline 1"]);
+    first.store.list(&layout::bases(2), None).unwrap().iter().for_each(|file| first.store.delete(&file.path).unwrap());
     first.store.damage(&layout::timeline(2), Vec::clear);
     first.assert_fails(Latest, &["timeline 2 is newer, but it cannot be read", "--timeline 1"]);
     assert_eq!(first.restore_from(Some(1), Latest).unwrap().timeline, 1);
