@@ -35,7 +35,8 @@ fn a_new_leader_resumes_in_a_few_calls() {
 
 #[test]
 fn a_new_leader_resumes_after_a_stale_missing_or_damaged_head() {
-    let changes: [fn(&mut Vec<u8>, &[u8]); 3] =
+    type Change = fn(&mut Vec<u8>, &[u8]);
+    let changes: [Change; 3] =
         [|head, stale| *head = stale.to_vec(), |head, _| head.clear(), |head, _| head.truncate(9)];
     for change in changes {
         let (world, path) = (World::running(Options::default()), layout::head(1));
