@@ -177,7 +177,7 @@ mod tests {
         for (text, cause) in [
             (format!("# a\r\n\r\n{}", &key[..70]), "line 3 has an incomplete or mistyped key"),
             (format!("{secret}key={key}"), "line 3 is not a private key"),
-            ("ssh-ed25519 AAAA".to_owned(), "line 1 has an unsupported type"),
+            ("ssh-ed25519 AAAA".to_owned(), "line 1 has an unsupported key type"),
             ("age-encryption.org/v1".to_owned(), "line 1 starts an encrypted file"),
             (format!("#{key}"), "it contains no key"),
             (secret.repeat(1000), "larger than 64 KiB"),
