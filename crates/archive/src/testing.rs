@@ -1,8 +1,5 @@
 //! Provides a cluster for tests: a real state and write-ahead log in memory, with a clock and roles that the test sets.
 
-// Each module's tests use a different part.
-#![allow(dead_code)]
-
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
