@@ -40,6 +40,10 @@ bugs! {
     // Consensus.
     /// A follower acknowledges entries before they are durable.
     AppendAckBeforeDurable = "append-ack-before-durable",
+    /// A leader counts its own unsynced entries toward the quorum.
+    UnsyncedLeaderCounts = "unsynced-leader-counts",
+    /// A checkpoint is written before the entries that it covers are durable.
+    CheckpointAheadOfLog = "checkpoint-ahead-of-log",
     /// A vote is sent before it is durable.
     VoteBeforeDurable = "vote-before-durable",
     /// A member forgets its vote when it restarts.

@@ -55,19 +55,8 @@ impl Garbage {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Location> + '_ {
-        self.entries().map(|(_, location)| location)
-    }
-
-    /// Returns those of the first `count` records that were written before revision `main` or at an unknown revision.
-    pub(crate) fn written_before(&self, main: i64, count: usize) -> impl Iterator<Item = Location> + '_ {
-        self.entries().take(count).filter(move |(written, _)| *written < main).map(|(_, location)| location)
-    }
-
-    /// Returns each location with the main revision that wrote it, or 0 if that is unknown.
-    fn entries(&self) -> impl Iterator<Item = (i64, Location)> + '_ {
         let revisions = self.histories.iter().enumerate();
         let revisions = revisions.flat_map(|(at, history)| history.iter(if at == 0 { self.popped } else { 0 }));
-        let named = self.named[self.gone..].iter().map(|&location| (0, location));
-        named.chain(revisions.map(|revision| (revision.modified.main, revision.location)))
+        self.named[self.gone..].iter().copied().chain(revisions.map(|revision| revision.location))
     }
 }

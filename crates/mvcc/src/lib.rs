@@ -35,7 +35,7 @@ mod view;
 
 pub use cetera_storage::{
     revision::Revision,
-    revlog::{Location, LogError},
+    revlog::{Cold, Location, LogError},
 };
 
 pub use self::{

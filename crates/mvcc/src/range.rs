@@ -60,10 +60,17 @@ pub(crate) trait Payloads {
     /// Hints that the record at `location` will be read soon.
     fn prefetch(&self, _location: Location) {}
 
+    /// Returns whether the record at `location` can be read without waiting for the disk.
+    fn is_cached(&self, location: Location) -> bool;
+
     fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError>;
 }
 
 impl Payloads for LogReader {
+    fn is_cached(&self, location: Location) -> bool {
+        LogReader::is_cached(self, location)
+    }
+
     fn prefetch(&self, location: Location) {
         LogReader::prefetch(self, location);
     }
@@ -74,8 +81,33 @@ impl Payloads for LogReader {
 }
 
 impl Payloads for RevLog {
+    fn is_cached(&self, location: Location) -> bool {
+        RevLog::is_cached(self, location)
+    }
+
     fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, LogError> {
         RevLog::read(self, location, f)
+    }
+}
+
+/// A source whose reads fail instead of waiting for the disk, unless they `may_block`.
+struct Guarded<'a, S> {
+    source: &'a S,
+    may_block: bool,
+}
+
+enum Unread {
+    Cold,
+    Failed(LogError),
+}
+
+impl<S: Payloads> Guarded<'_, S> {
+    #[inline]
+    fn read<R>(&self, location: Location, f: impl FnOnce(Record<'_>) -> R) -> Result<R, Unread> {
+        if !self.may_block && !self.source.is_cached(location) {
+            return Err(Unread::Cold);
+        }
+        self.source.read(location, f).map_err(Unread::Failed)
     }
 }
 
@@ -190,8 +222,18 @@ impl<'a, S: Payloads> Reading<'a, S> {
         Some(cost)
     }
 
+    /// Subtracts the cost of a query at the current revision from `budget`. Returns false if it is too small or the
+    /// query would wait for the disk.
+    pub(crate) fn reserve(&self, query: &RangeQuery<'a>, budget: &mut u64) -> bool {
+        let is_cached = |(_, live): (Key<'a>, KeyRevision)| self.source.is_cached(live.location);
+        let cost = self.cost(query, self.current, *budget);
+        let cost = cost.filter(|_| !reads_payloads(query) || self.live(query.bounds(), self.current).all(is_cached));
+        cost.inspect(|cost| *budget -= cost).is_some()
+    }
+
     /// Appends the `kvs`, `more` and `count` fields of the response to `out`, and subtracts their cost from `budget`.
-    /// Returns `None` if the budget is too small. In that case or on error, `out` is unchanged.
+    /// Returns `None` if the budget is too small, or is limited and a record is not in memory. In that case or on
+    /// error, `out` is unchanged.
     pub(crate) fn range(
         &self,
         query: &RangeQuery<'a>,
@@ -201,13 +243,14 @@ impl<'a, S: Payloads> Reading<'a, S> {
         let at = self.resolve(query.revision)?;
         let at = if is_injected(Bug::PastIsPresent) { self.current } else { at };
         let start = out.len();
+        let source = &Guarded { source: self.source, may_block: *budget == u64::MAX };
         let totals = if let Bounds::Single(key) = query.bounds() {
             let live = self.get(key, at);
             let Some(left) = budget.checked_sub(live.map_or(0, |live| pair_cost(query, || key.len(), &live))) else {
                 return Ok(None);
             };
             *budget = left;
-            self.single(query, key, live, out)
+            self.single(source, query, key, live, out)
         } else {
             let Some(cost) = self.cost(query, at, *budget) else { return Ok(None) };
             *budget -= cost;
@@ -215,9 +258,9 @@ impl<'a, S: Payloads> Reading<'a, S> {
                 Ok(RangeTotals { count: self.count(query.bounds(), at) as i64, ..Default::default() })
             } else if query.is_default_ordering() && !query.has_revision_filters() {
                 out.reserve(cost as usize);
-                self.in_order(query, at, out)
+                self.in_order(source, query, at, out)
             } else {
-                self.arranged(query, at, out)
+                self.arranged(source, query, at, out)
             }
         };
         match totals {
@@ -225,30 +268,40 @@ impl<'a, S: Payloads> Reading<'a, S> {
                 totals.encode(out);
                 Ok(Some(totals))
             }
-            Err(error) => {
+            Err(unread) => {
                 out.truncate(start);
-                Err(error.into())
+                match unread {
+                    Unread::Cold => Ok(None),
+                    Unread::Failed(error) => Err(error.into()),
+                }
             }
         }
     }
 
     fn single(
         &self,
+        source: &Guarded<'_, S>,
         query: &RangeQuery<'a>,
         key: &'a [u8],
         live: Option<KeyRevision>,
         out: &mut BytesMut,
-    ) -> Result<RangeTotals, LogError> {
+    ) -> Result<RangeTotals, Unread> {
         let Some(live) = live else { return Ok(RangeTotals::default()) };
         if query.count_only || !query.accepts(live.created, live.modified.main) {
             return Ok(RangeTotals { count: 1, ..Default::default() });
         }
-        self.put_pair(query, || key.into(), &live, &mut Vec::new(), out)?;
+        Self::put_pair(source, query, || key.into(), &live, &mut Vec::new(), out)?;
         Ok(RangeTotals { count: 1, kvs: 1, more: false })
     }
 
     /// Handles the common case of key order without filters, writing pairs as the index yields them.
-    fn in_order(&self, query: &RangeQuery<'a>, at: i64, out: &mut BytesMut) -> Result<RangeTotals, LogError> {
+    fn in_order(
+        &self,
+        source: &Guarded<'_, S>,
+        query: &RangeQuery<'a>,
+        at: i64,
+        out: &mut BytesMut,
+    ) -> Result<RangeTotals, Unread> {
         let Bounds::Span(start, end) = query.bounds() else {
             unreachable!("single-key queries are handled separately")
         };
@@ -272,7 +325,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
                 totals.more = true;
                 break;
             }
-            self.put_pair(query, || entry.key(), &found, &mut buffer, out)?;
+            Self::put_pair(source, query, || entry.key(), &found, &mut buffer, out)?;
             totals.kvs += 1;
         }
         totals.count = if totals.more { self.count(query.bounds(), at) } else { totals.kvs } as i64;
@@ -280,7 +333,13 @@ impl<'a, S: Payloads> Reading<'a, S> {
     }
 
     /// Handles filtered or sorted queries (KV-3, KV-6, KV-7): collects, sorts, truncates and then writes the pairs.
-    fn arranged(&self, query: &RangeQuery<'a>, at: i64, out: &mut BytesMut) -> Result<RangeTotals, LogError> {
+    fn arranged(
+        &self,
+        source: &Guarded<'_, S>,
+        query: &RangeQuery<'a>,
+        at: i64,
+        out: &mut BytesMut,
+    ) -> Result<RangeTotals, Unread> {
         let Bounds::Span(start, end) = query.bounds() else {
             unreachable!("single-key queries are handled separately")
         };
@@ -293,7 +352,7 @@ impl<'a, S: Payloads> Reading<'a, S> {
             .collect();
         let mut payloads = Vec::new();
         if query.sort_target == SortTarget::Value {
-            self.copy_payloads(&mut rows, &mut payloads)?;
+            Self::copy_payloads(source, &mut rows, &mut payloads)?;
         }
         sort(&mut rows, query, &payloads);
         let limit = if query.limit > 0 { usize::try_from(query.limit).unwrap_or(usize::MAX) } else { usize::MAX };
@@ -304,16 +363,16 @@ impl<'a, S: Payloads> Reading<'a, S> {
             if query.sort_target == SortTarget::Value {
                 put_payload(query.keys_only, &payloads[row.payload.clone()], out);
             } else {
-                self.put_pair(query, || row.entry.key(), &row.live, &mut buffer, out)?;
+                Self::put_pair(source, query, || row.entry.key(), &row.live, &mut buffer, out)?;
             }
         }
         Ok(RangeTotals { count, kvs: rows.len() as u64, more })
     }
 
-    fn copy_payloads(&self, rows: &mut [Row<'_>], payloads: &mut Vec<u8>) -> Result<(), LogError> {
+    fn copy_payloads(source: &Guarded<'_, S>, rows: &mut [Row<'_>], payloads: &mut Vec<u8>) -> Result<(), Unread> {
         for row in rows {
             let start = payloads.len();
-            row.value = self.source.read(row.live.location, |record| {
+            row.value = source.read(row.live.location, |record| {
                 payloads.extend_from_slice(record.payload);
                 let value = KeyValueRef::of_payload(record.payload).value;
                 let at = if value.is_empty() { 0 } else { value.as_ptr() as usize - record.payload.as_ptr() as usize };
@@ -326,13 +385,13 @@ impl<'a, S: Payloads> Reading<'a, S> {
 
     /// Writes one pair. Unless sorted by value, a keys-only pair comes from the index and has no lease (KV-5).
     fn put_pair<'k>(
-        &self,
+        source: &Guarded<'_, S>,
         query: &RangeQuery<'_>,
         key: impl FnOnce() -> Key<'k>,
         live: &KeyRevision,
         buffer: &mut Vec<u8>,
         out: &mut BytesMut,
-    ) -> Result<(), LogError> {
+    ) -> Result<(), Unread> {
         if query.keys_only && query.sort_target != SortTarget::Value {
             let kv = KeyValueRef {
                 key: key().assemble(buffer),
@@ -346,15 +405,19 @@ impl<'a, S: Payloads> Reading<'a, S> {
             kv.encode(out);
             return Ok(());
         }
-        let written = self.source.read(live.location, |record| {
+        let written = source.read(live.location, |record| {
             let is_it = record.revision == live.modified;
             if is_it {
                 put_payload(query.keys_only, record.payload, out);
             }
             is_it
         })?;
-        if written { Ok(()) } else { Err(LogError::Misplaced { location: live.location }) }
+        if written { Ok(()) } else { Err(Unread::Failed(LogError::Misplaced { location: live.location })) }
     }
+}
+
+fn reads_payloads(query: &RangeQuery<'_>) -> bool {
+    !query.count_only && (!query.keys_only || query.sort_target == SortTarget::Value)
 }
 
 /// Returns the bytes that a query reads for one live key.

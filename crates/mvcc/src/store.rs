@@ -14,7 +14,7 @@ mod rewrite;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cetera_storage::revlog::{LogError, RevLog};
+use cetera_storage::revlog::{Location, LogError, RevLog};
 
 use crate::{
     changes::Changes,
@@ -140,7 +140,7 @@ impl Store {
         self.hashes = remember(&self.hashes, hash);
     }
 
-    /// Flushes the log to the page cache and returns a snapshot. Fails if the disk is full or faulty. A full disk loses
+    /// Flushes the log and returns a snapshot. Fails if the disk is full or faulty. A full disk loses
     /// no data, and the call can be retried.
     pub fn view(&mut self) -> Result<View, LogError> {
         self.log.flush()?;
@@ -163,6 +163,16 @@ impl Store {
     /// Returns the revision log, for queries about its size and health.
     pub fn log(&self) -> &RevLog {
         &self.log
+    }
+
+    /// Returns the revision log, for its maintenance. Appending to it or releasing records corrupts the store.
+    pub fn log_mut(&mut self) -> &mut RevLog {
+        &mut self.log
+    }
+
+    /// Returns the locations of the live keys from `key` to `end`, using etcd's range convention.
+    pub fn locations<'a>(&'a self, key: &'a [u8], end: &'a [u8]) -> impl Iterator<Item = Location> {
+        self.reading(self.current).live(Bounds::new(key, end), self.current).map(|(_, live)| live.location)
     }
 
     /// Checks the invariants that hold between transactions.

@@ -70,9 +70,9 @@ impl WriteTxn<'_> {
         self.reading().get(key, self.revision())
     }
 
-    /// Hints that the payloads at `locations` will be read soon, so that they load from disk in parallel.
-    pub fn read_ahead(&self, locations: &[Location]) {
-        locations.iter().for_each(|location| self.store.log.read_ahead(*location));
+    /// Returns whether the payload at `location` can be read without waiting for the disk.
+    pub fn is_cached(&self, location: Location) -> bool {
+        self.store.log.is_cached(location)
     }
 
     /// Returns a copy of the payload at a location obtained from this transaction.
@@ -99,7 +99,7 @@ impl WriteTxn<'_> {
 
     /// Like [`View::reserve`](crate::View::reserve), but includes this transaction's writes.
     pub fn reserve(&self, query: &RangeQuery<'_>, budget: &mut u64) -> bool {
-        self.reading().cost(query, self.revision(), *budget).inspect(|cost| *budget -= cost).is_some()
+        self.reading().reserve(query, budget)
     }
 
     /// Selects the pairs of `query` as this transaction sees them now, to be read from a view after it has committed.

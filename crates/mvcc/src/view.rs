@@ -67,7 +67,8 @@ impl View {
     }
 
     /// Like [`View::range`], but subtracts the bytes that the query reads from `budget`. Returns `None`, without
-    /// changing `out`, if the budget is too small. Use [`View::select`] for such a range.
+    /// changing `out`, if the budget is too small or the query would wait for the disk. Use [`View::select`] for such a
+    /// range. A budget of `u64::MAX` always suffices.
     pub fn range_within(
         &self,
         query: &RangeQuery<'_>,
@@ -77,9 +78,10 @@ impl View {
         self.reading().range(query, budget, out)
     }
 
-    /// Subtracts the bytes that `query` reads at the latest revision from `budget`. Returns false if it is too small.
+    /// Subtracts the bytes that `query` reads at the latest revision from `budget`. Returns false if it is too small
+    /// or the query would wait for the disk.
     pub fn reserve(&self, query: &RangeQuery<'_>, budget: &mut u64) -> bool {
-        self.reading().cost(query, self.current, *budget).inspect(|cost| *budget -= cost).is_some()
+        self.reading().reserve(query, budget)
     }
 
     /// Returns whether this view can take the place of `older` for reads at `revision` or later.

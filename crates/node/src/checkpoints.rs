@@ -13,6 +13,7 @@
 
 use cetera_mvcc::{Store, View};
 
+use crate::job::Job;
 use crate::limits;
 
 /// Estimated checkpoint bytes per key. Used only for scheduling.
@@ -28,6 +29,8 @@ pub(crate) struct Checkpoints {
     /// Write-ahead log bytes applied since the last checkpoint started.
     log_bytes: u64,
     phase: CheckpointPhase,
+    /// The job that writes the state at this index, until the write-ahead log is durable that far.
+    unlogged: Option<(u64, Job)>,
     /// Size of the last checkpoint. With a long history, it far exceeds the estimate from the key count.
     last_bytes: u64,
     /// Index of the last durable checkpoint written or installed since startup.
@@ -65,6 +68,7 @@ impl Checkpoints {
             log_bytes_set,
             log_bytes: replayed_bytes,
             phase: CheckpointPhase::Idle,
+            unlogged: None,
             last_bytes: 0,
             index: 0,
             log,
@@ -97,14 +101,15 @@ impl Checkpoints {
 
     /// Returns whether a checkpoint should start now.
     ///
-    /// One is due when the write-ahead log reaches its threshold. While no rewrite is running, one is also due if it
+    /// One is due when the write-ahead log reaches its threshold, which is the minimum if the disk is nearly full.
+    /// While no rewrite is running, one is also due if it
     /// would free its own size in retired segments, or if retired segments block further rewrites. Without writes,
     /// nothing else would ever free them.
     pub(crate) fn is_due(&self, store: &Store, view: &View, now_ms: u64) -> bool {
         if self.is_in_progress() {
             return false;
         }
-        let due = self.due_bytes(view, LOG_BYTES_PER_INDEX_BYTE);
+        let due = self.due_bytes(view, if store.log().is_low_on_space() { 0 } else { LOG_BYTES_PER_INDEX_BYTE });
         let rests = self.rewrite == Rewrite::Idle && !store.is_relocating();
         let worth = if store.log().is_low_on_space() { 1 } else { self.due_bytes(view, 1) };
         now_ms >= self.pause_until_ms
@@ -144,9 +149,14 @@ impl Checkpoints {
         self.phase == CheckpointPhase::Synced
     }
 
-    pub(crate) fn writing(&mut self) {
-        self.phase = CheckpointPhase::Writing;
-        self.log_bytes = 0;
+    /// Queues the job that writes the state at `index`.
+    pub(crate) fn write(&mut self, index: u64, job: Job) {
+        (self.phase, self.log_bytes, self.unlogged) = (CheckpointPhase::Writing, 0, Some((index, job)));
+    }
+
+    /// Takes the queued job if the write-ahead log has its entries.
+    pub(crate) fn take_logged(&mut self, durable_index: u64) -> Option<Job> {
+        self.unlogged.take_if(|(index, _)| *index <= durable_index).map(|(_, job)| job)
     }
 
     /// Records that the checkpoint at `index` is durable. Returns false if the state was replaced in the meantime.
@@ -185,14 +195,14 @@ impl Checkpoints {
     }
 
     /// Delays the next attempt after a failure such as a full disk.
-    pub(crate) fn pause(&mut self, now_ms: u64) {
+    fn pause(&mut self, now_ms: u64) {
         self.pause_until_ms = now_ms + limits::REWRITE_RETRY_MS;
     }
 
     /// Records that the state was replaced by the checkpoint at `index` over revision log `log`. Returns true if this
     /// ends a checkpoint that was between its two jobs, because no job result will report that.
     pub(crate) fn state_replaced(&mut self, index: u64, log: u32) -> bool {
-        let ends = self.phase == CheckpointPhase::Synced;
+        let ends = self.unlogged.take().is_some() || self.phase == CheckpointPhase::Synced;
         self.phase = if ends || !self.is_in_progress() { CheckpointPhase::Idle } else { CheckpointPhase::Stale };
         self.rewrite = if self.rewrite == Rewrite::Idle { Rewrite::Idle } else { Rewrite::Stale };
         (self.index, self.log, self.log_bytes) = (index, log, 0);

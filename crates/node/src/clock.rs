@@ -16,10 +16,10 @@ impl Clock {
         now_ms - *self.ticked_ms.get_or_insert(now_ms)
     }
 
-    /// Records a tick. Returns whether any entry was applied since the previous one.
-    pub(crate) fn tick(&mut self, now_ms: u64, applied: u64) -> bool {
+    /// Records a tick. Returns the applied index at the previous one.
+    pub(crate) fn tick(&mut self, now_ms: u64, applied: u64) -> u64 {
         self.ticked_ms = Some(now_ms);
-        std::mem::replace(&mut self.applied_at_tick, applied) != applied
+        std::mem::replace(&mut self.applied_at_tick, applied)
     }
 
     /// Records an apply that may take up to `ms`.

@@ -118,6 +118,8 @@ pub enum Event {
     Settle(Ticket),
     /// Exports the current state, for a snapshot that a client requested.
     Export(Ticket),
+    /// Like [`Event::Export`], but responds only once this member's log has every entry of the state.
+    ExportLogged(Ticket),
     /// Decoded messages from other members.
     Peer(Vec<PeerMessage>),
     /// A connection to the given member was reset or refused, so its process is gone. If it was the leader, an election

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_mvcc::{CompactionHash, HashKv, StoreRewrite};
+use cetera_mvcc::{Cold, CompactionHash, HashKv, StoreRewrite};
 use cetera_proto::ceterapb::SnapshotFile;
 use cetera_proto::raftpb;
 use cetera_raft::Entry;
@@ -19,19 +19,31 @@ use cetera_state::checkpoint::StateCheckpoint;
 use cetera_storage::checkpoint::{self, CheckpointWriter};
 use cetera_storage::datadir;
 use cetera_storage::revision::Revision;
-use cetera_storage::revlog::{LogManifest, LogReader, RewriteDone, SyncJob};
+use cetera_storage::revlog::{LogManifest, LogReader, RemoveJob, RewriteDone, SyncJob, WriteJob};
 use cetera_storage::vfs::{File, Vfs};
 use cetera_storage::wal::WalReader;
 
 use crate::checkpoint_sink::Sink;
 use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
+use crate::shell::DiskSpace;
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 
 /// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.
 const SCRUB_BYTES: u64 = 8 << 20;
 
 pub enum Job {
+    /// Writes the records that are only in memory to the revision log with this directory number.
+    WriteRecords {
+        log: u32,
+        job: WriteJob,
+    },
+    /// Loads records into memory.
+    Load(Cold, Loader),
+    /// Unlinks the revision log segments that rewrites have replaced.
+    RemoveSegments(RemoveJob),
+    /// Measures the free disk space, for the shell.
+    MeasureDisk,
     /// Syncs the revision log, so that the following checkpoint has little left to sync.
     SyncLog(SyncJob),
     /// Writes the state at an applied index to a checkpoint file.
@@ -71,12 +83,19 @@ pub enum Job {
     },
 }
 
+/// The work that waits for a [`Job::Load`].
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Loader {
+    Apply,
+    Slices,
+}
+
 /// A job queue. Jobs in the same lane run sequentially, in order.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum Lane {
     /// Write-heavy jobs that can take seconds.
     Work,
-    /// Short, latency-sensitive reads.
+    /// Short, latency-sensitive reads and buffered writes.
     Reads,
 }
 
@@ -109,6 +128,10 @@ pub struct NewSnapshot {
 impl fmt::Debug for Job {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::WriteRecords { log, .. } => write!(f, "WriteRecords({log})"),
+            Self::Load(cold, loader) => write!(f, "Load({cold:?}, {loader:?})"),
+            Self::RemoveSegments(_) => f.write_str("RemoveSegments"),
+            Self::MeasureDisk => f.write_str("MeasureDisk"),
             Self::SyncLog(_) => f.write_str("SyncLog"),
             Self::Checkpoint { index, .. } => write!(f, "Checkpoint({index})"),
             Self::Rewrite(_) => f.write_str("Rewrite"),
@@ -133,6 +156,7 @@ pub enum Work {
     Scrub,
     KeepEvidence,
     Quarantine,
+    Remove,
 }
 
 impl Work {
@@ -140,6 +164,7 @@ impl Work {
         match self {
             Self::Checkpoint => "checkpoint",
             Self::Rewrite => "rewrite",
+            Self::Remove => "removing replaced revision log segments",
             Self::CompactionHash => "compaction hash",
             Self::CatchUp => "applying the log to a new state",
             Self::Scrub => "checking the revision log for corruption",
@@ -150,6 +175,13 @@ impl Work {
 }
 
 pub enum JobDone {
+    /// The records were written, unless there is an error.
+    RecordsWritten {
+        log: u32,
+        error: Option<String>,
+    },
+    Loaded(Loader),
+    Measured(DiskSpace),
     /// The revision log is synced up to its end at the time the job was created.
     LogSynced,
     /// The checkpoint at this index is durable.
@@ -191,6 +223,9 @@ pub enum JobDone {
 impl fmt::Debug for JobDone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::RecordsWritten { log, error } => write!(f, "RecordsWritten({log}, {error:?})"),
+            Self::Loaded(loader) => write!(f, "Loaded({loader:?})"),
+            Self::Measured(space) => write!(f, "{space:?}"),
             Self::LogSynced => f.write_str("LogSynced"),
             Self::Checkpoint { index, .. } => write!(f, "Checkpoint({index})"),
             Self::Rewrite(_) => f.write_str("Rewrite"),
@@ -210,7 +245,8 @@ impl fmt::Debug for JobDone {
 impl Job {
     pub fn lane(&self) -> Lane {
         match self {
-            Self::FetchEntries(_) | Self::Scrub(..) => Lane::Reads,
+            Self::FetchEntries(_) | Self::Scrub(..) | Self::Load(..) => Lane::Reads,
+            Self::WriteRecords { .. } | Self::MeasureDisk => Lane::Reads,
             _ => Lane::Work,
         }
     }
@@ -218,6 +254,18 @@ impl Job {
     /// Runs the job on the calling thread. `checkpoints` is the checkpoint directory.
     pub fn run(self, vfs: &Arc<dyn Vfs>, checkpoints: &Path) -> JobDone {
         match self {
+            Self::WriteRecords { log, job } => {
+                JobDone::RecordsWritten { log, error: job.run().err().map(|error| error.to_string()) }
+            }
+            Self::Load(cold, loader) => {
+                cold.load();
+                JobDone::Loaded(loader)
+            }
+            Self::RemoveSegments(job) => match job.run() {
+                Ok(_) => JobDone::Removed,
+                Err(error) => JobDone::Failed { what: Work::Remove, error: error.to_string() },
+            },
+            Self::MeasureDisk => JobDone::Measured(DiskSpace::at(vfs.as_ref(), checkpoints)),
             Self::SyncLog(sync) => match sync.run() {
                 Ok(()) => JobDone::LogSynced,
                 Err(error) => JobDone::Failed { what: Work::Checkpoint, error: error.to_string() },

@@ -16,6 +16,8 @@ pub(crate) struct Leader {
     pub(crate) is_unconfirmed: bool,
     /// The term in which this member last proposed an ID for its history.
     pub(crate) id_term: u64,
+    /// When this member last tried to hand over because of its slow disk.
+    pub(crate) handover_ms: u64,
     pub(crate) busy_members: BusyMembers,
     pub(crate) revocations: Revocations,
     /// The other members' progress as of the last tick.

@@ -26,6 +26,7 @@ use cetera_proto::ceterapb::{LeaseAnswer, LeaseAsk, LeaseReply};
 use cetera_state::LeaseEffect;
 use cetera_state::lease::LeaseTable;
 
+pub(crate) use self::due::revoked_by;
 use self::forward::Forwarder;
 pub(crate) use self::forward::{decode_request, reports_missing};
 use self::lessor::{Lessor, Renewed};

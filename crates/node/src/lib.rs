@@ -16,9 +16,11 @@ mod checkpoints;
 mod clock;
 mod compaction;
 mod contacts;
+mod disks;
 pub mod event;
 pub mod evidence;
 mod failover;
+pub mod freshness;
 mod health;
 pub mod history;
 pub mod id_map;
@@ -46,5 +48,5 @@ mod transfers;
 
 pub use event::{Change, Effects, Event, EventBatch, Fatal, Proposal, Rejection, Reply, Ticket};
 pub use node::{Node, NodeConfig};
-pub use published::{MemberProgress, Published};
+pub use published::{MemberProgress, Published, SlowDisk};
 pub use retention::Unarchived;

@@ -99,6 +99,16 @@ pub const SILENT_LOG_SHARE: u64 = 16;
 /// still continues from it, however long the transfer takes. With [`CHECKPOINT_LOG_BYTES_MAX`], this leaves space for
 /// new entries.
 pub const FOLLOWING_LOG_SHARE: u64 = 2;
+/// Entries retained for inactive members may also take at most 1/`SILENT_SPACE_SHARE` of the disk space that the log
+/// could use without reaching the reserve.
+pub const SILENT_SPACE_SHARE: u64 = 4;
+
+/// The same divisor for members that are catching up, snapshot receivers and the archive.
+pub const FOLLOWING_SPACE_SHARE: u64 = 2;
+
+/// Maximum number of exports that wait for the log. Each pins a state.
+pub const HELD_EXPORTS_MAX: usize = 4;
+
 /// Maximum duration of a snapshot transfer, whose files occupy disk space until it ends. The shell abandons a stalled
 /// connection much sooner.
 pub const SNAPSHOT_SEND_MS_MAX: u64 = 60 * 60 * 1_000;
@@ -112,10 +122,43 @@ pub const SNAPSHOT_FAILURES: u32 = 3;
 pub const SCRUB_INTERVAL_MS: u64 = 10 * 60 * 1_000;
 /// How long a snapshot is kept for reuse after it was last needed.
 pub const SNAPSHOT_REUSE_MS: u64 = 30_000;
-/// Bytes of unsynced entries above which a follower drops appends from the leader.
-pub const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
-/// Maximum bytes of forwarded proposals held during a leader change, sized for one election.
-pub const HELD_FORWARDED_BYTES_MAX: usize = 16 << 20;
+/// The memory size that limits are derived from if the member has more, or its size is unknown.
+pub const MEMORY_BYTES_MAX: usize = 4 << 30;
+
+/// Returns the most data that may wait for the disk in a member with this much memory. Entries are held twice until
+/// they are synced, and the queues to other members have limits of the same order.
+pub fn backlog_bytes(memory_bytes: usize) -> usize {
+    memory_bytes.clamp(64 << 20, MEMORY_BYTES_MAX) / 16
+}
+
+/// A member's proposals in flight may take 1/`IN_FLIGHT_SHARE` of the backlog, so that a follower that keeps up never
+/// drops an append. Further proposals are held.
+pub const IN_FLIGHT_SHARE: usize = 4;
+
+/// Unwritten revision log bytes at which they are written without waiting for the next tick.
+pub const RECORDS_WRITE_BYTES: u64 = 256 << 10;
+
+/// Sync latency at which a disk is slow, if it lasts for an election timeout.
+pub const SLOW_SYNC_MS: u64 = 100;
+
+/// Election timeouts of fast syncs after which a slow disk has recovered, at most.
+pub const RECOVERY_ELECTIONS: u64 = 5;
+
+/// A leader with a slow disk hands over to a member whose disk is this many times faster.
+pub const HANDOVER_FACTOR: u64 = 4;
+
+/// Election timeouts for which a member leads before it hands over, and between two attempts.
+pub const HANDOVER_ELECTIONS: u64 = 5;
+
+/// Election timeouts that one sync may take before the disk counts as stalled, which shortens that wait to as many.
+pub const STALL_ELECTIONS: u64 = 2;
+
+/// The most election timeouts that a candidate waits in addition for votes from slow disks.
+pub const VOTE_ELECTIONS_MAX: u64 = 6;
+
+/// Election timeouts after which a member that cannot confirm that it is current is stale. It checks once per election
+/// timeout.
+pub const STALE_ELECTIONS: u64 = 4;
 /// Deleted keys at which a step counts as slow. Deleting this many takes about a millisecond.
 pub const LONG_DELETIONS: u64 = 1_000;
 /// Changes per millisecond that even an overloaded member applies. A slower member counts as hung.

@@ -1,4 +1,5 @@
-//! Tracks the write-ahead log writes that are not durable yet, and the responses that wait for them.
+//! Tracks the write-ahead log writes that are not durable yet, their latency, and the responses that wait for
+//! them.
 
 use std::collections::VecDeque;
 
@@ -17,28 +18,54 @@ const FIELDS_BYTES_MAX: usize = 5 * 11;
 #[derive(Debug)]
 pub(crate) struct LogWrites {
     hard_state: raftpb::HardState,
-    /// The number and size of each write, in order. `bytes` is their total size.
-    in_flight: VecDeque<(u64, usize)>,
+    /// The writes in order. `bytes` is their total size.
+    in_flight: VecDeque<InFlight>,
     bytes: usize,
+    /// When the sync in progress started or, if there is none, when the last one ended.
+    since_ms: u64,
+    last_sync_ms: u64,
     /// Responses to applied membership changes, as (write that makes the change durable, request ID, response).
     changes: VecDeque<(u64, u64, Reply)>,
 }
 
+#[derive(Debug)]
+struct InFlight {
+    number: u64,
+    bytes: usize,
+    /// The index of its last entry, or 0.
+    last_index: u64,
+    queued_ms: u64,
+}
+
+/// Approximate memory per unsynced entry or write, in addition to its data.
+const OVERHEAD_BYTES: usize = 128;
+
 impl LogWrites {
     pub(crate) fn new(hard_state: raftpb::HardState) -> Self {
-        Self { hard_state, in_flight: VecDeque::new(), bytes: 0, changes: VecDeque::new() }
+        Self {
+            hard_state,
+            in_flight: VecDeque::new(),
+            bytes: 0,
+            since_ms: 0,
+            last_sync_ms: 0,
+            changes: VecDeque::new(),
+        }
     }
 
     /// Returns the log write that `ready` requires, if any.
-    pub(crate) fn write(&mut self, ready: &mut Ready) -> Option<WalWrite> {
+    pub(crate) fn write(&mut self, ready: &mut Ready, now_ms: u64) -> Option<WalWrite> {
         if let Some(hard_state) = ready.hard_state.take() {
             self.hard_state = hard_state;
         }
         if ready.number == 0 {
             return None;
         }
-        let bytes = ready.entries.iter().map(|entry| entry.data.len()).sum();
-        self.in_flight.push_back((ready.number, bytes));
+        if self.in_flight.is_empty() {
+            self.since_ms = now_ms;
+        }
+        let bytes = ready.entries.iter().fold(OVERHEAD_BYTES, |bytes, entry| bytes + OVERHEAD_BYTES + entry.data.len());
+        let last_index = ready.entries.last().map_or(0, |entry| entry.index);
+        self.in_flight.push_back(InFlight { number: ready.number, bytes, last_index, queued_ms: now_ms });
         self.bytes += bytes;
         let batch = WalBatch {
             entries: encode_entries(&ready.entries),
@@ -49,10 +76,36 @@ impl LogWrites {
     }
 
     /// Records that write `number` and all earlier ones are durable.
-    pub(crate) fn persisted(&mut self, number: u64) {
-        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(write, _)| *write <= number) {
-            self.bytes -= bytes;
+    pub(crate) fn persisted(&mut self, number: u64, now_ms: u64) {
+        (self.last_sync_ms, self.since_ms) = (self.stalled_ms(now_ms), now_ms);
+        while let Some(write) = self.in_flight.pop_front_if(|write| write.number <= number) {
+            self.bytes -= write.bytes;
         }
+    }
+
+    /// Returns how long the sync in progress has taken, or 0 if there is none.
+    pub(crate) fn stalled_ms(&self, now_ms: u64) -> u64 {
+        if self.in_flight.is_empty() { 0 } else { now_ms.saturating_sub(self.since_ms) }
+    }
+
+    /// Returns the duration of the last sync, or of the one in progress if that is longer.
+    pub(crate) fn latency_ms(&self, now_ms: u64) -> u64 {
+        self.last_sync_ms.max(self.stalled_ms(now_ms))
+    }
+
+    /// Returns how long the log has had nothing to write.
+    pub(crate) fn idle_ms(&self, now_ms: u64) -> u64 {
+        if self.in_flight.is_empty() { now_ms.saturating_sub(self.since_ms) } else { 0 }
+    }
+
+    /// Discounts time in which the node did not run, and so could not learn that a sync had ended.
+    pub(crate) fn exclude(&mut self, paused_ms: u64) {
+        self.since_ms += paused_ms;
+    }
+
+    /// Returns the age of the oldest unsynced write with entries after `index`, or 0 if there is none.
+    pub(crate) fn age_after(&self, index: u64, now_ms: u64) -> u64 {
+        self.in_flight.iter().find(|write| write.last_index > index).map_or(0, |write| now_ms - write.queued_ms)
     }
 
     /// Returns the bytes of entries that are not durable yet.
@@ -64,13 +117,13 @@ impl LogWrites {
     /// operator may wipe a removed member as soon as the response arrives, and a group that forgot the removal might
     /// need its vote.
     pub(crate) fn reply_when_durable(&mut self, id: u64, reply: Reply) {
-        let write = self.in_flight.back().map_or(0, |(write, _)| *write);
+        let write = self.in_flight.back().map_or(0, |write| write.number);
         self.changes.push_back((write, id, reply));
     }
 
     /// Takes the next held response whose write is durable, with its request ID.
     pub(crate) fn next_durable(&mut self) -> Option<(u64, Reply)> {
-        let written = self.in_flight.front().map_or(u64::MAX, |(write, _)| *write);
+        let written = self.in_flight.front().map_or(u64::MAX, |write| write.number);
         self.changes.pop_front_if(|(write, ..)| *write < written).map(|(_, id, reply)| (id, reply))
     }
 }

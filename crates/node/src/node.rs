@@ -11,8 +11,9 @@
 //! Invariants:
 //!
 //! - applied <= committed <= last index. Each entry is applied once, in order.
-//! - The write-ahead log is the only file synced before a write is acknowledged, and the reply is sent only after the
-//!   fsync that covers the write has succeeded.
+//! - The write-ahead log is the only file synced before a write is acknowledged, and the reply is sent only after a
+//!   quorum has synced the write. This member need not be in that quorum, so the state can be ahead of its log.
+//! - No checkpoint, replacement state or archive upload is ahead of this member's durable log.
 //! - A reply is returned together with the published state that contains its effect, and is delivered after it.
 //! - Background slices are bounded, and run after the batch's replies have been produced.
 
@@ -22,6 +23,7 @@ mod catch_up;
 mod commit_notice;
 mod compare;
 mod config;
+mod disks;
 mod failover;
 mod history;
 mod input;
@@ -34,6 +36,7 @@ mod reads;
 mod stall;
 mod transfer;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cetera_bugs::{Bug, is_injected};
@@ -52,14 +55,17 @@ use crate::checkpoints::Checkpoints;
 use crate::clock::Clock;
 use crate::compaction::Compaction;
 use crate::contacts::Contacts;
-use crate::event::{Effects, Event, Fatal, Implementation};
+use crate::disks::Disks;
+use crate::event::{Effects, Event, Fatal, Implementation, Reply, Ticket};
 use crate::evidence::Quarantine;
 use crate::failover::Failover;
+use crate::freshness::Confirmations;
 use crate::health::Health;
 pub use crate::health::Trust;
 use crate::history::Peers;
 use crate::leader::Leader;
 use crate::leases::Leases;
+use crate::limits;
 use crate::log_writes::LogWrites;
 use crate::migration::Migration;
 use crate::nospace::SpaceMonitor;
@@ -95,8 +101,22 @@ pub struct Node {
     reads: Reads,
     leases: Leases,
     writes: LogWrites,
-    /// Committed entries that are not applied yet.
-    committed: Option<Vec<Entry>>,
+    disks: Disks,
+    confirmations: Confirmations,
+    /// When the job that writes the revision log started, while it runs.
+    writing_records_ms: Option<u64>,
+    /// Exports that wait for the log to reach their index.
+    exports: VecDeque<(u64, Ticket, Reply)>,
+    /// Committed entries that are not applied yet, and their size.
+    committed: VecDeque<Entry>,
+    committed_bytes: usize,
+    /// Whether a ready was processed since the last apply.
+    has_readies: bool,
+    /// Whether apply waits for records to be loaded, and the last entry that waited.
+    is_loading: bool,
+    loaded_index: u64,
+    /// Whether background slices wait for records to be loaded.
+    is_slice_loading: bool,
 
     health: Health,
     quarantine: Quarantine,
@@ -153,6 +173,8 @@ impl Node {
         let mut peers = Peers::new(disk.history, disk.history_file, &state, &unapplied);
         peers.decide_from_log(&state);
         group.bar(health.is_fenced());
+        state.store_mut().log_mut().defer_writes().map_err(fatal)?;
+        let confirmations = Confirmations::new(now_ms, config.election_ms);
         let status = NodeStatus {
             leader: group.leader(),
             leader_since_ms: now_ms,
@@ -162,6 +184,8 @@ impl Node {
             history: peers.status(),
             unverified: Arc::default(),
             disagreeing: Arc::default(),
+            freshness: confirmations.shared.clone(),
+            slow_disks: Arc::default(),
         };
         let published = Arc::new(published_state(&config, &group, &mut state, status)?);
         let (member_id, nonce) = (config.member_id, config.nonce);
@@ -182,7 +206,16 @@ impl Node {
             reads: Reads::new(member_id, nonce),
             leases: Leases::new(nonce, config.request_timeout_ms()),
             writes: LogWrites::new(hard_state),
-            committed: None,
+            disks: Disks::default(),
+            confirmations,
+            writing_records_ms: None,
+            exports: VecDeque::new(),
+            committed: VecDeque::new(),
+            committed_bytes: 0,
+            has_readies: false,
+            is_loading: false,
+            loaded_index: 0,
+            is_slice_loading: false,
             quarantine: Quarantine::new(health.is_fenced(), &state),
             health,
             compaction: Compaction::default(),
@@ -233,7 +266,7 @@ impl Node {
         self.group.entry(index)
     }
 
-    /// Returns whether there is no other voter or learner, in which case the shell may sync the log on the node thread.
+    /// Returns whether there is no other voter or learner.
     pub fn is_alone(&self) -> bool {
         self.group.is_alone()
     }
@@ -247,9 +280,11 @@ impl Node {
         }
     }
 
-    /// Sets whether the disk is nearly full. If so, the store collects garbage that it would otherwise leave.
-    pub fn set_low_on_space(&mut self, short: bool) {
-        self.state.store_mut().set_low_on_space(short);
+    /// Reports the free space above the reserve on the disks of the write-ahead log and of the store. If the store's
+    /// is used up, the node reclaims space that it would otherwise leave.
+    pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
+        self.retention.set_spare_bytes(wal_spare_bytes);
+        self.state.store_mut().set_low_on_space(is_low);
     }
 
     /// Starts an election immediately. Used by a sole voter, which has no reason to wait.
@@ -276,9 +311,8 @@ impl Node {
     /// # Errors
     /// As [`Node::step`].
     pub fn begin(&mut self, events: &mut Vec<Event>, effects: &mut Effects) -> Result<(), Fatal> {
-        assert!(self.committed.is_none(), "begin was called before the previous step finished");
         for event in events.drain(..) {
-            self.take(event, effects);
+            self.take(event, effects)?;
         }
         if !self.quarantine.is_pending()
             && let Some(message) = self.incoming.offer(&self.group, self.config.member_id, self.checkpoints.log())
@@ -376,7 +410,10 @@ impl Node {
         self.note_applied_changes(u64::from(effects.tally.revoked));
         // Last, make a new history ID durable before any message carries it, and publish everything applied above.
         self.settle_history()?;
-        self.publish(effects)
+        self.publish(effects)?;
+        // Publishing has flushed this step's records.
+        self.write_records(limits::RECORDS_WRITE_BYTES.min(self.config.in_flight_bytes() as u64), effects);
+        Ok(())
     }
 
     /// Applies committed entries and processes readies until the group has none left. This is the first action of
@@ -441,7 +478,7 @@ impl Node {
         if let Some(metadata) = &ready.snapshot {
             self.install_snapshot(metadata, effects)?;
         }
-        effects.wal.extend(self.writes.write(&mut ready));
+        effects.wal.extend(self.writes.write(&mut ready, self.now_ms));
         for message in ready.messages {
             if message.r#type() == MessageType::MsgSnap {
                 self.send_snapshot(message, effects);
@@ -452,10 +489,9 @@ impl Node {
         for read in ready.reads {
             self.reads.confirmed(&read.context, read.index);
         }
-        match &mut self.committed {
-            Some(before) => before.extend(ready.committed),
-            None => self.committed = Some(ready.committed),
-        }
+        self.committed_bytes += ready.committed.iter().map(|entry| entry.data.len()).sum::<usize>();
+        self.committed.extend(ready.committed);
+        self.has_readies = true;
         Ok(())
     }
 

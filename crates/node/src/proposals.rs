@@ -1,7 +1,7 @@
 //! Tracks writes and membership changes from their arrival until their result is known.
 //!
-//! The writes of one batch enter the log as one append. While there is no leader, or leadership is being transferred,
-//! proposals are held in order and proposed later. A waiter gets its result when the entry is applied on this member
+//! The writes of one batch enter the log as one append. While there is no leader, leadership is being transferred or
+//! too much is in flight, proposals are held in order and proposed later. A waiter gets its result when the entry is applied on this member
 //! or, for a membership change, when that is also durable here. Otherwise it times out.
 //!
 //! Invariant: a proposal leaves this member at most once. Held proposals have never been sent, and sent ones are never
@@ -85,16 +85,25 @@ impl Proposals {
     }
 
     /// Holds a proposal forwarded by another member.
-    pub(crate) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64) {
-        self.held.forward_later(message, deadline_ms);
+    pub(crate) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64, bytes_max: usize) {
+        self.held.forward_later(message, deadline_ms, bytes_max);
     }
 
-    pub(crate) fn take_forwarded(&mut self) -> impl Iterator<Item = raftpb::Message> + use<> {
-        self.held.take_forwarded().into_iter().map(|(_, message)| message)
+    pub(crate) fn take_forwarded(&mut self, room: usize) -> impl Iterator<Item = raftpb::Message> + use<> {
+        self.held.take_forwarded(room).into_iter().map(|(_, message)| message)
     }
 
-    pub(crate) fn take_held(&mut self) -> VecDeque<(u64, Proposal)> {
-        self.held.take_proposals()
+    pub(crate) fn has_forwarded(&self) -> bool {
+        self.held.has_forwarded()
+    }
+
+    /// Returns the size of the proposals that were sent and have no result yet.
+    pub(crate) fn proposed_bytes(&self) -> usize {
+        self.waiters.bytes()
+    }
+
+    pub(crate) fn take_held(&mut self, room: usize) -> VecDeque<(u64, Proposal)> {
+        self.held.take_proposals(room)
     }
 
     pub(crate) fn take_held_changes(&mut self) -> VecDeque<(u64, Change)> {

@@ -11,6 +11,7 @@ use cetera_state::auth::AuthStore;
 use cetera_state::member::Member;
 use cetera_state::{EtcdFlags, StateHash};
 
+use crate::freshness::{Freshness, Stale};
 use crate::history::HistoryStatus;
 use crate::migration::MigrationStatus;
 
@@ -26,6 +27,14 @@ pub struct MemberProgress {
     pub in_snapshot: bool,
 }
 
+/// A member whose disk has been slow to sync for at least an election timeout.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub struct SlowDisk {
+    pub member: u64,
+    /// The duration of a recent slow sync, or of the one in progress.
+    pub latency_ms: u64,
+}
+
 /// A member's state at one point in time. Readers on any thread may hold it indefinitely without blocking the writer.
 #[derive(Clone)]
 pub struct Published {
@@ -37,6 +46,13 @@ pub struct Published {
     /// The term of the last applied entry, with a fingerprint that tells forked logs apart.
     pub epoch: Option<Epoch>,
     pub committed_index: u64,
+    /// The write-ahead log has the applied entries at least through this index. Later ones may be missing from it, or
+    /// it may still have the entries that they replace. Kept current only while the member has a backup archive.
+    pub logged_index: u64,
+    /// See [`Published::staleness`].
+    pub freshness: Arc<Freshness>,
+    /// The running members with a slow disk, including this one, sorted by ID.
+    pub slow_disks: Arc<Vec<SlowDisk>>,
     pub term: u64,
     /// The leader's member ID, or 0 if no leader is known.
     pub leader: u64,
@@ -88,6 +104,12 @@ pub struct Published {
 }
 
 impl Published {
+    /// Returns why this member is stale at `now_ms` on the node's clock, if it is. This is the only definition:
+    /// readiness, gRPC health and the requests that require a leader all use it.
+    pub fn staleness(&self, now_ms: u64) -> Option<Stale> {
+        self.freshness.staleness(self.no_leader_since_ms, now_ms)
+    }
+
     /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
     pub fn withholds_state(&self) -> bool {
         self.fenced || self.history.isolated

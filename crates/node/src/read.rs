@@ -27,6 +27,8 @@ pub(crate) enum Waiting {
     LeaseTable(Ticket, LeaseRequest, u64),
     /// This member's own leadership check after a pause.
     Leadership,
+    /// A check that this member has everything that was committed at this time.
+    Freshness(u64),
 }
 
 #[derive(Copy, Clone, Debug)]
@@ -117,7 +119,7 @@ impl Reads {
                     taken.push((*deadline, *requester, *request));
                     false
                 }
-                Waiting::Read(_) | Waiting::LeaseTable(..) | Waiting::Leadership => true,
+                Waiting::Read(_) | Waiting::LeaseTable(..) | Waiting::Leadership | Waiting::Freshness(_) => true,
             });
         };
         for (_, waiting) in &mut self.confirmed {
@@ -145,6 +147,13 @@ impl Reads {
         free
     }
 
+    /// Takes the confirmed renewals of the leases that `may_skip_apply` accepts, whatever their read index.
+    pub(crate) fn take_renewals(&mut self, may_skip_apply: impl Fn(i64) -> bool) -> Vec<Waiting> {
+        let is_ready = |it: &Waiting| matches!(it, Waiting::Lease(_, LeaseRequest::Renew(id)) if may_skip_apply(*id));
+        let rounds = self.confirmed.iter_mut();
+        rounds.flat_map(|(_, waiting)| waiting.extract_if(.., |(_, it)| is_ready(it))).map(|(_, it)| it).collect()
+    }
+
     pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<Waiting> {
         let mut due = Vec::new();
         let mut take = |list: &mut Vec<(u64, Waiting)>| {
@@ -153,9 +162,11 @@ impl Reads {
         if let Some(round) = &mut self.round {
             take(&mut round.waiting);
         }
-        for (_, waiting) in &mut self.confirmed {
+        self.round.take_if(|round| round.waiting.is_empty());
+        self.confirmed.retain_mut(|(_, waiting)| {
             take(waiting);
-        }
+            !waiting.is_empty()
+        });
         take(&mut self.queued);
         due
     }

@@ -81,8 +81,10 @@ pub struct Start {
     pub election_ms: u64,
     /// Whether to hold a pre-vote before each election.
     pub pre_vote: bool,
-    /// Whether the leader steps down when its disk stalls.
+    /// See [`NodeConfig::yields_on_stall`].
     pub yields_on_stall: bool,
+    /// See [`limits::backlog_bytes`].
+    pub backlog_bytes: usize,
     /// A value that differs at every startup.
     pub nonce: u64,
     pub now_ms: u64,
@@ -122,6 +124,7 @@ impl Default for Start {
             election_ms: 1_000,
             pre_vote: true,
             yields_on_stall: true,
+            backlog_bytes: limits::backlog_bytes(usize::MAX),
             nonce: 0,
             now_ms: 0,
             checkpoint_log_bytes: None,
@@ -292,7 +295,6 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
             election_ticks: (start.election_ms / start.tick_ms) as usize,
             heartbeat_ticks: 1,
             pre_vote: start.pre_vote,
-            yields_on_stall: start.yields_on_stall,
             seed: start.nonce,
         },
         GroupState {
@@ -302,7 +304,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
             before: (applied, applied_state.applied_term()),
             entries: undecided,
             on_disk: reach(&reader, first_offered).filter(|(first, _)| *first <= applied),
-            keep: start.keep,
+            keep: Keep { bytes: start.keep.bytes.min(start.backlog_bytes), ..start.keep },
         },
     )
     .map_err(state)?;
@@ -329,6 +331,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         long_deletions: start.long_deletions,
         nospace_clear_below: start.nospace_clear_below,
         etcd_flags: start.etcd_flags,
+        backlog_bytes: start.backlog_bytes,
+        yields_on_stall: start.yields_on_stall,
     };
     let log = checkpoint.map_or(0, |(_, log)| log);
     let is_broken = corrupt.found.is_some();

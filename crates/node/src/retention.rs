@@ -1,10 +1,11 @@
 //! Decides how much of the checkpointed write-ahead log to retain for other members and for the backup archive.
 //!
-//! Entries are retained only while they fit within a size limit. A member that falls further behind gets a snapshot,
-//! and the archive gets a gap and a new base.
+//! Entries are retained only while they fit within a size limit, which shrinks with the free disk space. A member that
+//! falls further behind gets a snapshot, and the archive gets a gap and a new base.
 
 use cetera_storage::wal::WalReader;
 
+use crate::limits;
 use crate::published::MemberProgress;
 
 /// The entries that the backup archive still needs.
@@ -21,7 +22,9 @@ pub(crate) struct Retention {
     /// Maximum bytes retained for inactive members.
     silent_bytes: u64,
     /// Maximum bytes retained for members that are catching up and for snapshot receivers.
-    pub(crate) following_bytes: u64,
+    following_bytes: u64,
+    /// The size that the log could have without reaching the disk's reserve, as last measured.
+    space_bytes: u64,
     pub(crate) unarchived: Option<Unarchived>,
     /// Whether any checkpointed entries are currently retained.
     pub(crate) holds: bool,
@@ -29,7 +32,21 @@ pub(crate) struct Retention {
 
 impl Retention {
     pub(crate) fn new(wal: WalReader, silent_bytes: u64, following_bytes: u64, unarchived: Option<Unarchived>) -> Self {
-        Self { wal, silent_bytes, following_bytes, unarchived, holds: false }
+        Self { wal, silent_bytes, following_bytes, space_bytes: u64::MAX, unarchived, holds: false }
+    }
+
+    /// Records the free space above the reserve, which is negative if the reserve is in use.
+    pub(crate) fn set_spare_bytes(&mut self, spare_bytes: i64) {
+        self.space_bytes = self.wal.bytes_from(1).saturating_add_signed(spare_bytes);
+    }
+
+    pub(crate) fn following_bytes(&self) -> u64 {
+        self.following_bytes.min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE)
+    }
+
+    /// Returns whether the log is larger than the free disk space warrants.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.wal.bytes_from(1) > self.space_bytes / limits::FOLLOWING_SPACE_SHARE
     }
 
     /// Returns the last index that the log may release.
@@ -43,11 +60,13 @@ impl Retention {
         sent: impl Iterator<Item = u64>,
         others: impl Iterator<Item = MemberProgress>,
     ) -> u64 {
-        let bytes = |is_active| if is_active { self.following_bytes } else { self.silent_bytes };
-        let needed = sent.map(|index| (index, self.following_bytes));
+        let following_bytes = self.following_bytes();
+        let silent_bytes = self.silent_bytes.min(self.space_bytes / limits::SILENT_SPACE_SHARE);
+        let bytes = |is_active| if is_active { following_bytes } else { silent_bytes };
+        let needed = sent.map(|index| (index, following_bytes));
         let needed = needed.chain(others.map(|it| (it.matched, bytes(it.is_active))));
         let needed = needed.chain(self.unarchived.map(|it| {
-            let bytes = it.max_bytes.min(self.following_bytes);
+            let bytes = it.max_bytes.min(following_bytes);
             // Until the archive's position is known, as after a restart, any part of the log may be enough for it.
             (if it.after == 0 { self.longest_tail(lowest, covered, bytes) } else { it.after }, bytes)
         }));

@@ -17,17 +17,14 @@
 //!    committed entries are applied. The node itself holds back any message that must wait for an fsync.
 //! 3. The second half handles any further messages and log writes, then token changes, the new published state, watch
 //!    events, replies and background jobs, in that order.
-//! 4. In a single-member cluster, log writes go last and the node thread syncs them itself. No other member is waiting,
-//!    and this saves two thread wake-ups.
 //!
 //! # Invariants
 //!
 //! - The node receives [`Event::Persisted`] only after the fsync that covers the write has succeeded. Only then does it
 //!   acknowledge the entries or count them toward a commit.
 //! - The state that contains a write is published before that write's reply or watch event is delivered.
-//! - The only lock held across an fsync is the write-ahead log's, and frontend threads never take it.
-//! - In a multi-member cluster, a thread that steps the node never waits for the disk, except for the node thread at
-//!   the end of a segment and after a checkpoint.
+//! - The only lock held across an fsync is the write-ahead log's, and no thread takes it while stepping the node.
+//! - A step waits for the disk only to install another member's state, or to record the cluster's history once.
 
 mod disk;
 mod due;
@@ -56,15 +53,13 @@ use crate::tally::Tally;
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub enum SteppedBy {
-    /// The node thread. It also monitors disk space, runs background slices, and may wait for an fsync in a
-    /// single-member cluster.
+    /// The node thread. It also runs timers and background slices.
     NodeThread,
     /// A thread that delivered an event.
     OtherThread,
 }
 
-/// The operations that a turn delegates to the server or the simulator. None may block, except
-/// [`Environment::write_inline`].
+/// The operations that a turn delegates to the server or the simulator. None may block.
 pub trait Environment {
     /// Returns the monotonic time since an arbitrary fixed point.
     fn now(&self) -> Duration;
@@ -74,15 +69,11 @@ pub trait Environment {
 
     fn take(&mut self, events: &mut Vec<Event>);
 
-    fn is_idle(&self) -> bool;
-
-    /// See [`LogSpace::is_preallocated`].
-    fn has_preallocated_space(&self, bytes: u64) -> bool;
-
     /// See [`LogSpace::has`].
-    fn has_log_space(&mut self, bytes: u64) -> bool;
+    fn has_log_space(&self, bytes: u64) -> bool;
 
-    fn check_disk_space(&self) -> DiskSpace;
+    /// If [`LogSpace::is_full`], runs [`LogWriter::find_space`] on a background thread.
+    fn find_log_space(&mut self);
 
     /// Reports that free disk space fell below the reserve of `reserve_bytes`, or recovered.
     fn disk_low(&mut self, low: bool, reserve_bytes: u64);
@@ -123,11 +114,6 @@ pub trait Environment {
 
     /// Queues a background job. Returns false if its thread has exited.
     fn work(&mut self, job: Job) -> bool;
-
-    /// Appends and syncs on this thread if no earlier writes are pending, and queues the writes otherwise. The node
-    /// receives the returned event in the next turn. If the write is still in flight, report its result through
-    /// [`Stepper::wrote`].
-    fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event>;
 }
 
 #[cfg(test)]

@@ -27,6 +27,10 @@ pub struct Tally {
     pub compaction_checked: Option<i64>,
     /// The index of the first transaction that this member rejected but etcd members may have performed.
     pub disputed: Option<u64>,
+    /// The member to which this leader started to hand over because of its slow disk.
+    pub handover: Option<u64>,
+    /// Set when this member fell behind the leader (true) or caught up again (false).
+    pub behind: Option<bool>,
 }
 
 impl Tally {

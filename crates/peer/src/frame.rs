@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use cetera_proto::ceterapb::{HistoryStamp, PeerMessage, peer_message::Body};
+use cetera_proto::ceterapb::{DiskStatus, HistoryStamp, PeerMessage, peer_message::Body};
 use cetera_storage::crc::{crc32c, crc32c_append};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -29,6 +29,7 @@ const FROM: u8 = 1 << 3;
 const TO: u8 = 2 << 3;
 const RAFT: u8 = 3 << 3 | 2;
 const HISTORY: u8 = 8 << 3 | 2;
+const DISK: u8 = 9 << 3 | 2;
 const ENTRIES: u8 = 7 << 3 | 2;
 const DATA: u8 = 4 << 3 | 2;
 
@@ -60,7 +61,7 @@ impl Encoder {
     /// Encodes a message. Returns `false` and adds nothing if it exceeds the frame limit.
     pub fn push(&mut self, message: PeerMessage) -> bool {
         match message.body {
-            Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, message.history, raft),
+            Some(Body::Raft(raft)) => self.push_raft(message.from, message.to, message.history, message.disk, raft),
             _ => {
                 let len = message.encoded_len();
                 self.frame(len, |arena, _| message.encode_raw(arena))
@@ -73,6 +74,7 @@ impl Encoder {
         from: u64,
         to: u64,
         history: Option<HistoryStamp>,
+        disk: Option<DiskStatus>,
         mut raft: cetera_proto::raftpb::Message,
     ) -> bool {
         let entries = std::mem::take(&mut raft.entries);
@@ -81,7 +83,8 @@ impl Encoder {
         let raft_len = raft.encoded_len() + of_entries;
         let history = history.map(|stamp| (stamp, stamp.encoded_len()));
         let history_len = history.map_or(0, |(_, len)| field_len(len));
-        let len = 2 + encoded_len_varint(from) + encoded_len_varint(to) + history_len + field_len(raft_len);
+        let disk_len = disk.map_or(0, |disk| field_len(disk.encoded_len()));
+        let len = 2 + encoded_len_varint(from) + encoded_len_varint(to) + history_len + disk_len + field_len(raft_len);
         self.frame(len, move |arena, cuts| {
             arena.put_u8(FROM);
             encode_varint(from, arena);
@@ -91,6 +94,11 @@ impl Encoder {
                 arena.put_u8(HISTORY);
                 encode_varint(len as u64, arena);
                 stamp.encode_raw(arena);
+            }
+            if let Some(disk) = disk {
+                arena.put_u8(DISK);
+                encode_varint(disk.encoded_len() as u64, arena);
+                disk.encode_raw(arena);
             }
             arena.put_u8(RAFT);
             encode_varint(raft_len as u64, arena);

@@ -36,9 +36,9 @@ impl Kind {
     }
 
     /// Returns the queue limit in bytes. An empty queue also accepts a larger message.
-    pub fn queue_bytes_max(self) -> usize {
+    pub fn queue_bytes_max(self, backlog_bytes: usize) -> usize {
         match self {
-            Kind::Append => 64 << 20,
+            Kind::Append => backlog_bytes.min(64 << 20),
             Kind::Other => 4 << 20,
             // Snapshots are sent chunk by chunk, without a queue.
             Kind::Snapshot => 0,

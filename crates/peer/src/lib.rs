@@ -110,6 +110,8 @@ pub struct PeerOptions {
     pub read_timeout: Duration,
     /// Closes connections whose writes stall for this long (`--raft-write-timeout`).
     pub write_timeout: Duration,
+    /// The node's backlog limit, which also bounds the queue of entries to each peer.
+    pub backlog_bytes: usize,
     pub tls: Option<Tls>,
 }
 

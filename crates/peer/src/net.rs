@@ -204,7 +204,7 @@ impl Net {
             let (link, encoder) = (&peer.links[kind as usize], &mut peer.encoders[kind as usize]);
             for message in split(message) {
                 let queued = link.queue.bytes() + encoder.bytes();
-                let has_capacity = !link.has_overflowed() && queued < kind.queue_bytes_max();
+                let has_capacity = !link.has_overflowed() && queued < kind.queue_bytes_max(self.options.backlog_bytes);
                 if !(has_capacity && encoder.push(message)) {
                     peer.counters.sent_failures.fetch_add(1, Ordering::Relaxed);
                     match kind {

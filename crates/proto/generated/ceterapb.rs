@@ -347,6 +347,9 @@ pub struct PeerMessage {
     /// Older releases send none. A message may consist of the stamp alone.
     #[prost(message, optional, tag = "8")]
     pub history: ::core::option::Option<HistoryStamp>,
+    /// Older releases send none.
+    #[prost(message, optional, tag = "9")]
+    pub disk: ::core::option::Option<DiskStatus>,
     #[prost(oneof = "peer_message::Body", tags = "3, 4, 5, 6, 7")]
     pub body: ::core::option::Option<peer_message::Body>,
 }
@@ -367,6 +370,16 @@ pub mod peer_message {
         #[prost(uint64, tag = "7")]
         ChangeRefused(u64),
     }
+}
+/// How long the sender's disk takes to sync its log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskStatus {
+    /// The duration of the last sync, or of the one in progress if that is longer.
+    #[prost(uint32, tag = "1")]
+    pub latency_ms: u32,
+    /// While the disk counts as slow, its most recent high latency. Otherwise 0.
+    #[prost(uint32, tag = "2")]
+    pub slow_ms: u32,
 }
 /// Identifies the sender's history. The receiver ignores messages from another history.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

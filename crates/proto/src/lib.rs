@@ -21,7 +21,13 @@ pub mod ceterapb {
     impl PeerMessage {
         /// Wraps a Raft message that came with this stamp.
         pub fn raft(message: crate::raftpb::Message, history: Option<HistoryStamp>) -> Self {
-            Self { from: message.from, to: message.to, body: Some(peer_message::Body::Raft(message)), history }
+            Self {
+                from: message.from,
+                to: message.to,
+                body: Some(peer_message::Body::Raft(message)),
+                history,
+                ..Self::default()
+            }
         }
     }
 

@@ -7,6 +7,7 @@ mod facts;
 mod leader_removal;
 mod members;
 mod snapshot;
+mod unsynced;
 
 use std::collections::BTreeSet;
 
@@ -29,8 +30,9 @@ use crate::outbox::Outbox;
 
 /// Maximum size of an append message, in bytes.
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
-/// Maximum number of append messages in flight to one follower.
-pub const INFLIGHT_MESSAGES_MAX: usize = 512;
+/// Maximum number of unacknowledged append messages to one follower. It covers a second of small writes, so that a
+/// follower with a slow disk keeps receiving entries. The transport and the follower limit the bytes.
+pub const INFLIGHT_MESSAGES_MAX: usize = 16_384;
 /// Uncommitted bytes above which the leader drops proposals.
 pub const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
 /// Maximum bytes of committed entries in one [`Ready`].
@@ -39,9 +41,6 @@ pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 16 << 20;
 /// Election timeouts without a leader after which a barred member campaigns anyway, because its log may be the only one
 /// that can win.
 const BARRED_ELECTIONS: usize = 4;
-
-/// Election timeouts that one log write may take before the leader steps down.
-pub const STALL_ELECTIONS: usize = 2;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -52,15 +51,13 @@ pub struct Config {
     pub heartbeat_ticks: usize,
     /// Whether to hold a pre-vote before each election (Raft thesis, section 9.6).
     pub pre_vote: bool,
-    /// Whether the leader steps down when its disk stalls for [`STALL_ELECTIONS`] election timeouts.
-    pub yields_on_stall: bool,
     pub seed: u64,
 }
 
 impl Default for Config {
     /// Returns the default flag values, with an ID of 0.
     fn default() -> Self {
-        Self { id: 0, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, yields_on_stall: true, seed: 0 }
+        Self { id: 0, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, seed: 0 }
     }
 }
 
@@ -102,8 +99,8 @@ pub enum Role {
     Leader,
 }
 
-/// Work for the caller. `entries` and `hard_state` must be written to the log, `committed` is already durable on a
-/// quorum and on this member, and `messages` may be sent immediately.
+/// Work for the caller. `entries` and `hard_state` must be written to the log, `committed` is durable on a quorum
+/// but not necessarily on this member, and `messages` may be sent immediately.
 #[derive(Debug, Default)]
 pub struct Ready {
     /// Pass this to [`Group::persisted`] once the entries and hard state are durable. 0 if nothing must be written.
@@ -142,8 +139,15 @@ pub struct Group {
     newest: u64,
     issued: u64,
     persisted: u64,
-    /// The ready that is waiting to become durable, and how many ticks it has waited.
-    awaited: (u64, usize),
+    /// The last index returned in [`Ready::committed`] or replaced by a snapshot.
+    delivered: u64,
+    /// See [`Group::request_sync`].
+    wants_sync: bool,
+    /// The term of the last accepted append, and the ready that holds the first acknowledgement in that term.
+    first_ack: (u64, u64),
+    /// The ticks that a candidate waits for votes in addition to the election timeout, and those it has waited.
+    vote_ticks: usize,
+    vote_ticks_waited: usize,
     /// The reason that this member must stop.
     broken: Option<String>,
     released: Vec<raftpb::Message>,
@@ -211,7 +215,11 @@ impl Group {
             newest: 0,
             issued: 0,
             persisted: 0,
-            awaited: (0, 0),
+            delivered: recovered.applied,
+            wants_sync: false,
+            first_ack: (0, 0),
+            vote_ticks: 0,
+            vote_ticks_waited: 0,
             broken: None,
             released: Vec::new(),
             sent_commit: SentCommit::default(),
@@ -229,6 +237,9 @@ impl Group {
         let is_led = self.leader() != raft::INVALID_ID && !self.leader_is_silent();
         self.leaderless = if is_led { 0 } else { self.leaderless + 1 };
         self.responded.clear();
+        if self.election_waits_for_disks() {
+            return;
+        }
         if !self.may_campaign() && self.would_campaign() {
             // This member may not campaign, but must still treat the leader as silent so that it grants votes to
             // others.
@@ -238,7 +249,6 @@ impl Group {
         }
         self.raw.tick();
         self.restart_stalled_replication();
-        self.watch_disk();
         self.randomize_election_timeout();
     }
 
@@ -261,19 +271,26 @@ impl Group {
         if let Some(mut message) = convert::message_in(message, &self.annotation)
             && self.may_step(&message)
         {
+            if self.take_receipt(&message) {
+                return;
+            }
             self.commit_from_vote_rejection(&message);
+            self.skip_committed(&mut message);
             if message.msg_type == eraftpb::MessageType::MsgPropose {
                 // Proposals get no response. One that is forwarded again after a leader change must name this member as
                 // its sender, because the receiver may be the member that first proposed it.
                 message.from = self.config.id;
             }
             let (proposes, last) = (message.msg_type == eraftpb::MessageType::MsgPropose, self.last_index());
+            let is_append = message.msg_type == eraftpb::MessageType::MsgAppend;
             let held = self.suspend_replication(&message);
             self.step_keeping_timer(message);
             self.resume_replication(held);
             if proposes && self.last_index() > last {
                 self.mark_commit_sent();
                 self.await_last();
+            } else if is_append && self.last_index() > last {
+                self.send_receipt();
             }
             self.randomize_election_timeout();
         }
@@ -291,7 +308,11 @@ impl Group {
     }
 
     pub fn has_ready(&self) -> bool {
-        !self.released.is_empty() || self.raw.has_ready()
+        !self.released.is_empty() || self.has_library_ready()
+    }
+
+    fn has_library_ready(&self) -> bool {
+        self.raw.has_ready() || self.wants_sync || self.is_deliverable(self.delivered + 1)
     }
 
     pub fn ready(&mut self) -> Option<Ready> {
@@ -299,17 +320,33 @@ impl Group {
             return None;
         }
         let mut ready = Ready { messages: std::mem::take(&mut self.released), ..Ready::default() };
-        if !self.raw.has_ready() {
-            return Some(ready);
+        // The library keeps a record of each ready until the log is durable. Messages and reads bypass it, so that the
+        // records do not pile up while the disk hangs.
+        let messages = std::mem::take(&mut self.raw.raft.msgs).iter().map(convert::message_out).collect();
+        let reads = std::mem::take(&mut self.raw.raft.read_states).into_iter();
+        ready.reads = reads.map(|read| ReadState { index: read.index, context: read.request_ctx.into() }).collect();
+        if self.has_library_ready() {
+            self.take_library_ready(&mut ready);
         }
-        let mut theirs = self.raw.ready();
+        // Messages of a ready without writes wait for the last ready that had some, not for a future one.
+        ready.messages.extend(match self.role() {
+            Role::Leader => self.outbox.push_of_leader(messages),
+            _ => self.outbox.push(self.issued, messages),
+        });
+        Some(ready)
+    }
+
+    /// Adds the log writes, the committed entries and any snapshot to `ready`.
+    fn take_library_ready(&mut self, ready: &mut Ready) {
+        let mut theirs = self.as_if_durable(self.last_deliverable(), RawNode::ready);
         let number = theirs.number();
         ready.hard_state = theirs.hs().map(convert::hard_state_out);
         ready.must_sync = theirs.must_sync();
         ready.committed = theirs.take_committed_entries().iter().map(convert::entry_out).collect();
+        self.delivered = ready.committed.last().map_or(self.delivered, |entry| entry.index);
         // The commit index is normally not synced, but a committed membership change is. Otherwise, after a power loss,
         // the remaining member of a two-member group could need the vote of the member that it removed.
-        if ready.committed.iter().any(|entry| entry.kind != EntryKind::Normal) {
+        if std::mem::take(&mut self.wants_sync) || ready.committed.iter().any(|entry| entry.kind != EntryKind::Normal) {
             ready.must_sync = true;
             ready.hard_state.get_or_insert_with(|| convert::hard_state_out(&self.raw.raft.hard_state()));
         }
@@ -324,11 +361,6 @@ impl Group {
             self.outbox.vote_changes(number);
         }
         ready.entries = theirs.entries().iter().map(convert::entry_out).collect();
-        ready.reads = theirs
-            .take_read_states()
-            .into_iter()
-            .map(|read| ReadState { index: read.index, context: read.request_ctx.into() })
-            .collect();
         if !theirs.snapshot().is_empty() {
             let metadata = theirs.snapshot().get_metadata();
             ready.snapshot = Some(raftpb::SnapshotMetadata {
@@ -337,21 +369,16 @@ impl Group {
                 conf_state: Some(convert::conf_state_out(metadata.get_conf_state())),
             });
         }
-        let of_leader = theirs.take_messages().iter().map(convert::message_out).collect();
-        ready.messages.extend(self.outbox.push_of_leader(of_leader));
-        let held = theirs.take_persisted_messages().iter().map(convert::message_out).collect();
-        // Messages of a ready without writes wait for the last ready that had some, not for a future one.
-        ready.messages.extend(self.outbox.push(self.issued, held));
         if let Some(metadata) = &ready.snapshot {
             let conf_state = convert::conf_state_in(metadata.conf_state.as_ref().expect("conf_state was set above"));
             self.raw.mut_store().restore(metadata.index, metadata.term, conf_state);
+            self.delivered = metadata.index;
         }
         self.raw.mut_store().append(theirs.entries());
         self.raw.advance_append_async(theirs);
-        if self.issued == self.persisted {
+        if self.issued == self.persisted || (is_injected(Bug::UnsyncedLeaderCounts) && self.role() == Role::Leader) {
             self.raw.on_persist_ready(number);
         }
-        Some(ready)
     }
 
     /// Reports that ready `number` and all earlier ones are durable.
@@ -371,11 +398,11 @@ impl Group {
 
     /// Reports that the state machine has applied through `index`, and trims the in-memory log to its limits.
     pub fn applied(&mut self, index: u64) {
-        // After a snapshot, the applied index can be ahead of the durable index.
-        let through = index.min(self.raw.raft.raft_log.persisted);
-        if through > self.raw.raft.raft_log.applied() {
-            self.raw.advance_apply_to(through);
+        if index > self.raw.raft.raft_log.applied() {
+            self.as_if_durable(index, |raw| raw.advance_apply_to(index));
         }
+        // Unsynced entries stay in memory, because the disk may have other entries at their indexes.
+        let through = index.min(self.durable_index());
         self.raw.mut_store().trim(through);
         if self.raw.store().holds_fetched() {
             let before = self.dropped();

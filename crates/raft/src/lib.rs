@@ -7,8 +7,9 @@
 //!
 //! * **Sending before fsync.** A leader whose term is durable may send messages immediately, but its own copy of an
 //!   entry counts toward the quorum only after [`Group::persisted`]. On other members the library holds every message
-//!   until the log is durable, which would delay heartbeat responses on a slow disk. [`outbox`] releases messages that
-//!   assert nothing about the log once the term and vote are durable, and the rest once every earlier ready is durable.
+//!   until the log is durable, which would delay heartbeat responses on a slow disk. [`outbox`] holds only the
+//!   messages that assert something about the log or a vote.
+//! * **Applying before fsync.** Committed entries are delivered without waiting for this member's disk.
 //! * **The commit index** is piggybacked on the next append. If there is none, the caller decides when to send it.
 //! * **Proposals are sent at most once.** Nothing here retries them; a dropped proposal returns an error.
 //! * **Election timeouts** come from a generator that the caller seeds, so a whole cluster can run from one seed.

@@ -1,13 +1,13 @@
 //! Holds outgoing messages until the state that they depend on is durable.
 //!
-//! Invariant: no message is sent before its term is durable, and an acknowledgement also waits for its entries.
+//! Invariant: a message that asserts something about the log or a vote (an append response, a vote request or a vote)
+//! is sent only when its ready and all earlier ones are durable. Otherwise a crash could falsify it.
 //!
-//! A message that asserts something about the log (an append response, a vote request or a vote) is sent only when its
-//! ready and all earlier ones are durable. Otherwise a crash could falsify it. A message that asserts only the sender's
-//! term (a heartbeat response, a pre-vote request, read-index traffic or a forwarded proposal) is sent as soon as the
-//! last change of term or vote is durable, so liveness and reads never wait for the fsync of a large batch.
+//! Heartbeat responses, pre-vote requests, read-index traffic and forwarded proposals are sent at once, so liveness and
+//! reads never wait for an fsync. A heartbeat response asserts only that the sender has not yet voted in a later term,
+//! which no crash can change.
 //!
-//! A leader's messages also wait only for its term. With several voters, the term is durable long before the member
+//! A leader's messages wait only for its term. With several voters, the term is durable long before the member
 //! leads, but a sole voter leads as soon as it campaigns. If a crash then lost that term, a learner that had already
 //! seen it would confuse the entries of a later leader in the same term with those of the first.
 
@@ -32,24 +32,32 @@ impl Outbox {
         self.vote_changed_in = number;
     }
 
+    pub(crate) fn is_vote_durable(&self) -> bool {
+        self.vote_changed_in <= self.persisted
+    }
+
     /// Queues messages that depend on ready `number`, the latest one with a write. Returns those that may be sent now.
     pub(crate) fn push(&mut self, number: u64, messages: Vec<Message>) -> Vec<Message> {
         if number <= self.persisted {
             return messages;
         }
-        let term_is_durable = self.vote_changed_in <= self.persisted;
-        let (now, later): (Vec<_>, Vec<_>) = messages
-            .into_iter()
-            .partition(|message| (term_is_durable && is_independent_of_log(message)) || leaks(message));
-        if !later.is_empty() {
-            self.held.push_back((number, later));
+        let (now, later): (Vec<_>, Vec<_>) =
+            messages.into_iter().partition(|message| is_independent_of_log(message) || leaks(message));
+        match self.held.back_mut() {
+            _ if later.is_empty() => {}
+            // Without this, the responses to a leader's retries would pile up while the disk hangs.
+            Some((last, held)) if *last == number => {
+                held.retain(|old| !later.iter().any(|new| supersedes(new, old)));
+                held.extend(later);
+            }
+            _ => self.held.push_back((number, later)),
         }
         now
     }
 
     /// Returns a leader's messages if its term is durable, and holds them otherwise.
     pub(crate) fn push_of_leader(&mut self, mut messages: Vec<Message>) -> Vec<Message> {
-        if self.vote_changed_in <= self.persisted {
+        if self.is_vote_durable() {
             return messages;
         }
         self.of_new_term.append(&mut messages);
@@ -64,14 +72,17 @@ impl Outbox {
             let (_, messages) = self.held.pop_front().expect("the queue is not empty");
             free.extend(messages);
         }
-        if self.vote_changed_in <= self.persisted {
+        if self.is_vote_durable() {
             free.append(&mut self.of_new_term);
-            for (_, messages) in &mut self.held {
-                free.extend(messages.extract_if(.., |message| is_independent_of_log(message)));
-            }
         }
         free
     }
+}
+
+fn supersedes(new: &Message, old: &Message) -> bool {
+    let is_same_kind = (new.r#type, new.to, new.term, new.reject) == (old.r#type, old.to, old.term, old.reject);
+    // The leader acts only on the rejection of its latest probe.
+    is_same_kind && (new.reject || new.index >= old.index)
 }
 
 /// Returns whether an injected bug sends this message before it is durable.

@@ -33,17 +33,32 @@ pub fn set_purge(purge: fn(bool)) {
     PURGE.get_or_init(|| purge);
 }
 
-/// Sets the limit of the node's budget, and starts the thread that measures memory until the node stops.
-pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<JoinHandle<()>> {
-    let budget = node.memory();
-    let (limit, source) = match limit {
+/// Returns the limit in bytes, and where it comes from.
+fn resolve(limit: MemoryLimit) -> (Option<usize>, String) {
+    match limit {
         MemoryLimit::Bytes(bytes) => (Some(bytes), "--memory-limit".to_owned()),
         MemoryLimit::Off => (None, "--memory-limit".to_owned()),
         MemoryLimit::Auto => match cgroup::limit(Path::new("/")) {
             Some((bytes, file)) => (Some(bytes), file.display().to_string()),
             None => (None, "no cgroup limit was found".to_owned()),
         },
+    }
+}
+
+/// Returns the most data that may wait for the disk, given the limit or else the machine's memory.
+pub(crate) fn backlog_bytes(limit: MemoryLimit) -> usize {
+    let installed = || {
+        let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+        let kib: usize = text.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok()?;
+        kib.checked_mul(1 << 10)
     };
+    cetera_node::limits::backlog_bytes(resolve(limit).0.or_else(installed).unwrap_or(usize::MAX))
+}
+
+/// Sets the limit of the node's budget, and starts the thread that measures memory until the node stops.
+pub(crate) fn monitor(node: NodeHandle, limit: MemoryLimit) -> std::io::Result<JoinHandle<()>> {
+    let budget = node.memory();
+    let (limit, source) = resolve(limit);
     let shown = limit.map_or_else(|| "none".to_owned(), |bytes| Size(bytes).to_string());
     log::info!("configured the memory limit", "limit" = shown, "source" = source);
     budget.set_limit(limit);

@@ -5,17 +5,11 @@
 //!
 //! - `cetera-node` sleeps until an event arrives or a timer is due, then steps the node with all queued events.
 //! - `cetera-log` appends all queued writes with one fsync, so batches grow with load.
-//! - `cetera-jobs` runs checkpoints, rewrites and segment preallocation, and `cetera-reads` reads log entries for
-//!   lagging members.
+//! - `cetera-jobs` runs checkpoints, rewrites and segment preallocation, and `cetera-reads` does the node's short
+//!   reads and buffered writes.
 //! - `cetera-beats` exists only during a long apply, and repeats the node's heartbeats.
 //!
-//! In a single-member cluster with nothing else queued, the node thread syncs the log itself, which saves two wake-ups.
-//!
-//! # Invariants
-//!
-//! - In a multi-member cluster, no thread waits for the disk while stepping the node, except the node thread at the end
-//!   of a segment and after a checkpoint. Heartbeats and reads therefore continue during an fsync.
-//! - The only lock held across an fsync is the write-ahead log's, and frontend threads never take it.
+//! Invariant: a step does not wait for the disk, so heartbeats, renewals and reads continue while it hangs.
 
 mod awake;
 mod handle;
@@ -55,6 +49,8 @@ enum ShellJob {
     Prepare(PrepareJob),
     /// Releases the write-ahead log up to this index.
     Release(u64),
+    /// Checks whether a full write-ahead log can grow again.
+    FindSpace,
     End,
 }
 
@@ -101,8 +97,6 @@ pub struct NodeShell {
     pub checkpoints: PathBuf,
     /// Milliseconds between ticks.
     pub tick_ms: u64,
-    /// Whether the node thread may sync the log itself in a single-member cluster.
-    pub sync_inline: bool,
     /// Sends messages to other members.
     pub peers: PeersHandle,
     /// False with `--unsafe-no-fsync`.
@@ -122,24 +116,18 @@ pub fn spawn(node: Node, shell: NodeShell) -> std::io::Result<(NodeHandle, NodeT
     let log = Arc::new(Log::new(shell.wal, shell.sync, jobs.clone()));
     let mut threads = NodeThreads { handle: handle.clone(), log: Arc::clone(&log), node: None, helpers: Vec::new() };
     let (reads, read_queue) = mpsc::channel();
-    let process = Process {
-        handle: handle.clone(),
-        log,
-        jobs,
-        reads,
-        peers: shell.peers,
-        vfs: shell.vfs,
-        checkpoints: shell.checkpoints,
-        mailboxes: Vec::new(),
-        repeater: None,
-    };
-    let options = Options {
-        tick: Duration::from_millis(shell.tick_ms),
-        sync_inline: shell.sync_inline,
-        reserve_bytes: shell.reserve_bytes,
-    };
+    let process =
+        Process { handle: handle.clone(), log, jobs, reads, peers: shell.peers, mailboxes: Vec::new(), repeater: None };
+    let options = Options { tick: Duration::from_millis(shell.tick_ms), reserve_bytes: shell.reserve_bytes };
     let stepper = Stepper::new(node, options, process.now());
-    match threads.start(stepper, process, workers, job_queue, read_queue, shell.stay_awake) {
+    match threads.start(
+        stepper,
+        process,
+        workers,
+        (job_queue, read_queue),
+        (shell.vfs, shell.checkpoints),
+        shell.stay_awake,
+    ) {
         Ok(()) => Ok((handle, threads)),
         Err(error) => {
             threads.join_helpers();
@@ -154,15 +142,15 @@ impl NodeThreads {
         stepper: Stepper,
         process: Process,
         workers: Workers,
-        jobs: mpsc::Receiver<ShellJob>,
-        reads: mpsc::Receiver<Job>,
+        (jobs, reads): (mpsc::Receiver<ShellJob>, mpsc::Receiver<Job>),
+        files: (Arc<dyn Vfs>, PathBuf),
         stay_awake: bool,
     ) -> std::io::Result<()> {
         workers.spawn(&self.handle, &mut self.helpers)?;
-        let (vfs, checkpoints) = (Arc::clone(&process.vfs), process.checkpoints.clone());
+        let (vfs, checkpoints) = files.clone();
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
         self.spawn_helper("cetera-jobs", move || run_jobs(&jobs, &vfs, &checkpoints, &handle, &log))?;
-        let (vfs, checkpoints) = (Arc::clone(&process.vfs), process.checkpoints.clone());
+        let (vfs, checkpoints) = files;
         let handle = self.handle.clone();
         self.spawn_helper("cetera-reads", move || {
             for job in reads {
@@ -193,6 +181,7 @@ fn run_jobs(jobs: &mpsc::Receiver<ShellJob>, vfs: &Arc<dyn Vfs>, checkpoints: &P
                 log_outcome(&done);
                 handle.send(Event::Job(done));
             }
+            ShellJob::FindSpace => log.find_space(),
             ShellJob::Release(index) => log.release(index),
             ShellJob::Prepare(job) => log.install(job.run(|| log.throttle_prepare())),
             ShellJob::End => return,

@@ -1,4 +1,4 @@
-//! Admits or rejects an RPC before its request is decoded, and ends streams that require a leader when there is none.
+//! Admits or rejects an RPC before its request is decoded, and ends streams that require a leader when the member is stale.
 //!
 //! Every RPC passes through admission, whichever frontend it comes from, including in-process RPCs made on behalf of a
 //! client. Only the RPCs that the process makes for itself skip the checks.
@@ -49,21 +49,21 @@ impl Admission {
         check_member(cx, method)?;
         let counted = self.clients.count(metadata.client_api_version.as_ref(), method.kind == Kind::Unary, &cx.node);
         counted.map_err(|_| Error::InvalidClientApiVersion)?;
-        if requires_leader(metadata) && is_leaderless(cx) {
+        if requires_leader(metadata) && cx.published.staleness(cx.node.now_ms()).is_some() {
             return Err(Error::NoLeader);
         }
         Ok(())
     }
 
-    /// Returns the streams that must be ended because they require a leader and there has been none for three election
-    /// timeouts (G-6).
+    /// Returns the streams that must be ended because they require a leader, and for three election timeouts there has
+    /// been none or this member has been stale (G-6).
     pub(crate) fn leaderless<N: NodeAccess>(&mut self, cx: &Context<N>, now_ms: u64) -> Vec<CallId> {
         if now_ms < self.next_leader_poll_ms {
             return Vec::new();
         }
         self.next_leader_poll_ms = now_ms + cx.settings.election_ms;
         self.need_leader.retain(|call| cx.is_open(*call));
-        if cx.published.leader != 0 {
+        if cx.published.leader != 0 && cx.published.staleness(now_ms).is_none() {
             self.leaderless_polls = 0;
             return Vec::new();
         }
@@ -100,14 +100,6 @@ pub(crate) fn check_member<N: NodeAccess>(cx: &Context<N>, method: &Method) -> R
         return Err(Error::Unhealthy);
     }
     Ok(())
-}
-
-/// Returns whether no leader has been known for an election timeout. Until then an election is in progress, so a client
-/// that lost its streams with the old leader and reconnects here is admitted, and is served as soon as there is a new
-/// leader.
-fn is_leaderless<N: NodeAccess>(cx: &Context<N>) -> bool {
-    let since = cx.published.no_leader_since_ms;
-    since.is_some_and(|since| cx.node.now_ms().saturating_sub(since) >= cx.settings.election_ms)
 }
 
 fn requires_leader(metadata: &CallMetadata) -> bool {

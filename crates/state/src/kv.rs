@@ -13,6 +13,7 @@ pub(crate) mod range;
 mod read;
 pub(crate) mod txn;
 
+pub(crate) use self::compare::reads_pairs;
 use bytes::{Bytes, BytesMut};
 use cetera_mvcc::{
     EventRec, Key, KeyRevision, KeyValueRef, Location, MvccError, RangeQuery, RangeTotals, Selection, View, WriteTxn,

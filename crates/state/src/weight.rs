@@ -1,14 +1,22 @@
-//! Estimates how many keys an entry will delete before it is applied, because one small request can cover millions of
-//! keys.
+//! Estimates the cost of an entry before it is applied: the keys that it deletes, because one small request can cover
+//! millions, and the records that it must read from disk.
 
 use bytes::Bytes;
-use cetera_proto::etcdserverpb::{DeleteRangeRequest, LeaseRevokeRequest};
-use cetera_proto::wire::raft_request::{DELETE_RANGE, LEASE_REVOKE, TXN};
+use cetera_mvcc::{Cold, Location};
+use cetera_proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
+use cetera_proto::wire::raft_request::{DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
 use prost::Message;
 
+use crate::kv::reads_pairs;
 use crate::state::State;
 use crate::wire::{Field, next_field};
 
+/// `TxnRequest.compare`.
+const COMPARE: u32 = 1;
+/// `RequestOp.request_put`.
+const OP_PUT: u32 = 2;
+/// Records examined per entry, which bounds the memory of the result.
+const COMPARED_RECORDS_MAX: usize = 1 << 16;
 /// `TxnRequest.success` and `TxnRequest.failure`.
 const BRANCHES: [u32; 2] = [2, 3];
 /// `RequestOp.request_delete_range`.
@@ -32,6 +40,44 @@ impl State {
             }
         }
         0
+    }
+
+    /// Returns the records that are not in memory and may decide the outcome of a log entry if it is applied next.
+    /// Records that are needed only for its response are not included, because apply leaves those to the caller.
+    pub fn cold_records(&self, entry: &Bytes) -> Option<Cold> {
+        let mut needed = Vec::new();
+        let (number, request) = messages(entry.clone()).find(|(number, _)| [PUT, TXN].contains(number))?;
+        let mut txns = Vec::new();
+        if number == PUT {
+            self.read_by_put(request, &mut needed)
+        } else {
+            txns.push(request)
+        }
+        while let Some(txn) = txns.pop() {
+            for (number, field) in messages(txn) {
+                if BRANCHES.contains(&number) {
+                    for (number, request) in messages(field) {
+                        match number {
+                            OP_PUT => self.read_by_put(request, &mut needed),
+                            OP_TXN => txns.push(request),
+                            _ => {}
+                        }
+                    }
+                } else if number == COMPARE
+                    && let Some(compare) = Compare::decode(field).ok().filter(reads_pairs)
+                {
+                    let room = COMPARED_RECORDS_MAX.saturating_sub(needed.len()).max(1);
+                    needed.extend(self.store.locations(&compare.key, &compare.range_end).take(room));
+                }
+            }
+        }
+        self.store.log().cold(needed)
+    }
+
+    fn read_by_put(&self, request: Bytes, needed: &mut Vec<Location>) {
+        if let Some(put) = PutRequest::decode(request).ok().filter(|put| put.ignore_value || put.ignore_lease) {
+            needed.extend(self.store.locations(&put.key, &[]));
+        }
     }
 
     fn deletions_of_txn(&self, request: Bytes) -> u64 {

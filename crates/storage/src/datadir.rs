@@ -29,7 +29,7 @@ pub const FORMAT: u32 = 1;
 pub const FORMAT_FILE: &str = "format";
 /// Name of the lock file, in `member` and in the directory of the write-ahead log.
 pub const LOCK_FILE: &str = "lock";
-const WAL: &str = "wal";
+pub const WAL: &str = "wal";
 const LOG: &str = "log";
 const CHECKPOINT: &str = "checkpoint";
 const SNAP: &str = "snap";

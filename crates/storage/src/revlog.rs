@@ -7,8 +7,10 @@
 //!
 //! # Durability
 //!
-//! Only the write-ahead log is synced before a write is acknowledged. `flush` just moves records to the page cache,
-//! where readers can see them. A checkpoint takes [`RevLog::manifest`] and [`RevLog::sync_job`] at the same moment,
+//! Only the write-ahead log is synced before a write is acknowledged. `flush` only makes records visible to readers,
+//! in the page cache or, after [`RevLog::defer_writes`], in memory.
+//!
+//! A checkpoint takes [`RevLog::manifest`] and [`RevLog::sync_job`] at the same moment,
 //! runs the job and then publishes the manifest. A failed sync is never retried. Recovery opens the log with the newest
 //! published manifest: it truncates the last segment to the recorded end, removes segments that the manifest does not
 //! list, and replays the write-ahead log from there.
@@ -22,6 +24,8 @@
 //! copies the live records out of segments that are mostly garbage. It merges only adjacent segments, to preserve
 //! revision order. Records are never modified in place.
 
+mod cold;
+mod deferred;
 mod error;
 mod manifest;
 mod open;
@@ -46,17 +50,20 @@ use std::{
 };
 
 pub use self::{
+    cold::Cold,
+    deferred::WriteJob,
     error::LogError,
     manifest::LogManifest,
     reader::LogReader,
     record::{Location, RECORD_HEADER, Record},
     relocation::{Moved, Relocation},
-    rewrite::{IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RewriteDone, RewritePlan},
+    rewrite::{IsLive, REWRITE_MAX_INPUT_BYTES, REWRITE_MAX_SEGMENTS, RemoveJob, RewriteDone, RewritePlan},
     salvage::scan_segment,
     segment::SegmentInfo,
     sync::SyncJob,
 };
 use self::{
+    deferred::DeferredFile,
     pending::{Pending, SparseCursor},
     record::Parsed,
     rewrite::RetiredSegment,
@@ -123,6 +130,8 @@ pub struct RevLog {
     relocating: bool,
     /// See [`RevLog::set_low_on_space`].
     is_low_on_space: bool,
+    /// If writes are deferred, the files that may have unwritten records, oldest first.
+    deferred: Option<Vec<Arc<DeferredFile>>>,
 }
 
 struct Active {
@@ -187,7 +196,7 @@ impl RevLog {
         Location { segment: active.id, offset: offset as u32, len: len as u32 }
     }
 
-    /// Writes the pending records to the page cache, with one vectored write per segment, and makes them visible to new
+    /// Writes the pending records, with one vectored write per segment, and makes them visible to new
     /// readers. After a failure such as a full disk, unwritten records stay pending and the flush can be retried.
     pub fn flush(&mut self) -> Result<(), LogError> {
         // Check even if nothing is pending: a member that can no longer checkpoint must not keep running until its next
@@ -211,13 +220,14 @@ impl RevLog {
         let name = segment::file_name(id);
         if let (Some(length), None) = (self.pending.chunks[at].create, &self.pending.chunks[at].file) {
             let path = self.dir.join(&name);
-            let file = self.vfs.create(&path).map_err(LogError::io(&name, "create"))?;
-            // Allocate the full length now, to detect a full disk before any record depends on the file.
-            if let Err(error) = file.allocate(length) {
-                // Best effort: the next open removes a leftover file, and a retried create would report it.
-                let _ = self.vfs.remove(&path);
-                return Err(LogError::io(&name, "allocate")(error));
-            }
+            let file: Arc<dyn File> = match &mut self.deferred {
+                Some(files) => {
+                    let file = Arc::new(DeferredFile::new(self.vfs.clone(), path, length, None));
+                    files.push(file.clone());
+                    file
+                }
+                None => deferred::create(self.vfs.as_ref(), &path, length).map_err(LogError::io(&name, "create"))?,
+            };
             self.sync.file_created();
             self.pending.chunks[at].file = Some(file);
         }
@@ -245,11 +255,55 @@ impl RevLog {
         Ok(())
     }
 
-    /// Hints that the record at `location` will be read soon, so that the OS can load it from disk in the background.
-    pub fn read_ahead(&self, location: Location) {
-        if let Some(segment) = self.table.get(location.segment) {
-            segment.read_ahead(location);
+    /// Makes later flushes keep their records in memory, so that they never wait for the disk. The caller must run
+    /// [`RevLog::write_job`] regularly, and limit [`RevLog::unwritten_bytes`].
+    pub fn defer_writes(&mut self) -> Result<(), LogError> {
+        self.flush()?;
+        let (mut segments, mut files) = (self.table.segments.clone(), Vec::new());
+        if let Some(active) = segments.last_mut() {
+            let (path, existing) = (self.dir.join(&active.name), (active.file.clone(), active.end()));
+            let file = Arc::new(DeferredFile::new(self.vfs.clone(), path, active.length, Some(existing)));
+            *active = Arc::new(active.with_file(file.clone()));
+            files.push(file);
         }
+        self.table = Arc::new(Table::new(segments, self.table.retired.clone()));
+        self.deferred = Some(files);
+        Ok(())
+    }
+
+    /// Returns whether the writer must never wait for the disk; see [`RevLog::defer_writes`].
+    pub fn defers_writes(&self) -> bool {
+        self.deferred.is_some()
+    }
+
+    /// Returns the size of the flushed records that are only in memory.
+    pub fn unwritten_bytes(&self) -> u64 {
+        self.deferred.iter().flatten().map(|file| file.unwritten_bytes()).sum()
+    }
+
+    /// Returns a job that writes those records to their files.
+    pub fn write_job(&mut self) -> WriteJob {
+        let Some(files) = &mut self.deferred else { return WriteJob(Vec::new()) };
+        let sealed = files.len().saturating_sub(1);
+        files.drain(..files[..sealed].iter().take_while(|file| file.unwritten_bytes() == 0).count());
+        WriteJob(files.clone())
+    }
+
+    /// Returns the number of segments at the end of the log that may still be written to.
+    fn open_segments(&self) -> usize {
+        let files = self.deferred.iter().flatten();
+        files.skip_while(|file| file.unwritten_bytes() == 0).count().max(1)
+    }
+
+    /// Returns those of the records that cannot be read without waiting for the disk, if any.
+    pub fn cold(&self, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
+        Cold::records(&self.table, locations)
+    }
+
+    /// Returns whether the record at `location` can be read without waiting for the disk.
+    #[inline]
+    pub fn is_cached(&self, location: Location) -> bool {
+        self.table.is_cached(location)
     }
 
     /// Reads a record like [`LogReader::read`], but also finds pending records, so that a transaction sees its own
@@ -299,7 +353,7 @@ impl RevLog {
 
     /// Returns a reader for the records flushed so far. Costs one reference count increment.
     pub fn reader(&self) -> LogReader {
-        LogReader { table: self.table.clone(), last: self.flushed, releases_pages: false }
+        LogReader { table: self.table.clone(), last: self.flushed, releases_pages: false, may_block: true }
     }
 
     /// Returns the manifest of the flushed log. A checkpoint may publish it after running a [`RevLog::sync_job`]

@@ -8,6 +8,8 @@ mod direct;
 pub mod memory;
 mod overlay;
 pub mod real;
+#[cfg(target_os = "linux")]
+mod residency;
 mod unreadable;
 
 use std::{io, path::Path, sync::Arc};
@@ -137,6 +139,15 @@ pub trait File: Send + Sync {
     /// Hints that the bytes `[offset, offset + len)`, which may have to be loaded from disk, will be read or viewed
     /// soon. May do nothing.
     fn read_ahead(&self, _offset: u64, _len: u64) {}
+    /// Returns whether the bytes `[offset, offset + len)` can probably be viewed without waiting for the disk. Never
+    /// blocks.
+    fn is_cached(&self, _offset: u64, _len: u64) -> bool {
+        true
+    }
+
+    /// Waits until the bytes `[offset, offset + len)` are in memory. A later view reports any error.
+    fn load(&self, _offset: u64, _len: u64) {}
+
     /// Hints that the bytes viewed so far need no longer count toward this process's resident memory. May do nothing.
     fn release_pages(&self) {}
     /// Writes back the bytes `[offset, offset + len)` without making them durable. Background jobs call this as they

@@ -453,6 +453,15 @@ impl Wal {
         self.ensure_capacity(bytes, reserve)
     }
 
+    /// Creates the next segment now, unless one is ready.
+    pub fn reserve_next(&mut self) -> Result<(), WalError> {
+        if self.failed {
+            return Err(WalError::Failed);
+        }
+        self.ready = Some(self.next_segment(self.options.segment_bytes)?);
+        Ok(())
+    }
+
     /// Returns the number of bytes that can be appended to the active segment.
     pub fn remaining_bytes(&self) -> u64 {
         let active = self.active();

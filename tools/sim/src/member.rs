@@ -1,5 +1,5 @@
 //! Runs a single member without threads, using the server's shell ([`cetera_node::shell`]). Effects take place
-//! immediately, and the log is synced inline, as the server does for a sole member.
+//! immediately, including the sync of the log.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use cetera_node::event::{Event, EventBatch, Proposal, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
 use cetera_node::recovery::{self, Opened, Report, Start};
-use cetera_node::shell::{Appended, DiskSpace, DiskSteps, Environment, LogSpace, LogWriter, Options, Stepper, Written};
+use cetera_node::shell::{Appended, DiskSteps, Environment, LogSpace, LogWriter, Options, Stepper, Written};
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
@@ -126,7 +126,7 @@ impl SimMember {
             replies: Vec::new(),
             stopped: None,
         };
-        let options = Options { tick: Duration::from_millis(TICK_MS), sync_inline: true, reserve_bytes: 0 };
+        let options = Options { tick: Duration::from_millis(TICK_MS), reserve_bytes: 0 };
         let stepper = Stepper::new(node, options, process.now());
         let mut member = Self { stepper, process, report, _data_dir: data_dir };
         for _ in 0..100 {
@@ -208,6 +208,23 @@ impl SimMember {
 }
 
 impl Process {
+    fn write(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
+        for entry in writes.iter().flat_map(|write| &write.batch.entries) {
+            self.logged.borrow_mut().push((entry.index, entry.data.clone()));
+        }
+        let mut writes = VecDeque::from(writes);
+        self.sync_late();
+        if self.bug == InjectedBug::AckBeforeSync {
+            let appended = self.log.append(&writes, DiskSteps::Two);
+            let last = writes.back().map(|write| Event::Persisted(write.number));
+            self.unsynced = Some((appended, writes));
+            return last;
+        }
+        let written = self.log.write(&mut writes, &self.space, self.now_ms);
+        assert!(writes.is_empty(), "this disk is never full");
+        self.written(written)
+    }
+
     /// Returns the event that reports a write to the node.
     fn written(&mut self, written: Written) -> Option<Event> {
         self.work.extend(written.prepare.map(Work::Prepare));
@@ -240,29 +257,19 @@ impl Environment for Process {
         events.append(&mut self.events);
     }
 
-    fn is_idle(&self) -> bool {
-        self.events.is_empty()
+    fn has_log_space(&self, bytes: u64) -> bool {
+        self.space.has(bytes)
     }
 
-    fn has_preallocated_space(&self, bytes: u64) -> bool {
-        self.space.is_preallocated(bytes)
-    }
-
-    fn has_log_space(&mut self, bytes: u64) -> bool {
-        self.log.reserve(bytes, &self.space)
-    }
-
-    fn check_disk_space(&self) -> DiskSpace {
-        DiskSpace::at(self.vfs.as_ref(), &self.checkpoints)
-    }
+    /// This disk is never full.
+    fn find_log_space(&mut self) {}
 
     fn disk_low(&mut self, _low: bool, _reserve_bytes: u64) {}
 
     fn send(&mut self, _: &mut Vec<PeerMessage>, _: Vec<SnapshotSend>, _: Option<&Published>) {}
 
-    /// A sole member always writes inline.
     fn log(&mut self, writes: Vec<WalWrite>) {
-        let event = self.write_inline(writes);
+        let event = self.write(writes);
         self.events.extend(event);
     }
 
@@ -284,22 +291,5 @@ impl Environment for Process {
     fn work(&mut self, job: Job) -> bool {
         self.work.push_back(Work::Node(job));
         true
-    }
-
-    fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
-        for entry in writes.iter().flat_map(|write| &write.batch.entries) {
-            self.logged.borrow_mut().push((entry.index, entry.data.clone()));
-        }
-        let mut writes = VecDeque::from(writes);
-        self.sync_late();
-        if self.bug == InjectedBug::AckBeforeSync {
-            let appended = self.log.append(&writes, DiskSteps::Two);
-            let last = writes.back().map(|write| Event::Persisted(write.number));
-            self.unsynced = Some((appended, writes));
-            return last;
-        }
-        let written = self.log.write(&mut writes, &self.space, self.now_ms);
-        assert!(writes.is_empty(), "this disk is never full");
-        self.written(written)
     }
 }

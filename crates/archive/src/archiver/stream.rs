@@ -63,7 +63,7 @@ impl Archiver {
             return Ok(false);
         }
         // A quorum of other members can commit an entry before it reaches this member's log.
-        let samples = self.shared().marks.between(first, published.applied_index.min(wal_last));
+        let samples = self.shared().marks.between(first, published.logged_index.min(wal_last));
         let Some(goal) = samples.last().map(|sample| sample.mark.index) else { return Ok(false) };
         let Some((header, data)) = self.encode_chunk(&wal, &tenure, &samples)? else {
             self.skip_gap(stream, &tenure)?;

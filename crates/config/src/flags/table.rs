@@ -345,7 +345,7 @@ pub const SECTIONS: &[Section] = &[
                 "stalled-leader-steps-down",
                 Bool,
                 "true",
-                "Give up leadership if the disk stalls for two election timeouts.",
+                "Transfer leadership if the disk is slow and another member's is much faster.",
             ),
             flag(
                 "max-learners-before-upgrade",

@@ -21,7 +21,8 @@
 use std::ops::ControlFlow;
 
 use cetera_bugs::{Bug, is_injected};
-use cetera_storage::{revision::Revision, revlog::LogError};
+use cetera_storage::revision::Revision;
+use cetera_storage::revlog::{Location, LogError};
 
 use super::Store;
 use crate::{encode::key_of_payload, hash::record_hash};
@@ -84,22 +85,9 @@ impl Store {
 
     /// Runs one slice of the pass, visiting or dropping about `max_records` records, or fewer if they are large.
     /// Returns whether work remains. The pass can be resumed after an error.
+    ///
+    /// If the log defers its writes, this never waits for the disk, and fails with [`LogError::Cold`] instead.
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {
-        let more = self.continue_pass(max_records)?;
-        // Read ahead the garbage that precedes the window; the pass has just read the rest. Faulting these records in
-        // one at a time would block the writer on the disk.
-        let mut bytes = 0;
-        for location in self.garbage.written_before(self.compaction.finished, max_records) {
-            self.log.read_ahead(location);
-            bytes += location.record_bytes();
-            if bytes >= SLICE_BYTES {
-                break;
-            }
-        }
-        Ok(more)
-    }
-
-    fn continue_pass(&mut self, max_records: usize) -> Result<bool, LogError> {
         let dropped = self.drop_garbage(max_records)?;
         if !self.garbage.is_empty() {
             return Ok(true);
@@ -128,7 +116,8 @@ impl Store {
         let mut keys = Vec::new();
         let mut ends = Vec::new();
         let (mut next, mut bytes) = (None, 0);
-        self.log.reader().scan(from, &mut |location, record| {
+        let reader = if self.log.defers_writes() { self.log.reader().nonblocking() } else { self.log.reader() };
+        reader.scan(from, &mut |location, record| {
             if record.revision.main > target {
                 return ControlFlow::Break(());
             }
@@ -170,6 +159,11 @@ impl Store {
 
     /// Releases up to `max_records` queued records from the log, and accumulates their hashes for the end of the pass.
     pub(crate) fn drop_garbage(&mut self, max_records: usize) -> Result<usize, LogError> {
+        let mut ahead = 0;
+        self.load(self.garbage.iter().take(max_records).take_while(|location| {
+            ahead += location.record_bytes();
+            ahead - location.record_bytes() < SLICE_BYTES
+        }))?;
         let (mut count, mut bytes) = (0, 0);
         while count < max_records
             && bytes < SLICE_BYTES
@@ -184,6 +178,16 @@ impl Store {
             bytes += location.record_bytes();
         }
         Ok(count)
+    }
+
+    /// Ensures that a slice's records are in memory, or fails with [`LogError::Cold`] if the writer must not block.
+    pub(super) fn load(&self, locations: impl Iterator<Item = Location>) -> Result<(), LogError> {
+        match self.log.cold(locations) {
+            Some(cold) if self.log.defers_writes() => return Err(LogError::Cold(cold)),
+            Some(cold) => cold.load(),
+            None => {}
+        }
+        Ok(())
     }
 
     fn finish(&mut self, target: i64) {

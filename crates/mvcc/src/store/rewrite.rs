@@ -80,6 +80,10 @@ impl Store {
     /// Updates the index for about `max_records` moved records. Returns whether work remains. The old segments are kept
     /// until it returns false.
     pub fn rewrite_step(&mut self, max_records: usize) -> Result<bool, LogError> {
+        if let Some(Moving { relocation, next, .. }) = &self.moving {
+            let end = next.saturating_add(max_records).min(relocation.len());
+            self.load(relocation.slice(*next, end).map(|moved| moved.new))?;
+        }
         let Some(mut moving) = self.moving.take() else { return Ok(false) };
         let relocation = moving.relocation.clone();
         let end = moving.next.saturating_add(max_records).min(relocation.len());

@@ -67,10 +67,9 @@ impl Leases {
         self.records.take_due(self.lessor.unrecorded(now_ms, limits::RECORDS_PER_STEP_MAX), unapplied)
     }
 
-    /// Suspends the recording of remaining TTLs while the cluster is migrating. By default, etcd never clears a record, so
-    /// an etcd leader would renew the lease for the recorded time only, while it reports the full TTL.
-    pub(crate) fn set_migrating(&mut self, is_migrating: bool, now_ms: u64) {
-        self.lessor.suspend_recording(is_migrating, now_ms);
+    /// Suspends or resumes the recording of remaining TTLs.
+    pub(crate) fn suspend_recording(&mut self, is_suspended: bool, now_ms: u64) {
+        self.lessor.suspend_recording(is_suspended, now_ms);
     }
 
     /// Records that the result of [`Leases::take_unrecorded`] was proposed.
@@ -83,7 +82,7 @@ impl Leases {
 }
 
 /// Returns the leases that `requests` revoke. Later entries may grant the same IDs again.
-pub(super) fn revoked_by<'a>(requests: impl Iterator<Item = &'a Bytes>) -> HashSet<i64> {
+pub(crate) fn revoked_by<'a>(requests: impl Iterator<Item = &'a Bytes>) -> HashSet<i64> {
     let revoked = |request: &Bytes| Some(pb::InternalRaftRequest::decode(request.clone()).ok()?.lease_revoke?.id);
     requests.filter_map(revoked).collect()
 }

@@ -14,20 +14,44 @@ use prost::Message as _;
 use super::{Node, fatal, has_other_voter, log_bytes};
 use crate::event::{Effects, Fatal, Reply};
 use crate::health::Trust;
-use crate::job::Job;
+use crate::job::{Job, Loader};
 use crate::limits;
+
+/// Capacity of the queue of committed entries that is retained between steps.
+const KEPT_ENTRIES: usize = 64;
 
 impl Node {
     pub(super) fn apply_committed(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        let Some(committed) = self.committed.take() else { return Ok(()) };
-        for entry in committed {
+        if !std::mem::take(&mut self.has_readies) && self.committed.is_empty() {
+            return Ok(());
+        }
+        while !self.waits_for_records(effects)
+            && let Some(entry) = self.committed.pop_front()
+        {
+            self.committed_bytes -= entry.data.len();
             self.apply_entry(entry, effects)?;
         }
+        self.committed.shrink_to(KEPT_ENTRIES);
         self.group.applied(self.state.applied_index());
-        self.leases.set_migrating(self.state.is_migrating(), self.now_ms);
         self.peers.decide_from_log(&self.state);
         self.annotate_entries();
         Ok(())
+    }
+
+    /// Returns whether the next entry must wait for records that are not in memory, and starts loading them. The node
+    /// keeps running meanwhile.
+    fn waits_for_records(&mut self, effects: &mut Effects) -> bool {
+        // Each entry waits at most once, so it is applied even if the records are evicted again.
+        if !self.is_loading
+            && !self.health.is_broken()
+            && let Some(entry) = self.committed.front().filter(|entry| entry.index > self.loaded_index)
+            && entry.kind == EntryKind::Normal
+            && let Some(cold) = self.state.cold_records(&entry.data)
+        {
+            (self.is_loading, self.loaded_index) = (true, entry.index);
+            effects.jobs.push(Job::Load(cold, Loader::Apply));
+        }
+        self.is_loading
     }
 
     /// Has new entries logged with this member's flags for as long as apply follows etcd's rules.

@@ -1,12 +1,13 @@
 //! Runs compaction and rewrite slices between batches, and starts and completes background jobs such as checkpoints.
 
+use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::LogError;
 use cetera_proto::raftpb;
 use cetera_storage::revision::Revision;
 
 use super::{Mode, Node, fatal, has_other_voter};
 use crate::event::{Effects, Fatal};
-use crate::job::{Job, JobDone, Work};
+use crate::job::{Job, JobDone, Loader, Work};
 use crate::limits;
 use crate::replay::annotate_applied;
 
@@ -16,10 +17,15 @@ impl Node {
     /// Both stop permanently at a corrupt record. The member then gets a replacement state (see `install_snapshot`). If
     /// it is the only voter, it serves what it can read and reports the location of the corruption.
     pub(super) fn slices(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        if !self.has_slices() {
+        if !self.has_slices() || self.is_slice_loading {
             return Ok(());
         }
         match self.slice(effects) {
+            Err(LogError::Cold(cold)) => {
+                self.is_slice_loading = true;
+                effects.jobs.push(Job::Load(cold, Loader::Slices));
+                Ok(())
+            }
             Err(error) if error.is_corruption() => {
                 self.health.record_corruption();
                 if !has_other_voter(&self.state, self.config.member_id) {
@@ -55,8 +61,8 @@ impl Node {
     }
 
     pub(super) fn background(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
-        effects.more = self.has_slices();
-        self.compaction.settle(self.state.store().is_compacting(), !effects.more, &mut effects.replies);
+        effects.more = self.has_slices() && !self.is_slice_loading;
+        self.compaction.settle(self.state.store().is_compacting(), !self.has_slices(), &mut effects.replies);
         // A checkpoint would release the files of a fenced member's state, so they are saved first.
         if self.mode == Mode::Running && self.quarantine.is_pending() {
             let job = self.quarantine.job(self.checkpoints.log(), &self.retention.wal, self.now_ms);
@@ -66,7 +72,7 @@ impl Node {
         // A fenced member postpones checkpoints, up to a limit, so that its log keeps the entries for its replacement
         // state.
         let is_short =
-            self.checkpoints.log_bytes() < self.retention.following_bytes && !self.checkpoints.is_in_progress();
+            self.checkpoints.log_bytes() < self.retention.following_bytes() && !self.checkpoints.is_in_progress();
         if self.mode != Mode::Running || self.health.is_broken() || (self.health.is_fenced() && is_short) {
             return Ok(());
         }
@@ -79,11 +85,13 @@ impl Node {
             effects.jobs.push(Job::Rewrite(Box::new(job)));
         }
         if self.checkpoints.should_write() {
-            self.write_checkpoint(effects)?;
+            self.write_checkpoint()?;
         }
         if self.checkpoints.is_due(self.state.store(), &self.published.view, self.now_ms) {
             self.begin_checkpoint(effects)?;
         }
+        let durable = if is_injected(Bug::CheckpointAheadOfLog) { u64::MAX } else { self.group.durable_index() };
+        effects.jobs.extend(self.checkpoints.take_logged(durable));
         Ok(())
     }
 
@@ -91,15 +99,14 @@ impl Node {
         self.checkpoints.begun();
         let sync = self.state.store_mut().sync_ahead().map_err(fatal)?;
         if sync.is_empty() {
-            return self.write_checkpoint(effects);
+            return self.write_checkpoint();
         }
         effects.jobs.push(Job::SyncLog(sync));
         Ok(())
     }
 
-    fn write_checkpoint(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
+    fn write_checkpoint(&mut self) -> Result<(), Fatal> {
         let state = self.state.checkpoint().map_err(fatal)?;
-        self.checkpoints.writing();
         let metadata = raftpb::SnapshotMetadata {
             index: state.applied_index(),
             term: state.applied_term(),
@@ -107,12 +114,19 @@ impl Node {
         };
         let snapshot = self.new_snapshot(metadata);
         let (index, log) = (state.applied_index(), self.checkpoints.log());
-        effects.jobs.push(Job::Checkpoint { index, log, state: Box::new(state), snapshot });
+        self.checkpoints.write(index, Job::Checkpoint { index, log, state: Box::new(state), snapshot });
         Ok(())
     }
 
-    pub(super) fn job_done(&mut self, done: JobDone, effects: &mut Effects) {
+    pub(super) fn job_done(&mut self, done: JobDone, effects: &mut Effects) -> Result<(), Fatal> {
         match done {
+            JobDone::RecordsWritten { log, error } => {
+                self.writing_records_ms = None;
+                // The files of a replaced state may be gone.
+                return error.filter(|_| log == self.checkpoints.log()).map_or(Ok(()), |error| Err(Fatal(error)));
+            }
+            JobDone::Loaded(Loader::Apply) => self.is_loading = false,
+            JobDone::Loaded(Loader::Slices) => self.is_slice_loading = false,
             JobDone::LogSynced => {
                 if !self.checkpoints.log_synced() {
                     self.outgoing.on_created(None, self.now_ms);
@@ -120,15 +134,14 @@ impl Node {
             }
             JobDone::Checkpoint { index, bytes, manifest, snapshot } => {
                 if !self.checkpoints.finished(index, bytes) {
-                    return self.outgoing.on_created(None, self.now_ms);
+                    self.outgoing.on_created(None, self.now_ms);
+                    return Ok(());
                 }
                 self.outgoing.on_created(snapshot, self.now_ms);
-                match self.state.store_mut().remove_retired(&manifest) {
-                    // The disk space is freed only once no published state holds the files open.
-                    Ok(removed) => self.dirty |= !removed.is_empty(),
-                    // A later checkpoint or the next startup removes the files that cannot be unlinked now.
-                    Err(_) => self.checkpoints.pause(self.now_ms),
-                }
+                let removal = self.state.store_mut().log_mut().take_retired(&manifest);
+                // The disk space is freed only once no published state holds the files open.
+                self.dirty |= removal.is_some();
+                effects.jobs.extend(removal.map(Job::RemoveSegments));
                 self.release_log(effects);
             }
             JobDone::Rewrite(done) => {
@@ -148,7 +161,7 @@ impl Node {
                 effects.jobs.extend(more.map(|(log, next)| Job::Scrub(log, next)));
             }
             JobDone::Quarantined(_) => self.quarantine.saved(),
-            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) => {}
+            JobDone::Removed | JobDone::Marked | JobDone::Repaired(_) | JobDone::Measured(_) => {}
             JobDone::CompactionHash(hash) => {
                 if self.compaction.hashed() {
                     self.state.store_mut().remember_hash(hash);
@@ -157,6 +170,7 @@ impl Node {
             }
             JobDone::Failed { what, .. } => self.job_failed(what),
         }
+        Ok(())
     }
 
     fn job_failed(&mut self, what: Work) {
@@ -170,6 +184,8 @@ impl Node {
             Work::CompactionHash => _ = self.compaction.hashed(),
             // These jobs are started again if they are still needed.
             Work::CatchUp | Work::Scrub | Work::KeepEvidence => {}
+            // The next startup removes the files.
+            Work::Remove => {}
         }
     }
 }

@@ -8,6 +8,7 @@ use cetera_storage::revision::Revision;
 use super::{Mode, Node};
 use crate::event::{Effects, Fatal, Implementation};
 use crate::job::{FetchEntries, Job, NewSnapshot};
+use crate::limits;
 use crate::retention::Unarchived;
 use crate::snapshot::SnapshotFiles;
 
@@ -124,10 +125,15 @@ impl Node {
         effects.release_wal = Some(floor);
     }
 
-    /// Releases the retained entries as soon as no member needs them, because the next checkpoint may be far off.
+    /// Releases the retained entries as soon as no member needs them or the disk needs their space, because the next
+    /// checkpoint may be far off.
     pub(super) fn release_held(&mut self, effects: &mut Effects) {
         if self.retention.holds && self.leads() && self.log_floor() == self.covered() {
             self.release_log(effects);
+        } else if self.retention.lacks_space()
+            && (!self.retention.holds || self.log_floor() >= self.group.first_index())
+        {
+            self.shed_log(self.retention.following_bytes().max(limits::CHECKPOINT_LOG_BYTES_MIN), effects);
         }
     }
 
@@ -135,6 +141,11 @@ impl Node {
     /// entries in case they become the leader.
     pub(super) fn archived(&mut self, unarchived: Unarchived, effects: &mut Effects) {
         self.retention.unarchived = Some(unarchived);
+        self.shed_log(unarchived.max_bytes, effects);
+    }
+
+    /// Releases the entries that need not be retained, including those from before a restart if they exceed `max_bytes`.
+    fn shed_log(&mut self, max_bytes: u64, effects: &mut Effects) {
         // The log of a fenced member is evidence.
         if self.mode != Mode::Running || self.health.is_fenced() || self.quarantine.is_pending() {
             return;
@@ -143,7 +154,7 @@ impl Node {
             self.release_log(effects);
         } else if self.checkpoints.index() == 0
             && !self.checkpoints.is_in_progress()
-            && self.retention.wal.bytes_from(1).saturating_sub(self.checkpoints.log_bytes()) > unarchived.max_bytes
+            && self.retention.wal.bytes_from(1).saturating_sub(self.checkpoints.log_bytes()) > max_bytes
         {
             // Entries retained before a restart are released only after a checkpoint. On a full disk, no writes would
             // make one due.

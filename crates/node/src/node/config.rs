@@ -29,9 +29,17 @@ pub struct NodeConfig {
     pub nospace_clear_below: Option<u64>,
     /// The flags that are logged with new entries while the cluster is migrating.
     pub etcd_flags: EtcdFlags,
+    /// See [`crate::limits::backlog_bytes`].
+    pub backlog_bytes: usize,
+    /// Whether a leader with a slow disk hands over to a member with a faster one.
+    pub yields_on_stall: bool,
 }
 
 impl NodeConfig {
+    pub(super) fn in_flight_bytes(&self) -> usize {
+        self.backlog_bytes / crate::limits::IN_FLIGHT_SHARE
+    }
+
     /// Returns the request timeout in milliseconds (G-13).
     pub fn request_timeout_ms(&self) -> u64 {
         crate::limits::request_timeout_ms(self.election_ms)

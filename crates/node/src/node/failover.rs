@@ -48,7 +48,9 @@ impl Node {
     pub(super) fn campaign_if_due(&mut self, effects: &mut Effects) {
         let Some(at_ms) = self.failover.campaign_at_ms() else { return };
         let found = self.group.role() == Role::Leader || (self.group.leader() != 0 && !self.group.leader_is_silent());
-        if found || self.mode != Mode::Running || !self.failover.is_in_progress(self.now_ms) {
+        // Campaigning again would discard the votes that slow disks are still syncing.
+        let awaits_votes = self.group.role() == Role::Candidate && self.vote_latency_ms() >= limits::SLOW_SYNC_MS;
+        if found || awaits_votes || self.mode != Mode::Running || !self.failover.is_in_progress(self.now_ms) {
             self.failover.end();
         } else if at_ms <= self.now_ms && self.group.is_settled() {
             // A candidate campaigns again too, because its requests may have reached a member that was still leading.

@@ -46,7 +46,8 @@ impl Node {
     }
 
     fn message(&self, to: u64, body: Option<Body>) -> PeerMessage {
-        PeerMessage { from: self.config.member_id, to, body, history: Some(self.peers.stamp(to, &self.state)) }
+        let (history, disk) = (Some(self.peers.stamp(to, &self.state)), Some(self.disks.own()));
+        PeerMessage { from: self.config.member_id, to, body, history, disk }
     }
 
     /// An initial member without an ID greets the others on every tick, so that conflicts surface before the first election.

@@ -7,7 +7,7 @@ use cetera_proto::raftpb::MessageType;
 
 use super::history::claims_leadership;
 use super::{Mode, Node, was_removed};
-use crate::event::{Effects, Event, Rejection, Renewal, Reply};
+use crate::event::{Effects, Event, Fatal, Rejection, Renewal, Reply};
 use crate::health::Trust;
 use crate::history::{Conflict, History};
 use crate::limits;
@@ -15,7 +15,7 @@ use crate::read::{LeaseRequest, Waiting};
 use crate::replies::reject_all;
 
 impl Node {
-    pub(super) fn take(&mut self, event: Event, effects: &mut Effects) {
+    pub(super) fn take(&mut self, event: Event, effects: &mut Effects) -> Result<(), Fatal> {
         match event {
             Event::Propose(proposals) => self.proposals.arrive(proposals),
             Event::Change(change) => self.proposals.arrive_change(change),
@@ -36,6 +36,10 @@ impl Node {
             Event::Export(ticket) => {
                 let reply = self.export();
                 effects.replies.push((ticket, reply));
+            }
+            Event::ExportLogged(ticket) => {
+                let reply = self.export();
+                self.reply_when_logged(ticket, reply, effects);
             }
             Event::Peer(messages) => {
                 if self.mode == Mode::Running {
@@ -70,10 +74,11 @@ impl Node {
             Event::Archived(unarchived) => self.archived(unarchived, effects),
             Event::AdvanceElection(ticks) => self.group.advance_election(ticks),
             Event::Persisted(number) => {
-                self.writes.persisted(number);
+                self.writes.persisted(number, self.now_ms);
                 self.group.persisted(number);
                 self.group.applied(self.state.applied_index());
                 self.reply_to_changes(effects);
+                self.log_advanced(effects);
             }
             Event::LogFailed if self.mode == Mode::Stopped => {}
             Event::LogFailed => {
@@ -88,7 +93,7 @@ impl Node {
                     self.reject_waiting(u64::MAX, Rejection::NoLeader, effects);
                 }
             }
-            Event::Job(done) => self.job_done(done, effects),
+            Event::Job(done) => self.job_done(done, effects)?,
             Event::Migration(event) => self.on_migration_event(event, effects),
             Event::Stop => {
                 self.mode = Mode::Stopped;
@@ -101,6 +106,7 @@ impl Node {
                 self.compaction.reject(Rejection::Stopped, &mut effects.replies);
             }
         }
+        Ok(())
     }
 
     fn export(&mut self) -> Reply {
@@ -115,7 +121,7 @@ impl Node {
     }
 
     fn on_peer_message(&mut self, message: PeerMessage, effects: &mut Effects) {
-        let PeerMessage { from, body, history, .. } = message;
+        let PeerMessage { from, body, history, disk, .. } = message;
         if !self.admits(from, history.as_ref(), claims_leadership(body.as_ref())) {
             // Answer the greeting of an initial member without an ID, so that it adopts this history or learns of the
             // conflict.
@@ -127,6 +133,7 @@ impl Node {
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
             self.contacts.heard(from, self.now_ms);
+            self.disks.reported(from, disk);
             if self.peers.shows_missing_data(history.as_ref()) && !self.health.is_fenced() {
                 self.fence(Trust::Faulty, effects);
             }
@@ -140,14 +147,15 @@ impl Node {
             // Ignore heartbeats from a removed leader. They carry nothing new and would only delay the election.
             Some(Body::Raft(message))
                 if message.r#type() == MessageType::MsgHeartbeat && was_removed(&self.state, from) => {}
-            // Drop the append as if it were lost. A full disk can block writes for a long time while the leader keeps
+            // Drop the append as if it were lost. A slow or full disk can block writes for a long time while the leader keeps
             // sending.
             Some(Body::Raft(message))
                 if !message.entries.is_empty()
                     && message.r#type() == MessageType::MsgApp
-                    && self.writes.bytes() >= limits::UNWRITTEN_BYTES_MAX => {}
+                    && self.backlog_room() == 0 => {}
             Some(Body::Raft(message)) if self.has_to_wait(&message) => {
-                self.proposals.forward_later(message, self.now_ms + self.config.request_timeout_ms());
+                let deadline_ms = self.now_ms + self.config.request_timeout_ms();
+                self.proposals.forward_later(message, deadline_ms, 2 * self.config.backlog_bytes);
             }
             Some(Body::Raft(message)) if message.r#type() == MessageType::MsgProp => {
                 self.step_forwarded(message, effects)
@@ -194,6 +202,10 @@ impl Node {
     fn tick(&mut self, now_ms: u64, effects: &mut Effects) {
         let now_ms = now_ms.max(self.now_ms);
         self.end_stall(now_ms);
+        // A running node is stepped on every tick.
+        if now_ms - self.now_ms > 2 * self.config.tick_ms {
+            self.writes.exclude(now_ms - self.now_ms);
+        }
         self.now_ms = now_ms;
         let elapsed_ms = self.clock.since_tick(now_ms);
         if elapsed_ms >= self.config.election_ms {
@@ -206,7 +218,8 @@ impl Node {
             }
         }
         if elapsed_ms >= self.config.tick_ms {
-            let has_applied = self.clock.tick(now_ms, self.state.applied_index());
+            let applied_before = self.clock.tick(now_ms, self.state.applied_index());
+            let has_applied = applied_before != self.state.applied_index();
             // Confirmed renewals that are delayed by this member's disk must be processed before any lease expires.
             if self.reads.waits_for_apply() && !has_applied {
                 self.leases.hold(now_ms + 2 * self.config.tick_ms);
@@ -216,6 +229,8 @@ impl Node {
                 self.group.tick();
                 self.greet_initial_members(effects);
             }
+            self.watch_disks(applied_before, effects);
+            self.check_freshness(has_applied, effects);
             self.refresh_progress();
             self.release_held(effects);
             self.leases.expire_delayed(now_ms, &mut effects.replies);
@@ -238,6 +253,7 @@ impl Node {
             Waiting::Read(ticket) | Waiting::LeaseTable(ticket, ..) => {
                 reject_all([ticket], rejection, &mut effects.replies)
             }
+            Waiting::Freshness(_) => {}
             Waiting::Leadership => self.as_leader.is_unconfirmed = false,
             Waiting::Lease(requester, _) => self.leases.reject(requester, rejection, &mut effects.replies),
         }

@@ -45,7 +45,9 @@ impl Node {
         let snapshot = snapshot.ok_or_else(|| Fatal("Raft accepted a snapshot that was never received".into()))?;
         self.peers.state_replaced(History::of(snapshot.history()));
         let (state, log) = snapshot.commit().map_err(fatal)?;
-        self.replace_state(state, (metadata.index, log), effects);
+        self.replace_state(state, (metadata.index, log), effects)?;
+        // The snapshot covers any entries that waited for their records.
+        (self.committed, self.committed_bytes) = Default::default();
         Ok(())
     }
 
@@ -63,7 +65,8 @@ impl Node {
             return Ok(());
         }
         let (next, applied) = (replacement.state().applied_index() + 1, self.state.applied_index());
-        if next > applied + 1 || self.leads() || self.quarantine.is_pending() {
+        let is_unlogged = replacement.index() > self.group.durable_index();
+        if next > applied + 1 || is_unlogged || self.leads() || self.quarantine.is_pending() {
             self.incoming.replacement = Some(replacement);
             return Ok(());
         }
@@ -88,14 +91,20 @@ impl Node {
         if !is_same(&state.conf_state(), &self.group.conf_state()) {
             return Err(Fatal("the repaired state has a different membership; restart this member".into()));
         }
-        self.replace_state(state, (index, log), effects);
+        self.replace_state(state, (index, log), effects)?;
         // A checkpoint releases the write-ahead log entries that were retained for the repair.
         self.checkpoints.expedite(&self.published.view);
         Ok(())
     }
 
     /// Switches to `state`, whose checkpoint is at `index` with revision log `log`.
-    fn replace_state(&mut self, state: State, (index, log): (u64, u32), effects: &mut Effects) {
+    fn replace_state(
+        &mut self,
+        mut state: State,
+        (index, log): (u64, u32),
+        effects: &mut Effects,
+    ) -> Result<(), Fatal> {
+        state.store_mut().log_mut().defer_writes().map_err(fatal)?;
         let before = std::mem::replace(&mut self.state, state);
         if is_injected(Bug::SnapshotKeepsRoles) {
             self.state.keep_roles(&before);
@@ -119,6 +128,7 @@ impl Node {
         self.health.state_replaced(self.state.applied_index(), self.now_ms);
         self.annotate_entries();
         self.group.bar(false);
+        Ok(())
     }
 }
 

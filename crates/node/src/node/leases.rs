@@ -134,6 +134,9 @@ impl Node {
         if self.mode != Mode::Running || !self.leads() || !self.group.takes_proposals() {
             return false;
         }
+        // The renewal of a recorded lease waits for the log, which a slow disk delays. By default, etcd never clears a
+        // record, so an etcd leader would renew the lease for the recorded time only, while it reports the full TTL.
+        self.leases.suspend_recording(self.state.is_migrating() || self.disks.is_slow(), self.now_ms);
         let unapplied = self.group.requests_after(self.state.applied_index());
         let due = self.leases.take_unrecorded(self.now_ms, unapplied);
         if due.is_empty() {

@@ -14,17 +14,19 @@ use crate::limits;
 use crate::replies::reject_all;
 
 impl Node {
-    /// Proposes all held requests if a leader can accept them. The writes enter the log as one append or not at all.
+    /// Proposes the held requests that a leader can accept. The writes enter the log as one append or not at all.
     pub(super) fn propose(&mut self, effects: &mut Effects) {
         self.admit_proposals(effects);
         let is_ready = self.mode == Mode::Running && self.peers.history().is_decided();
         if !is_ready || self.as_leader.is_unconfirmed || !self.group.takes_proposals() || self.leader_is_gone() {
             return;
         }
-        for message in self.proposals.take_forwarded() {
+        // Local and forwarded proposals each get the room, so that neither starves the other.
+        let room = self.proposal_room();
+        for message in self.proposals.take_forwarded(if self.leads() { room } else { usize::MAX }) {
             self.step_forwarded(message, effects);
         }
-        let proposals = self.proposals.take_held();
+        let proposals = self.proposals.take_held(room);
         if !proposals.is_empty() {
             let mut requests: Vec<_> = proposals.iter().map(|(_, proposal)| proposal.request.clone()).collect();
             self.screen(requests.iter_mut());
@@ -50,8 +52,9 @@ impl Node {
 
     /// Returns whether `message` is a forwarded proposal that must be held until a leader can accept it.
     pub(super) fn has_to_wait(&self, message: &raftpb::Message) -> bool {
+        let is_full = || self.leads() && (self.proposals.has_forwarded() || self.proposal_room() == 0);
         message.r#type() == raftpb::MessageType::MsgProp
-            && (self.as_leader.is_unconfirmed || !self.group.takes_proposals())
+            && (self.as_leader.is_unconfirmed || !self.group.takes_proposals() || is_full())
     }
 
     /// Passes a forwarded proposal to the group. The library would silently discard a membership change while another

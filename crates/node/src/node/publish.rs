@@ -7,9 +7,10 @@ use cetera_state::State;
 
 use super::{Mode, Node, NodeConfig, fatal, was_removed};
 use crate::event::{Effects, EventBatch, Fatal};
+use crate::freshness::Freshness;
 use crate::history::HistoryStatus;
 use crate::nospace::db_bytes;
-use crate::published::{MemberProgress, Published};
+use crate::published::{MemberProgress, Published, SlowDisk};
 
 impl Node {
     /// Replaces the published state if anything changed, and hands the changes to the watch hubs.
@@ -27,6 +28,8 @@ impl Node {
             history: self.peers.status(),
             unverified: self.health.unverified(),
             disagreeing: self.health.memberships.disagreeing(),
+            freshness: self.confirmations.shared.clone(),
+            slow_disks: self.disks.slow(),
         };
         let published = published_state(&self.config, &self.group, &mut self.state, status)?;
         self.published = Arc::new(Published { migration: self.migration.status.clone(), ..published });
@@ -55,6 +58,8 @@ pub(super) struct NodeStatus {
     pub(super) history: Arc<HistoryStatus>,
     pub(super) unverified: Arc<Vec<u64>>,
     pub(super) disagreeing: Arc<Vec<u64>>,
+    pub(super) freshness: Arc<Freshness>,
+    pub(super) slow_disks: Arc<Vec<SlowDisk>>,
 }
 
 pub(super) fn published_state(
@@ -63,13 +68,16 @@ pub(super) fn published_state(
     state: &mut State,
     status: NodeStatus,
 ) -> Result<Published, Fatal> {
-    let NodeStatus { leader, leader_since_ms, mode, fenced, progress, history, unverified, disagreeing } = status;
+    let NodeStatus { leader, leader_since_ms, mode, fenced, progress, history, unverified, disagreeing, .. } = status;
     let view = state.view().map_err(fatal)?;
     Ok(Published {
         applied_index: state.applied_index(),
         state_hash: state.hash(),
         epoch: state.epochs().current(),
         committed_index: group.committed(),
+        logged_index: group.durable_index().min(state.applied_index()),
+        freshness: status.freshness,
+        slow_disks: status.slow_disks,
         term: group.term(),
         leader,
         member_id: config.member_id,

@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::event::{Effects, Reply};
+use crate::leases::revoked_by;
 use crate::read::{LeaseRequest, Waiting};
 
 impl Node {
@@ -18,16 +19,45 @@ impl Node {
         begins
     }
 
+    /// Confirms that this member is current, or starts a round to find out. Called on every tick.
+    pub(super) fn check_freshness(&mut self, has_applied: bool, effects: &mut Effects) {
+        if self.leads() {
+            // A leader without a quorum steps down by itself.
+            if self.group.committed_in_term() && (has_applied || self.committed.is_empty()) && !self.health.is_fenced()
+            {
+                self.confirmations.confirm(self.now_ms);
+            }
+        } else if self.leader() != 0 && self.confirmations.take_due(self.now_ms) {
+            self.enqueue(Waiting::Freshness(self.now_ms), effects);
+        }
+        // A lost leader has its own log line.
+        let is_behind = self.confirmations.is_behind(self.now_ms);
+        if is_behind != self.confirmations.was_behind && self.leader() != 0 {
+            let is_new_leader = self.now_ms < self.leader_since_ms + self.config.election_ms;
+            if !is_behind || !is_new_leader {
+                (self.confirmations.was_behind, effects.tally.behind) = (is_behind, Some(is_behind));
+            }
+        }
+    }
+
     /// Completes the confirmed requests whose read index has been applied.
     pub(super) fn complete_reads(&mut self, effects: &mut Effects) {
         let leads = self.leads();
-        for waiting in self.reads.ready(self.state.applied_index()) {
+        let mut ready = self.reads.ready(self.state.applied_index());
+        // While an entry waits for the disk, a renewal depends on it only if its lease is granted or revoked there.
+        if self.is_loading && self.reads.waits_for_apply() {
+            let revoked = revoked_by(self.committed.iter().map(|entry| &entry.data));
+            ready
+                .extend(self.reads.take_renewals(|id| self.state.leases().get(id).is_some() && !revoked.contains(&id)));
+        }
+        for waiting in ready {
             match waiting {
                 Waiting::Read(ticket) => effects.replies.push((ticket, Reply::Read)),
                 Waiting::LeaseTable(ticket, request, deadline_ms) => {
                     let table = self.state.leases();
                     self.leases.serve_from_table(ticket, request, deadline_ms, table, &mut effects.replies);
                 }
+                Waiting::Freshness(at_ms) => self.confirmations.confirm(at_ms),
                 Waiting::Leadership => self.as_leader.is_unconfirmed = false,
                 Waiting::Lease(requester, LeaseRequest::Renew(lease)) => {
                     self.leases.renew(requester, lease, leads, self.now_ms, &mut effects.replies);

@@ -32,7 +32,11 @@ impl Node {
         if for_ms <= self.config.tick_ms || leader == 0 || self.mode != Mode::Running {
             return;
         }
-        let mut indexes = self.committed.iter().flatten().map(|entry| entry.index);
+        self.confirmations.allow(for_ms);
+        if self.group.is_alone() {
+            return;
+        }
+        let mut indexes = self.committed.iter().map(|entry| entry.index);
         let first = indexes.next().unwrap_or_default();
         let last = indexes.next_back().unwrap_or(first);
         self.as_leader.busy_members.expect_apply(first, for_ms, self.now_ms);
@@ -84,6 +88,7 @@ impl Node {
         let stall_ms = self.clock.take_stall(now_ms - self.now_ms);
         if stall_ms > self.config.tick_ms {
             self.leases.exclude(now_ms - stall_ms, now_ms);
+            self.confirmations.exclude(stall_ms);
         }
     }
 }

@@ -36,12 +36,13 @@ impl Node {
         Ok(to)
     }
 
-    /// Returns the most up-to-date voter that is active and not fenced. The lowest ID wins a tie.
+    /// Returns the most up-to-date voter that is active and not fenced, avoiding slow disks. The lowest ID wins a tie.
     fn successor(&self) -> Option<u64> {
         let progress = self.progress();
         let is_able = |it: &&MemberProgress| it.is_active && !it.is_learner && !self.health.is_known_fenced(it.member);
         let able = progress.iter().filter(is_able);
-        able.rev().max_by_key(|progress| progress.matched).map(|progress| progress.member)
+        let is_fast = |member| self.disks.of(member).is_none_or(|disk| disk.slow_ms == 0);
+        able.rev().max_by_key(|progress| (is_fast(progress.member), progress.matched)).map(|progress| progress.member)
     }
 
     /// Returns the progress of the other members. Empty unless this member leads.

@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use cetera_proto::raftpb;
 
 use crate::event::{Change, Proposal, Ticket};
-use crate::limits;
 
 /// Held writes and membership changes with their deadlines, in arrival order.
 #[derive(Debug, Default)]
@@ -20,20 +19,23 @@ pub(super) struct Held {
 }
 
 impl Held {
-    pub(super) fn take_proposals(&mut self) -> VecDeque<(u64, Proposal)> {
-        self.bytes = 0;
-        std::mem::take(&mut self.proposals)
+    /// Takes the oldest proposals until their size reaches `room`.
+    pub(super) fn take_proposals(&mut self, room: usize) -> VecDeque<(u64, Proposal)> {
+        take(&mut self.proposals, &mut self.bytes, room, |proposal| proposal.request.len())
     }
 
-    pub(super) fn take_forwarded(&mut self) -> VecDeque<(u64, raftpb::Message)> {
-        self.forwarded_bytes = 0;
-        std::mem::take(&mut self.forwarded)
+    pub(super) fn take_forwarded(&mut self, room: usize) -> VecDeque<(u64, raftpb::Message)> {
+        take(&mut self.forwarded, &mut self.forwarded_bytes, room, data_bytes)
+    }
+
+    pub(super) fn has_forwarded(&self) -> bool {
+        !self.forwarded.is_empty()
     }
 
     /// Holds a forwarded proposal. If the queue is full, drops it like a lost message.
-    pub(super) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64) {
+    pub(super) fn forward_later(&mut self, message: raftpb::Message, deadline_ms: u64, bytes_max: usize) {
         let bytes = data_bytes(&message);
-        if self.forwarded_bytes + bytes <= limits::HELD_FORWARDED_BYTES_MAX {
+        if self.forwarded_bytes < bytes_max {
             self.forwarded_bytes += bytes;
             self.forwarded.push_back((deadline_ms, message));
         }
@@ -64,6 +66,24 @@ impl Held {
         }
         due
     }
+}
+
+/// Takes items from the front of `queue` until their size reaches `room`, and subtracts it from `bytes`.
+fn take<T>(
+    queue: &mut VecDeque<(u64, T)>,
+    bytes: &mut usize,
+    room: usize,
+    size: fn(&T) -> usize,
+) -> VecDeque<(u64, T)> {
+    if *bytes < room {
+        *bytes = 0;
+        return std::mem::take(queue);
+    }
+    let mut taken = 0;
+    let fits = |(_, item): &&(u64, T)| (taken < room).then(|| taken += size(item)).is_some();
+    let count = queue.iter().take_while(fits).count();
+    *bytes -= taken;
+    queue.drain(..count).collect()
 }
 
 fn data_bytes(message: &raftpb::Message) -> usize {

@@ -7,9 +7,14 @@ const SLICE_DELAY_MAX: Duration = Duration::from_millis(1);
 
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Log bytes after which the disk space is checked without waiting for the interval.
+const DISK_CHECK_BYTES: u64 = 4 << 20;
+
 pub(super) struct Due {
     tick: Duration,
     disk_check: Duration,
+    /// Log bytes written since the last disk check.
+    pub(super) logged_bytes: u64,
     /// When the next background slice is due, if any remain.
     slice: Option<Duration>,
     /// The wake-up time that the node requested, if any.
@@ -18,7 +23,7 @@ pub(super) struct Due {
 
 impl Due {
     pub(super) fn at_once(now: Duration) -> Self {
-        Self { tick: now, disk_check: now, slice: None, wake: None }
+        Self { tick: now, disk_check: now, logged_bytes: 0, slice: None, wake: None }
     }
 
     /// Returns the earliest time at which a step is due.
@@ -44,9 +49,9 @@ impl Due {
     }
 
     pub(super) fn disk_check_due(&mut self, now: Duration) -> bool {
-        let disk_check_due = now >= self.disk_check;
+        let disk_check_due = now >= self.disk_check || self.logged_bytes >= DISK_CHECK_BYTES;
         if disk_check_due {
-            self.disk_check = now + DISK_CHECK_INTERVAL;
+            (self.disk_check, self.logged_bytes) = (now + DISK_CHECK_INTERVAL, 0);
         }
         disk_check_due
     }

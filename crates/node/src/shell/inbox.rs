@@ -2,7 +2,7 @@
 //!
 //! When the node is idle, the thread that delivers a small event steps the node itself. Waking the node thread would
 //! cost more than the step and add latency to every write, because a Put in a three-member cluster takes five steps.
-//! Events that are large or may wait for the disk go to the node thread.
+//! Large events go to the node thread.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub struct Inbox {
     events: Vec<Event>,
     /// Bytes of peer messages in `events`.
     peer_bytes: usize,
-    /// Whether some event requires the node thread, because it is large or may wait for the disk.
+    /// Whether some event requires the node thread, because it may take long.
     needs_node_thread: bool,
     /// Whether the node thread is waiting for the node. Other threads yield, or they would always beat a thread that
     /// sleeps on the lock.

@@ -28,6 +28,8 @@ pub struct LogWriter {
     sync: bool,
     /// Whether a write has failed, after which no more are allowed.
     failed: bool,
+    /// Whether the last attempt to create a segment found the disk full.
+    is_disk_full: bool,
     /// No segment is preallocated before this time on the node's clock.
     prepare_from_ms: u64,
 }
@@ -71,7 +73,7 @@ impl LogWriter {
     /// Creates a writer and its space tracker. `sync` enables fsync.
     pub fn new(wal: Wal, sync: bool) -> (Self, LogSpace) {
         let space = LogSpace::new(&wal);
-        (Self { wal, sync, failed: false, prepare_from_ms: 0 }, space)
+        (Self { wal, sync, failed: false, is_disk_full: false, prepare_from_ms: 0 }, space)
     }
 
     /// Appends and syncs the writes. Those that do not fit on the disk stay in `writes`.
@@ -125,7 +127,8 @@ impl LogWriter {
         }
         let Appended { count, must_sync, error } = appended;
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
-        space.note(&self.wal, error.is_some() || count == writes.len());
+        self.is_disk_full |= error.is_none() && count < writes.len();
+        self.note(space);
         let prepare = if self.wal.remaining_bytes() < PREPARE_BELOW_BYTES && now_ms >= self.prepare_from_ms {
             self.wal.prepare_job()
         } else {
@@ -144,9 +147,14 @@ impl LogWriter {
         self.failed
     }
 
-    /// Returns whether `bytes` of proposals can be logged after the queued writes, allocating disk space if necessary.
-    pub fn reserve(&mut self, bytes: u64, space: &LogSpace) -> bool {
-        space.reserve(bytes, &mut self.wal)
+    /// Checks whether a full disk has space for the next segment again, and if so creates it.
+    pub fn find_space(&mut self, space: &LogSpace) {
+        self.is_disk_full = self.is_disk_full && matches!(self.wal.reserve_next(), Err(WalError::NoSpace));
+        self.note(space);
+    }
+
+    fn note(&self, space: &LogSpace) {
+        space.note(&self.wal, !self.is_disk_full);
     }
 
     /// Releases the entries through `index`, which a checkpoint covers.
@@ -155,7 +163,7 @@ impl LogWriter {
     /// A failure only wastes space, because the next checkpoint releases these entries too.
     pub fn release(&mut self, index: u64, space: &LogSpace) -> Result<(), WalError> {
         let released = self.wal.release(index);
-        space.note(&self.wal, true);
+        self.find_space(space);
         match released {
             // The member keeps serving reads after the log has failed.
             Err(WalError::Failed) => Ok(()),
@@ -169,7 +177,8 @@ impl LogWriter {
     /// Preallocation failed. It is retried after a delay.
     pub fn install(&mut self, prepared: Prepared, space: &LogSpace, now_ms: u64) -> Result<(), WalError> {
         let installed = self.wal.install(prepared);
-        space.note(&self.wal, true);
+        self.is_disk_full = matches!(installed, Err(WalError::NoSpace));
+        self.note(space);
         if installed.is_err() {
             self.prepare_from_ms = now_ms + PREPARE_RETRY_MS;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cetera_storage::wal::{Wal, WalError};
+use cetera_storage::wal::Wal;
 
 use crate::event::{Event, WalWrite};
 
@@ -44,22 +44,16 @@ impl LogSpace {
         self.queued.fetch_sub(bytes, Ordering::AcqRel);
     }
 
-    /// Returns whether the current or the preallocated segment can hold the queued writes plus `bytes` of proposals.
-    pub fn is_preallocated(&self, bytes: u64) -> bool {
+    /// Returns whether `bytes` of proposals can probably be logged after the queued writes. If the disk turns out to be
+    /// full, they wait in the queue.
+    pub fn has(&self, bytes: u64) -> bool {
         let needed = bytes + self.queued.load(Ordering::Acquire);
-        bytes == 0 || needed <= self.segment.load(Ordering::Acquire) || needed <= self.next.load(Ordering::Acquire)
+        !self.is_full() || needed <= self.segment.load(Ordering::Acquire).max(self.next.load(Ordering::Acquire))
     }
 
-    /// Returns whether `bytes` of proposals can be logged after the queued writes, allocating disk space if necessary.
-    pub(super) fn reserve(&self, bytes: u64, wal: &mut Wal) -> bool {
-        let has_space = !matches!(wal.reserve(bytes + self.queued.load(Ordering::Acquire)), Err(WalError::NoSpace));
-        self.note(wal, has_space);
-        has_space
-    }
-
-    /// Returns the last known result, for use while another thread writes. Waiting for it would delay heartbeats.
-    pub fn had_space(&self) -> bool {
-        !self.is_full.load(Ordering::Acquire)
+    /// Returns whether the log cannot grow by another segment, as far as is known.
+    pub fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Acquire)
     }
 
     /// Returns whether the next segment is needed soon.
@@ -67,7 +61,7 @@ impl LogSpace {
         self.segment.load(Ordering::Acquire) < URGENT_BELOW_BYTES
     }
 
-    /// Updates the counters. `disk` says whether the last write or reservation had enough disk space.
+    /// Updates the counters. `disk` says whether the last attempt to grow the log had enough disk space.
     pub(super) fn note(&self, wal: &Wal, disk: bool) {
         self.is_full.store(!disk || wal.is_at_bound(), Ordering::Release);
         self.segment.store(wal.remaining_bytes(), Ordering::Release);

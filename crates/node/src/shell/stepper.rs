@@ -4,17 +4,16 @@
 use std::time::Duration;
 
 use super::due::Due;
-use super::log_space::proposed_bytes;
+use super::log_space::{proposed_bytes, write_bytes};
 use super::{Environment, SteppedBy};
 use crate::event::{Effects, Event, Fatal, Rejection, Reply};
+use crate::job::{Job, JobDone};
 use crate::node::Node;
 use crate::tally::Tally;
 
 #[derive(Copy, Clone, Debug)]
 pub struct Options {
     pub tick: Duration,
-    /// Whether the node thread may sync the log itself in a single-member cluster.
-    pub sync_inline: bool,
     /// Free disk bytes below which writes that grow the store are rejected, so that both logs can still create their
     /// next files. Space for the next checkpoint is added automatically. 0 disables the reserve.
     pub reserve_bytes: u64,
@@ -25,7 +24,9 @@ pub struct Stepper {
     options: Options,
     due: Due,
     disk_low: bool,
-    /// Events taken from the inbox but not yet processed.
+    /// Whether a [`Job::MeasureDisk`] is running.
+    is_measuring: bool,
+    /// The buffer for a turn's events.
     events: Vec<Event>,
     /// The effects of a slow step that another thread began and the node thread must finish.
     begun: Option<Effects>,
@@ -34,43 +35,45 @@ pub struct Stepper {
 impl Stepper {
     /// Creates a stepper whose timers are all due immediately. `now` is [`Environment::now`].
     pub fn new(node: Node, options: Options, now: Duration) -> Self {
-        Self { node, options, due: Due::at_once(now), disk_low: false, events: Vec::new(), begun: None }
+        Self {
+            node,
+            options,
+            due: Due::at_once(now),
+            disk_low: false,
+            is_measuring: false,
+            events: Vec::new(),
+            begun: None,
+        }
     }
 
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Returns whether a delivering thread may run a turn. It may not while a step is unfinished, or in a single-member
-    /// cluster, where the node thread syncs the log so that no other thread blocks on it.
+    /// Returns whether a delivering thread may run a turn. It may not while a step is unfinished.
     pub fn may_be_stepped_by_others(&self) -> bool {
-        !self.node.is_alone() && self.begun.is_none()
+        self.begun.is_none()
     }
 
     /// Returns when the next turn is due if no event arrives first.
     pub fn due(&self) -> Duration {
-        if self.events.is_empty() && self.begun.is_none() { self.due.first() } else { Duration::ZERO }
+        if self.begun.is_none() { self.due.first() } else { Duration::ZERO }
     }
 
     /// Returns whether no work remains except timers.
     pub fn is_quiescent(&self) -> bool {
-        self.events.is_empty() && self.begun.is_none() && !self.due.has_slices()
+        self.begun.is_none() && !self.due.has_slices()
     }
 
-    /// Runs turns on the node thread until no events are left over. Returns when the next turn is due.
+    /// Runs a turn on the node thread, after finishing any step that another thread began. Returns when the next turn is due.
     ///
     /// # Errors
     /// The member must stop.
     pub fn turns(&mut self, env: &mut impl Environment) -> Result<Duration, Fatal> {
         if let Some(effects) = self.begun.take() {
-            self.finish(effects, false, SteppedBy::NodeThread, env)?;
+            self.finish(effects, false, env)?;
         }
-        loop {
-            let until = self.turn(SteppedBy::NodeThread, env)?;
-            if self.events.is_empty() {
-                return Ok(until);
-            }
-        }
+        self.turn(SteppedBy::NodeThread, env)
     }
 
     /// Takes all queued events, steps the node and performs the effects. Returns when the next turn is due.
@@ -80,65 +83,44 @@ impl Stepper {
     pub fn turn(&mut self, by: SteppedBy, env: &mut impl Environment) -> Result<Duration, Fatal> {
         let mut events = std::mem::take(&mut self.events);
         env.take(&mut events);
-        let bytes = proposed_bytes(&events);
-        if by == SteppedBy::OtherThread && !env.has_preallocated_space(bytes) {
-            // Allocating log space may block on the disk, so leave the batch to the node thread.
-            self.events = events;
-            return Ok(self.due());
-        }
         let now = env.now();
         let slice = by == SteppedBy::NodeThread && self.due.is_slice(now, events.is_empty());
         if by == SteppedBy::NodeThread {
             self.run_timers(now, env);
         }
+        if self.is_measuring {
+            self.take_disk_space(&events, env);
+        }
         // Start every batch with a tick, so that no lease is timed from before its grant arrived.
         events.insert(0, Event::Tick { now_ms: env.now_ms() });
-        if bytes > 0 && !env.has_preallocated_space(bytes) && !env.has_log_space(bytes) {
+        let bytes = proposed_bytes(&events);
+        if bytes > 0 && !env.has_log_space(bytes) {
             reject_proposals(&mut events, env);
         }
         let mut effects = Effects::default();
         self.node.begin(&mut events, &mut effects)?;
         self.events = events;
         env.stepped(&self.node, &effects);
-        if !self.syncs_itself(by) {
-            send_and_log(&mut effects, env);
-        }
+        self.send_and_log(&mut effects, env);
         if by == SteppedBy::OtherThread && effects.is_slow {
             self.begun = Some(effects);
             return Ok(self.due());
         }
-        self.finish(effects, slice, by, env)?;
+        self.finish(effects, slice, env)?;
         Ok(self.due())
     }
 
-    /// Reports the result of a write that [`Environment::write_inline`] left in flight.
-    pub fn wrote(&mut self, event: Option<Event>) {
-        self.events.extend(event);
-    }
-
     /// Runs the second half of a turn.
-    fn finish(
-        &mut self,
-        mut effects: Effects,
-        slice: bool,
-        by: SteppedBy,
-        env: &mut impl Environment,
-    ) -> Result<(), Fatal> {
-        let Some(keepalive) = effects.keepalive.take() else { return self.apply(effects, slice, by, env) };
+    fn finish(&mut self, mut effects: Effects, slice: bool, env: &mut impl Environment) -> Result<(), Fatal> {
+        let Some(keepalive) = effects.keepalive.take() else { return self.apply(effects, slice, env) };
         // This also covers the effects, because freeing the previous state can take as long as the apply.
         env.keep_alive(Some(keepalive));
-        let result = self.apply(effects, slice, by, env);
+        let result = self.apply(effects, slice, env);
         env.keep_alive(None);
         result
     }
 
-    fn apply(
-        &mut self,
-        mut effects: Effects,
-        slice: bool,
-        by: SteppedBy,
-        env: &mut impl Environment,
-    ) -> Result<(), Fatal> {
+    fn apply(&mut self, mut effects: Effects, slice: bool, env: &mut impl Environment) -> Result<(), Fatal> {
         let began = env.now();
         self.node.advance(&mut effects)?;
         let applied = if effects.tally.applied.is_empty() { began } else { env.now() };
@@ -150,7 +132,7 @@ impl Stepper {
         let wake = effects.wake_ms.map(|at| ended + Duration::from_millis(at.saturating_sub(env.now_ms())));
         self.due.stepped((began, ended), effects.more, slice, wake);
         env.stepped(&self.node, &effects);
-        self.perform_effects(effects, by, env)
+        self.perform_effects(effects, env)
     }
 
     fn run_timers(&mut self, now: Duration, env: &mut impl Environment) {
@@ -162,32 +144,39 @@ impl Stepper {
                 env.heartbeats_late(published.members.len().saturating_sub(1) as u64);
             }
         }
-        if self.due.disk_check_due(now) {
-            let space = env.check_disk_space();
+        if !self.is_measuring && self.due.disk_check_due(now) {
+            self.is_measuring = env.work(Job::MeasureDisk);
+            env.find_log_space();
+        }
+    }
+
+    /// Acts on the result of [`Job::MeasureDisk`], if it is among the events.
+    fn take_disk_space(&mut self, events: &[Event], env: &mut impl Environment) {
+        for event in events {
+            let Event::Job(JobDone::Measured(space)) = event else { continue };
             let reserve = space.reserve(self.options.reserve_bytes);
             let low = space.is_low(reserve);
-            self.node.set_low_on_space(low);
+            self.is_measuring = false;
+            self.node.set_disk_space(space.wal_spare(reserve), low);
             if std::mem::replace(&mut self.disk_low, low) != low {
                 env.disk_low(low, reserve);
             }
         }
     }
 
-    /// Returns whether this thread may sync the log itself.
-    fn syncs_itself(&self, by: SteppedBy) -> bool {
-        by == SteppedBy::NodeThread && self.options.sync_inline && self.node.is_alone()
+    /// Sends messages and then queues log writes, so that replication overlaps with the local fsync.
+    fn send_and_log(&mut self, effects: &mut Effects, env: &mut impl Environment) {
+        let snapshots = std::mem::take(&mut effects.snapshots);
+        env.send(&mut effects.messages, snapshots, effects.publish.as_deref());
+        if !effects.wal.is_empty() {
+            self.due.logged_bytes += effects.wal.iter().map(write_bytes).sum::<u64>();
+            env.log(std::mem::take(&mut effects.wal));
+        }
     }
 
     /// Performs the remaining effects of a step, in the order described in [`crate::shell`].
-    fn perform_effects(
-        &mut self,
-        mut effects: Effects,
-        by: SteppedBy,
-        env: &mut impl Environment,
-    ) -> Result<(), Fatal> {
-        let inline = self.syncs_itself(by) && env.is_idle();
-        let writes = if inline { std::mem::take(&mut effects.wal) } else { Vec::new() };
-        send_and_log(&mut effects, env);
+    fn perform_effects(&mut self, mut effects: Effects, env: &mut impl Environment) -> Result<(), Fatal> {
+        self.send_and_log(&mut effects, env);
         if !effects.token_effects.is_empty() {
             env.tokens(&effects.token_effects);
         }
@@ -204,20 +193,7 @@ impl Stepper {
         if !released || !effects.jobs.into_iter().all(|job| env.work(job)) {
             return Err(Fatal("a background worker thread has exited".into()));
         }
-        // Do this last, because it blocks until the fsync completes.
-        if !writes.is_empty() {
-            self.events.extend(env.write_inline(writes));
-        }
         Ok(())
-    }
-}
-
-/// Sends messages and then queues log writes, so that replication overlaps with the local fsync.
-fn send_and_log(effects: &mut Effects, env: &mut impl Environment) {
-    let snapshots = std::mem::take(&mut effects.snapshots);
-    env.send(&mut effects.messages, snapshots, effects.publish.as_deref());
-    if !effects.wal.is_empty() {
-        env.log(std::mem::take(&mut effects.wal));
     }
 }
 

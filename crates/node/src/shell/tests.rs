@@ -55,21 +55,11 @@ impl Environment for Recorder {
         self.inbox.take(events);
     }
 
-    fn is_idle(&self) -> bool {
-        self.inbox.is_empty()
-    }
-
-    fn has_preallocated_space(&self, _: u64) -> bool {
+    fn has_log_space(&self, _: u64) -> bool {
         self.has_log_space
     }
 
-    fn has_log_space(&mut self, _: u64) -> bool {
-        self.has_log_space
-    }
-
-    fn check_disk_space(&self) -> DiskSpace {
-        DiskSpace { free: None, checkpoint: 0 }
-    }
+    fn find_log_space(&mut self) {}
 
     fn disk_low(&mut self, _: bool, _: u64) {}
 
@@ -106,12 +96,6 @@ impl Environment for Recorder {
     fn work(&mut self, _: Job) -> bool {
         true
     }
-
-    fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
-        self.left.push("inline write");
-        self.queue.extend(writes);
-        self.sync()
-    }
 }
 
 const TICK: Duration = Duration::from_millis(10);
@@ -144,9 +128,13 @@ fn member(members: u64) -> (Stepper, Recorder) {
         queue: VecDeque::new(),
         has_log_space: true,
     };
-    let options = Options { tick: TICK, sync_inline: true, reserve_bytes: 0 };
+    let options = Options { tick: TICK, reserve_bytes: 0 };
     let mut stepper = Stepper::new(opened.node, options, env.now);
     stepper.turns(&mut env).expect("a turn");
+    while let Some(event) = env.sync() {
+        env.inbox.send(event);
+        stepper.turns(&mut env).expect("a turn");
+    }
     env.left();
     (stepper, env)
 }
@@ -166,12 +154,19 @@ fn propose(id: u64) -> Event {
 }
 
 #[test]
-fn a_sole_member_syncs_inline_before_it_responds() {
+fn a_sole_member_serves_reads_while_a_write_waits_for_its_sync() {
     let (mut stepper, mut env) = member(1);
-    assert!(!stepper.may_be_stepped_by_others());
-    env.inbox.send(propose(1));
-    stepper.turns(&mut env).expect("turns");
-    assert_eq!(env.left(), ["inline write", "published", "changes", "replies"]);
+    env.inbox.submit(propose(1));
+    stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");
+    assert_eq!(env.left(), ["log"]);
+    env.inbox.submit(Event::Read(vec![Ticket { frontend: 0, slot: 2 }]));
+    stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");
+    assert!(matches!(env.replies.pop(), Some(Reply::Read)));
+    env.left();
+    let persisted = env.sync().expect("it was written");
+    env.inbox.submit(persisted);
+    stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");
+    assert_eq!(env.left(), ["published", "changes", "replies"]);
     assert!(matches!(env.replies[..], [Reply::Applied(Ok(_))]));
 }
 
@@ -302,18 +297,21 @@ fn writes_wait_for_space_and_stop_after_a_failure() {
     let mut all = writes(3);
     let written = log.write(&mut all, &space, 0);
     assert!(all.is_empty() && written.synced && matches!(written.event, Some(Event::Persisted(3))));
-    assert!(space.is_preallocated(4 << 10) && !space.is_preallocated(1 << 20));
+    assert!(space.has(1 << 20));
 
     disk.fail(Fault::always(Op::Allocate, FaultError::Enospc).path("/wal"));
     let mut all = writes(30);
     let written = log.write(&mut all, &space, 0);
     let Some(Event::Persisted(last)) = written.event else { panic!("some had room: {:?}", written.event) };
     assert_eq!(all.front().map(|write| write.number), Some(last + 1));
-    assert!(!space.had_space(), "no other write gets space");
+    log.find_space(&space);
+    assert!(!space.has(4 << 10), "no other write gets space");
     let mut queue = writes(1);
     put_back(all, &mut queue);
     assert!(queue.iter().map(|write| write.number).eq(last + 1..=34));
     disk.clear_faults();
+    log.find_space(&space);
+    assert!(space.has(1 << 20));
     assert!(matches!(log.write(&mut queue, &space, 0).event, Some(Event::Persisted(34))));
 
     disk.fail(Fault::once(Op::Sync, FaultError::Eio).path("/wal"));

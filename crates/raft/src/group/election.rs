@@ -1,8 +1,8 @@
-//! Handles campaigns, election timeouts, leadership transfer, and stepping down when the leader's disk stalls.
+//! Handles campaigns, election timeouts and leadership transfer.
 
 use raft::{StateRole, eraftpb};
 
-use super::{BARRED_ELECTIONS, Group, Role, STALL_ELECTIONS};
+use super::{BARRED_ELECTIONS, Group, Role};
 
 impl Group {
     /// Starts an election, unless this member is the leader, is not a voter, is barred, or has unsynced log entries.
@@ -63,19 +63,20 @@ impl Group {
         self.barred = barred;
     }
 
-    /// Steps down if a log write has stalled for [`STALL_ELECTIONS`] election timeouts. A stalled leader blocks every
-    /// request that only it can serve, while its heartbeats keep the others from electing a healthy one.
-    pub(super) fn watch_disk(&mut self) {
-        let (number, ticks) = self.awaited;
-        self.awaited = if self.persisted >= number { (self.issued, 0) } else { (number, ticks + 1) };
-        if self.config.yields_on_stall
-            && self.awaited.1 > STALL_ELECTIONS * self.config.election_ticks
-            && self.role() == Role::Leader
-            && !self.is_sole_voter()
-        {
-            let term = self.term();
-            self.raw.raft.become_follower(term, 0);
+    /// Sets the ticks that a candidate allows the voters for syncing their votes, in addition to the election timeout.
+    pub fn set_vote_ticks(&mut self, ticks: usize) {
+        self.vote_ticks = ticks;
+    }
+
+    /// Returns whether the election timer skips this tick because a vote is being synced, here or by the voters. On
+    /// disks that take longer than the election timeout, each election would otherwise cancel the previous one.
+    pub(super) fn election_waits_for_disks(&mut self) -> bool {
+        if self.leader() == raft::INVALID_ID && !self.outbox.is_vote_durable() {
+            return true;
         }
+        let waits = self.role() == Role::Candidate && self.vote_ticks_waited < self.vote_ticks;
+        self.vote_ticks_waited += usize::from(waits);
+        waits
     }
 
     /// Returns whether this member is not barred and all of its log is durable.
@@ -114,6 +115,7 @@ impl Group {
         let now = (self.raw.raft.term, self.raw.raft.state);
         if now != self.timeout_chosen_for {
             self.timeout_chosen_for = now;
+            self.vote_ticks_waited = 0;
             let ticks = self.config.election_ticks as u64;
             self.election_timeout = self.rng.within(ticks, 2 * ticks) as usize;
         }

@@ -28,6 +28,11 @@ impl Group {
         self.raw.raft.raft_log.committed
     }
 
+    /// Returns the size of the entries that this member has appended as leader and not yet committed.
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.raw.raft.uncommitted_size()
+    }
+
     pub fn last_index(&self) -> u64 {
         self.raw.raft.raft_log.last_index()
     }

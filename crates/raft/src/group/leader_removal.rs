@@ -48,7 +48,7 @@ impl Group {
         }
     }
 
-    fn own_message(&self, kind: MessageType, to: u64, term: u64) -> raftpb::Message {
+    pub(super) fn own_message(&self, kind: MessageType, to: u64, term: u64) -> raftpb::Message {
         raftpb::Message { r#type: kind as i32, from: self.config.id, to, term, ..Default::default() }
     }
 }

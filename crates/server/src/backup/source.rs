@@ -73,7 +73,7 @@ impl Source for NodeSource {
     }
 
     fn export(&self) -> Option<StateExport> {
-        match self.node.request(Event::Export, self.timeout)? {
+        match self.node.request(Event::ExportLogged, self.timeout)? {
             Reply::Exported(state) => Some(*state),
             _ => None,
         }

@@ -59,6 +59,7 @@ pub(super) fn start_peers(
         dial_timeout: Duration::from_millis(1_000 + config.election_ms),
         read_timeout: config.raft_read_timeout,
         write_timeout: config.raft_write_timeout,
+        backlog_bytes: crate::memory::backlog_bytes(config.memory_limit),
         tls: Some(tls),
     };
     let http = Arc::new(PeerEndpoints::new(running.handle.clone(), settings));

@@ -4,7 +4,7 @@
 //!
 //! 1. A frontend thread queues an event in the node's [`Inbox`] with [`NodeHandle::send_and_step`]. The peer thread and
 //!    the log thread do the same for messages and completed fsyncs.
-//! 2. If the event is small, the cluster has several members and the node's lock is free, that thread steps the node
+//! 2. If the event is small and the node's lock is free, that thread steps the node
 //!    itself. This saves a wake-up for each of the five steps of a Put in a three-member cluster.
 //!    [`cetera_node::shell`] defines the policy.
 //! 3. If another thread holds the lock, the sender returns, and the holder picks up the event. In all other cases, and

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError, TryLockError, mpsc};
+use std::sync::{Condvar, Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,11 @@ const PREPARE_PAUSE: Duration = Duration::from_millis(8);
 pub(super) struct Log {
     /// Held during writes and fsyncs.
     writer: Mutex<LogWriter>,
-    space: LogSpace,
+    pub(super) space: LogSpace,
+    /// Whether the cluster has one member. Its writes wake too few threads to gain from [`Awake`].
+    pub(super) is_alone: AtomicBool,
+    /// Whether a [`ShellJob::FindSpace`] is queued.
+    seeks_space: AtomicBool,
     queue: Mutex<VecDeque<WalWrite>>,
     prepare: mpsc::Sender<ShellJob>,
     wake: Condvar,
@@ -42,6 +46,8 @@ impl Log {
         Log {
             writer: Mutex::new(writer),
             space,
+            is_alone: AtomicBool::new(false),
+            seeks_space: AtomicBool::new(false),
             queue: Mutex::default(),
             prepare,
             wake: Condvar::new(),
@@ -56,24 +62,6 @@ impl Log {
         drop(queue);
         self.wake.notify_one();
         let _ = self.prepare.send(ShellJob::End);
-    }
-
-    /// Writes and syncs on this thread if the log thread is idle, which preserves order. Queues whatever is not
-    /// written.
-    pub(super) fn write_inline(&self, mut writes: VecDeque<WalWrite>) -> Option<Event> {
-        let queue = lock(&self.queue);
-        let taken = if queue.is_empty() { self.writer.try_lock().ok() } else { None };
-        drop(queue);
-        let event = taken.and_then(|mut writer| {
-            let bytes: u64 = writes.iter().map(write_bytes).sum();
-            let event = self.write(&mut writer, &mut writes);
-            METRICS.wal_written(bytes - writes.iter().map(write_bytes).sum::<u64>());
-            event
-        });
-        if !writes.is_empty() {
-            self.enqueue(writes);
-        }
-        event
     }
 
     pub(super) fn enqueue(&self, writes: VecDeque<WalWrite>) {
@@ -123,17 +111,16 @@ impl Log {
         written.event
     }
 
-    pub(super) fn has_preallocated_space(&self, bytes: u64) -> bool {
-        self.space.is_preallocated(bytes)
+    /// Has the jobs thread call [`Log::find_space`] if the log is full.
+    pub(super) fn request_space(&self) {
+        if self.space.is_full() && !self.seeks_space.swap(true, Ordering::AcqRel) {
+            let _ = self.prepare.send(ShellJob::FindSpace);
+        }
     }
 
-    /// Never waits for a write in progress.
-    pub(super) fn has_log_space(&self, bytes: u64) -> bool {
-        match self.writer.try_lock() {
-            Ok(mut writer) => writer.reserve(bytes, &self.space),
-            Err(TryLockError::WouldBlock) => self.space.had_space(),
-            Err(TryLockError::Poisoned(writer)) => writer.into_inner().reserve(bytes, &self.space),
-        }
+    pub(super) fn find_space(&self) {
+        lock(&self.writer).find_space(&self.space);
+        self.seeks_space.store(false, Ordering::Release);
     }
 
     /// Writes the queue until the log ends. Passes each result to `report`, with whether no more writes are waiting.
@@ -147,13 +134,13 @@ impl Log {
                 }
                 queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
             }
-            // Unlock the queue before waiting for the writer, because the stepping thread needs it. An inline write
-            // cannot overtake: it finds either the queue non-empty or the writer locked.
+            // Unlock the queue before waiting for the writer, because the stepping thread needs it.
             drop(queue);
             let mut writer = lock(&self.writer);
             let mut writes = std::mem::take(&mut *lock(&self.queue));
             let bytes: u64 = writes.iter().map(write_bytes).sum();
-            awake.write_begins(writes.iter().map(|write| write.batch.entries.len()).sum());
+            let entries = writes.iter().map(|write| write.batch.entries.len()).sum();
+            awake.write_begins(if self.is_alone.load(Ordering::Relaxed) { usize::MAX } else { entries });
             let event = self.write(&mut writer, &mut writes);
             awake.write_ends();
             let left: u64 = writes.iter().map(write_bytes).sum();

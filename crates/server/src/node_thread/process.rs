@@ -3,7 +3,7 @@
 //! Messages go to the peer transport, log writes to the log thread, replies and changes to the frontends, and jobs to
 //! the background threads.
 
-use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -12,13 +12,12 @@ use cetera_net::clock;
 use cetera_node::Published;
 use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use cetera_node::job::{Job, Lane};
-use cetera_node::shell::{DiskSpace, Environment};
+use cetera_node::shell::Environment;
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
-use cetera_storage::vfs::Vfs;
 
 use super::handle::{MailBox, NodeHandle};
 use super::keepalive::Repeater;
@@ -34,8 +33,6 @@ pub(super) struct Process {
     pub(super) jobs: mpsc::Sender<ShellJob>,
     pub(super) reads: mpsc::Sender<Job>,
     pub(super) peers: PeersHandle,
-    pub(super) vfs: Arc<dyn Vfs>,
-    pub(super) checkpoints: PathBuf,
     pub(super) mailboxes: Vec<(u16, Arc<dyn MailBox>)>,
     pub(super) repeater: Option<Repeater>,
 }
@@ -53,20 +50,12 @@ impl Environment for Process {
         self.handle.take(events, &mut self.mailboxes);
     }
 
-    fn is_idle(&self) -> bool {
-        self.handle.is_idle()
+    fn has_log_space(&self, bytes: u64) -> bool {
+        self.log.space.has(bytes)
     }
 
-    fn has_preallocated_space(&self, bytes: u64) -> bool {
-        self.log.has_preallocated_space(bytes)
-    }
-
-    fn has_log_space(&mut self, bytes: u64) -> bool {
-        self.log.has_log_space(bytes)
-    }
-
-    fn check_disk_space(&self) -> DiskSpace {
-        DiskSpace::at(self.vfs.as_ref(), &self.checkpoints)
+    fn find_log_space(&mut self) {
+        self.log.request_space();
     }
 
     fn disk_low(&mut self, low: bool, reserve_bytes: u64) {
@@ -121,6 +110,7 @@ impl Environment for Process {
     }
 
     fn publish(&mut self, published: Arc<Published>) -> Arc<Published> {
+        self.log.is_alone.store(published.is_alone, Ordering::Relaxed);
         METRICS.published(&published);
         notices::log_changes(&self.handle.published(), &published);
         self.handle.publish(published)
@@ -148,9 +138,5 @@ impl Environment for Process {
             Lane::Work => self.jobs.send(ShellJob::Node(job)).is_ok(),
             Lane::Reads => self.reads.send(job).is_ok(),
         }
-    }
-
-    fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
-        self.log.write_inline(writes.into())
     }
 }

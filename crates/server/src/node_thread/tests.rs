@@ -125,7 +125,6 @@ impl TestMember {
             vfs,
             checkpoints: opened.checkpoints,
             tick_ms: 10,
-            sync_inline: true,
             peers: Default::default(),
             sync: true,
             stay_awake: false,

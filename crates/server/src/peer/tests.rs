@@ -405,7 +405,7 @@ fn a_peer_that_does_not_read_fills_only_its_own_queue() {
         .sum();
     const SOCKET_BUFFERS: usize = 32 << 20;
     assert!(
-        bytes < Kind::Append.queue_bytes_max() + SOCKET_BUFFERS,
+        bytes < Kind::Append.queue_bytes_max(usize::MAX) + SOCKET_BUFFERS,
         "{bytes} bytes were kept for a peer that was stuck"
     );
     group.stop_all();

@@ -49,7 +49,7 @@ fn holds_for(source: &impl Source, compare: &Compare, live: &KeyRevision) -> Res
 }
 
 /// Returns whether a comparison needs a field that the index lacks.
-fn reads_pairs(compare: &Compare) -> bool {
+pub(crate) fn reads_pairs(compare: &Compare) -> bool {
     matches!(CompareTarget::try_from(compare.target), Ok(CompareTarget::Lease | CompareTarget::Value))
 }
 

@@ -8,7 +8,7 @@ use crate::response::Builder;
 use crate::wire;
 
 pub(super) enum Previous {
-    /// Pairs that are small enough to be read during apply.
+    /// Pairs that are in memory and small enough to be read during apply.
     Inline(Vec<Location>),
     Deferred(Selection),
 }
@@ -21,9 +21,6 @@ impl Previous {
         match self {
             Previous::Deferred(selection) => out.defer_pairs(field, selection),
             Previous::Inline(locations) => {
-                if locations.len() > 1 {
-                    w.txn.read_ahead(&locations);
-                }
                 for location in locations {
                     wire::bytes_field(&mut out.bytes, field.into(), &w.payload(location)?);
                 }

@@ -56,7 +56,7 @@ pub(super) fn write(
     let replaced = w.txn.put(&request.key, value, lease);
     w.leases.assign(&request.key, lease, replaced.is_some());
     let Some(location) = replaced.filter(|_| request.prev_kv && w.needs_response) else { return Ok(Previous::NONE) };
-    let Some(left) = inline_bytes.checked_sub(location.len.into()) else {
+    let Some(left) = inline_bytes.checked_sub(location.len.into()).filter(|_| w.txn.is_cached(location)) else {
         return Ok(Previous::Deferred(w.txn.select_replaced(&request.key)));
     };
     *inline_bytes = left;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::Location;
+use super::{Cold, Location};
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -40,6 +40,9 @@ pub enum LogError {
     /// An earlier sync failed. The state on disk is unknown, so the log rejects further writes. Reads still work.
     #[error("revision log: an earlier sync failed")]
     Failed,
+    /// A read that must not block would have to wait for the disk. Load these ranges, and then repeat it.
+    #[error("revision log: the records are not in memory")]
+    Cold(Cold),
 }
 
 impl LogError {
@@ -50,7 +53,7 @@ impl LogError {
 
     /// Returns whether stored data is corrupt or missing. Retrying cannot help, but another member may have the data.
     pub fn is_corruption(&self) -> bool {
-        !matches!(self, LogError::Io { .. } | LogError::Failed | LogError::NotEmpty { .. })
+        !matches!(self, LogError::Io { .. } | LogError::Failed | LogError::NotEmpty { .. } | LogError::Cold(_))
     }
 
     pub(crate) fn io(file: &str, action: &'static str) -> impl FnOnce(io::Error) -> LogError {

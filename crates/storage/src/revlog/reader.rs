@@ -3,7 +3,7 @@
 use std::{ops::ControlFlow, sync::Arc};
 
 use super::{
-    Location, LogError, Record,
+    Cold, Location, LogError, Record,
     segment::{SEGMENT_HEADER, Segment},
     table::Table,
 };
@@ -17,12 +17,30 @@ pub struct LogReader {
     /// The last revision visible to this reader.
     pub(crate) last: Revision,
     pub(crate) releases_pages: bool,
+    pub(crate) may_block: bool,
 }
 
 impl LogReader {
     /// Returns a reader whose scans keep only one segment in resident memory, which slows down later reads.
     pub fn releasing_pages(self) -> Self {
         Self { releases_pages: true, ..self }
+    }
+
+    /// Returns a reader whose scans fail with [`LogError::Cold`] instead of waiting for the disk. Reads by location
+    /// still wait; check them with [`LogReader::cold`] first.
+    pub fn nonblocking(self) -> Self {
+        Self { may_block: false, ..self }
+    }
+
+    /// Returns those of the records that cannot be read without waiting for the disk, if any.
+    pub fn cold(&self, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
+        Cold::records(&self.table, locations)
+    }
+
+    /// Returns whether the record at `location` can be read without waiting for the disk.
+    #[inline]
+    pub fn is_cached(&self, location: Location) -> bool {
+        self.table.is_cached(location)
     }
 
     /// Verifies the record at `location` and passes it to `f`. On a real disk, the payload borrows directly from the
@@ -53,8 +71,8 @@ impl LogReader {
         let start = segments.partition_point(|segment| segment.first <= from).saturating_sub(1);
         let mut more = true;
         for segment in &segments[start..] {
-            let at = if segment.first >= from { SEGMENT_HEADER } else { segment.seek(from)? };
-            segment.walk(at, segment.end(), |location, record| {
+            let at = if segment.first >= from { SEGMENT_HEADER } else { segment.seek(from, self.may_block)? };
+            segment.walk_with(at, segment.end(), self.may_block, |location, record| {
                 if record.revision < from {
                     return ControlFlow::Continue(());
                 }

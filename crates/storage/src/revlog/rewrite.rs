@@ -93,6 +93,22 @@ pub struct RewriteDone {
     _token: Arc<()>,
 }
 
+/// Unlinks replaced segments.
+pub struct RemoveJob {
+    vfs: Arc<dyn Vfs>,
+    dir: PathBuf,
+    names: Vec<String>,
+}
+
+impl RemoveJob {
+    /// Returns the names of the files. The next open removes any that cannot be unlinked now.
+    pub fn run(self) -> Result<Vec<String>, LogError> {
+        let remove = |name: &String| self.vfs.remove(&self.dir.join(name)).map_err(LogError::io(name, "remove"));
+        let results: Vec<_> = self.names.iter().map(remove).collect();
+        results.into_iter().collect::<Result<(), _>>().map(|()| self.names)
+    }
+}
+
 impl RevLog {
     /// Plans a rewrite of adjacent sealed segments. Returns `None` if none is worthwhile, if one is in progress (from
     /// planning until [`RevLog::finish_relocation`]), or if too many retired files await a checkpoint. The rewrite
@@ -102,7 +118,7 @@ impl RevLog {
         if busy || self.waits_for_checkpoint() {
             return None;
         }
-        let sealed = self.table.segments.split_last().map_or(&[][..], |(_, sealed)| sealed);
+        let sealed = &self.table.segments[..self.table.segments.len().saturating_sub(self.open_segments())];
         // A corrupt segment is never rewritten: it stays in place, and no run spans it.
         let size = |s: &Arc<Segment>| (!s.is_corrupt()).then(|| Size { file: s.length, live: s.live() });
         let sizes: Vec<Option<Size>> = sealed.iter().map(size).collect();
@@ -178,37 +194,28 @@ impl RevLog {
         self.retired.iter().filter(|retired| !retired.relocating).map(|retired| retired.segment.length).sum()
     }
 
-    /// Unlinks the retired files that `durable`, and thus every later manifest, omits, and returns their names.
-    /// `durable` must be the manifest of the *oldest* checkpoint that recovery may still fall back to. Existing readers
-    /// keep their open files.
-    pub fn remove_retired(&mut self, durable: &LogManifest) -> Result<Vec<String>, LogError> {
-        let mut removed = Vec::new();
-        let mut result = Ok(());
-        let mut kept = Vec::new();
-        for retired in std::mem::take(&mut self.retired) {
-            if retired.relocating || retired.generation > durable.generation || result.is_err() {
-                kept.push(retired);
-                continue;
-            }
+    /// Drops the retired segments that `durable`, and thus every later manifest, omits, and returns a job that unlinks
+    /// them. `durable` must be the manifest of the *oldest* checkpoint that recovery may still fall back to. Existing
+    /// readers keep their open files.
+    pub fn take_retired(&mut self, durable: &LogManifest) -> Option<RemoveJob> {
+        self.unlinked.retain(|segment| segment.strong_count() > 0);
+        let mut names = Vec::new();
+        for retired in self.retired.extract_if(.., |it| !it.relocating && it.generation <= durable.generation) {
             let name = &retired.segment.name;
             assert!(!durable.names(retired.segment.id), "{name} was retired but a later manifest lists it");
-            match self.vfs.remove(&self.dir.join(name)) {
-                Ok(()) => {
-                    removed.push(name.clone());
-                    self.unlinked.push(Arc::downgrade(&retired.segment));
-                }
-                Err(error) => {
-                    result = Err(LogError::io(name, "remove")(error));
-                    kept.push(retired);
-                }
-            }
+            names.push(name.clone());
+            self.unlinked.push(Arc::downgrade(&retired.segment));
         }
-        self.retired = kept;
-        if !removed.is_empty() {
-            self.publish(self.table.segments.clone());
+        if names.is_empty() {
+            return None;
         }
-        self.unlinked.retain(|segment| segment.strong_count() > 0);
-        result.map(|()| removed)
+        self.publish(self.table.segments.clone());
+        Some(RemoveJob { vfs: self.vfs.clone(), dir: self.dir.clone(), names })
+    }
+
+    /// Runs the job of [`RevLog::take_retired`] at once.
+    pub fn remove_retired(&mut self, durable: &LogManifest) -> Result<Vec<String>, LogError> {
+        self.take_retired(durable).map_or(Ok(Vec::new()), RemoveJob::run)
     }
 
     /// Returns the total size of the unlinked files that readers still hold open.

@@ -14,7 +14,7 @@ use std::{
 };
 
 use super::{
-    Location, LogError, Record,
+    Cold, Location, LogError, Record,
     record::{self, Parsed, RECORD_HEADER},
 };
 use crate::{
@@ -43,6 +43,8 @@ const WALK_WINDOW: u64 = 256 << 10;
 /// Read-ahead distance of a walk, in bytes.
 const READ_AHEAD: u64 = 4 * WALK_WINDOW;
 
+/// Number of bytes that a scan requests when it reaches data that is not in memory.
+const LOAD_BYTES: u64 = 4 * READ_AHEAD;
 const MAGIC: [u8; 8] = *b"ceteraRL";
 const VERSION: u32 = 1;
 const PREFIX: &str = "segment-";
@@ -74,6 +76,7 @@ pub(crate) struct Segment {
 }
 
 /// The metadata that changes as the segment grows.
+#[derive(Clone)]
 struct Tail {
     last: Revision,
     sparse: Vec<SparseEntry>,
@@ -186,6 +189,20 @@ impl Segment {
         })
     }
 
+    /// Returns a copy of this segment that uses `file`.
+    pub(crate) fn with_file(&self, file: Arc<dyn File>) -> Segment {
+        Segment {
+            name: self.name.clone(),
+            file,
+            end: self.end().into(),
+            synced: self.synced().into(),
+            live: self.live().into(),
+            corrupt: self.is_corrupt().into(),
+            tail: Mutex::new(self.tail().clone()),
+            ..*self
+        }
+    }
+
     pub(crate) fn grow(&self, growth: Growth) {
         let mut tail = self.tail();
         assert!(growth.last > tail.last && growth.end > self.end(), "segment {} did not grow", self.name);
@@ -254,8 +271,20 @@ impl Segment {
         result.ok_or_else(|| self.corrupt(u64::from(location.offset)))
     }
 
-    pub(crate) fn read_ahead(&self, location: Location) {
-        self.file.read_ahead(u64::from(location.offset), location.record_bytes());
+    /// Pending records, which lie beyond the end, are in memory.
+    #[inline]
+    pub(crate) fn is_cached(&self, location: Location) -> bool {
+        location.end() > self.end() || self.file.is_cached(u64::from(location.offset), location.record_bytes())
+    }
+
+    /// Prepares to view `len` bytes at `at`, in a walk that ends at `to`.
+    fn prepare(&self, at: u64, len: u64, to: u64, may_block: bool) -> Result<(), LogError> {
+        if may_block {
+            self.file.read_ahead(at, READ_AHEAD.min(to - at));
+        } else if !self.file.is_cached(at, len.min(to - at)) {
+            return Err(LogError::Cold(Cold::range(&self.file, at, len.max(LOAD_BYTES).min(to - at))));
+        }
+        Ok(())
     }
 
     #[inline]
@@ -273,13 +302,24 @@ impl Segment {
         &self,
         from: u64,
         to: u64,
+        f: impl FnMut(Location, Record<'_>) -> ControlFlow<()>,
+    ) -> Result<u64, LogError> {
+        self.walk_with(from, to, true, f)
+    }
+
+    /// Like [`Segment::walk`], but unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the disk.
+    pub(crate) fn walk_with(
+        &self,
+        from: u64,
+        to: u64,
+        may_block: bool,
         mut f: impl FnMut(Location, Record<'_>) -> ControlFlow<()>,
     ) -> Result<u64, LogError> {
         let mut at = from;
         let mut window = WALK_WINDOW;
         let mut previous = None;
         while at < to {
-            self.file.read_ahead(at, READ_AHEAD.min(to - at));
+            self.prepare(at, window, to, may_block)?;
             let remaining = to - at;
             let mut pos = 0;
             let mut stopped = false;
@@ -323,17 +363,17 @@ impl Segment {
     }
 
     /// Returns an offset from which a walk visits every record with revision `from` or later.
-    pub(crate) fn seek(&self, from: Revision) -> Result<u64, LogError> {
-        self.last_start(&|entry| entry.revision <= from)
+    pub(crate) fn seek(&self, from: Revision, may_block: bool) -> Result<u64, LogError> {
+        self.last_start(&|entry| entry.revision <= from, may_block)
     }
 
     /// Returns the start of a record at or shortly before `offset`.
     pub(crate) fn seek_offset(&self, offset: u64) -> Result<u64, LogError> {
-        self.last_start(&|entry| u64::from(entry.offset) <= offset)
+        self.last_start(&|entry| u64::from(entry.offset) <= offset, true)
     }
 
     /// Returns the offset of the last sparse entry that satisfies `before`, or of the first record if none does.
-    fn last_start(&self, before: &dyn Fn(&SparseEntry) -> bool) -> Result<u64, LogError> {
+    fn last_start(&self, before: &dyn Fn(&SparseEntry) -> bool, may_block: bool) -> Result<u64, LogError> {
         loop {
             let tail = self.tail();
             let is_whole = tail.found_to >= tail.known_from;
@@ -344,6 +384,7 @@ impl Segment {
             }
             let (last, at, to) = (known.last().copied(), tail.found_to, tail.known_from);
             drop(tail);
+            self.prepare(at, READ_AHEAD + WALK_WINDOW, to, may_block)?;
             self.find_more(last, at, to)?;
         }
     }
@@ -376,7 +417,6 @@ impl Segment {
         let mut sparse: Vec<SparseEntry> = Vec::new();
         let mut at = start;
         let mut previous = last.map(|last| last.revision);
-        self.file.read_ahead(start, READ_AHEAD.min(to - start));
         while at < to && at < start + READ_AHEAD {
             let begin = at;
             let mut bad = false;

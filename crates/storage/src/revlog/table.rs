@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::segment::Segment;
+use super::{Location, segment::Segment};
 
 /// The segments in revision order, with O(1) lookup by ID.
 #[derive(Default)]
@@ -41,6 +41,11 @@ impl Table {
             }
             at = (at + 1) & mask;
         }
+    }
+
+    #[inline]
+    pub(crate) fn is_cached(&self, location: Location) -> bool {
+        self.get(location.segment).is_none_or(|segment| segment.is_cached(location))
     }
 
     /// Returns a copy of this table with `segment` appended.

@@ -46,6 +46,8 @@ struct Disk {
     stopped: bool,
     capacity: Option<u64>,
     lying_syncs: bool,
+    /// After [`MemoryVfs::evict`], the blocks that have been loaded again, by path.
+    loaded: Option<BTreeSet<(PathBuf, u64)>>,
     /// Identifies the physical disk across process restarts.
     disk_id: Arc<()>,
 }
@@ -78,6 +80,7 @@ impl MemoryVfs {
             stopped: disk.stopped,
             capacity: disk.capacity,
             lying_syncs: disk.lying_syncs,
+            loaded: disk.loaded.take(),
             disk_id: disk.disk_id.clone(),
         };
         disk.stopped = true;
@@ -134,6 +137,12 @@ impl MemoryVfs {
     /// Makes `sync_data` succeed without syncing, to check that crash tests detect missing syncs.
     pub fn ignore_syncs(&self) {
         lock(&self.disk).lying_syncs = true;
+    }
+
+    /// Empties the page cache until the next crash: [`File::is_cached`] is false for any block, even a new one, until
+    /// [`File::load`] has covered it.
+    pub fn evict(&self) {
+        lock(&self.disk).loaded = Some(BTreeSet::new());
     }
 
     /// Counts the operation and returns its injected fault, if any. The caller applies a failed operation's partial
@@ -385,7 +394,25 @@ struct MemoryFile {
     node: FileRef,
 }
 
+impl MemoryFile {
+    fn blocks(&self, offset: u64, len: u64) -> impl Iterator<Item = (PathBuf, u64)> {
+        let block = BLOCK_BYTES as u64;
+        (offset / block..(offset + len).div_ceil(block)).map(|block| (self.path.clone(), block))
+    }
+}
+
 impl File for MemoryFile {
+    fn is_cached(&self, offset: u64, len: u64) -> bool {
+        let disk = lock(&self.vfs.disk);
+        disk.loaded.as_ref().is_none_or(|loaded| self.blocks(offset, len).all(|block| loaded.contains(&block)))
+    }
+
+    fn load(&self, offset: u64, len: u64) {
+        if let Some(loaded) = &mut lock(&self.vfs.disk).loaded {
+            loaded.extend(self.blocks(offset, len));
+        }
+    }
+
     fn len(&self) -> io::Result<u64> {
         let _disk = self.vfs.begin_whole(Op::Read, &self.path)?;
         Ok(lock(&self.node).volatile.len())

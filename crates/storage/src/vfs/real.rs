@@ -1,4 +1,4 @@
-//! Implements [`Vfs`] on the real file system. Only this module and its helper `direct` use `std::fs`.
+//! Implements [`Vfs`] on the real file system. Only this module and its helpers call the operating system.
 //!
 //! Reads of long-lived data use shared memory maps. Each map covers the file's length rounded up to a power of two, so
 //! a growing file is mapped only a few times, and finding the map takes two atomic loads. Old maps stay until the file
@@ -11,11 +11,13 @@
 use std::{
     fs::{self, DirBuilder, OpenOptions},
     io::{self, IoSlice},
+    ops::Range,
     os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _},
     path::Path,
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
+        mpsc,
     },
 };
 
@@ -35,6 +37,11 @@ const SMALLEST_MAP_LOG2: u32 = 16;
 
 /// Number of map sizes, from 64 KiB to 128 TiB (an entire 47-bit address space).
 const MAP_CLASSES: usize = 32;
+/// Number of bytes that [`File::load`] reads at a time.
+#[cfg(target_os = "linux")]
+const LOAD_CHUNK_BYTES: usize = 64 << 10;
+/// Maximum number of files that wait to be closed.
+const CLOSING_FILES_MAX: usize = 256;
 
 /// The files contain all client data, so only their owner has access (etcd `PrivateFileMode`, `PrivateDirMode`).
 const FILE_MODE: u32 = 0o600;
@@ -121,12 +128,38 @@ struct RealLock {
 
 impl Lock for RealLock {}
 
+/// Closes a file on another thread. The last close of an unlinked file waits for the file system to free its blocks,
+/// and any reader can be the last one.
+fn close_later(file: fs::File, maps: Vec<GuardedMap>) {
+    static CLOSER: OnceLock<mpsc::SyncSender<(fs::File, Vec<GuardedMap>)>> = OnceLock::new();
+    let closer = CLOSER.get_or_init(|| {
+        let (closer, files) = mpsc::sync_channel(CLOSING_FILES_MAX);
+        let _ = std::thread::Builder::new().name("cetera-close".into()).spawn(move || files.into_iter().for_each(drop));
+        closer
+    });
+    // If the queue is full or the thread did not start, the file is closed here.
+    let _ = closer.try_send((file, maps));
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        // Only mapped files are shared with the threads that serve clients.
+        let maps: Vec<_> = self.maps.iter_mut().filter_map(OnceLock::take).collect();
+        if let Some(file) = self.file.take().filter(|_| !maps.is_empty()) {
+            close_later(file, maps);
+        }
+    }
+}
+
 struct RealFile {
-    file: fs::File,
+    /// `None` only while it is dropped.
+    file: Option<fs::File>,
     /// The cached length. Another handle may have extended the file, so a view beyond this length refreshes it.
     len: AtomicU64,
     /// `maps[c]` covers the first `2^(c + SMALLEST_MAP_LOG2)` bytes, whether or not the file is that long yet.
     maps: [OnceLock<GuardedMap>; MAP_CLASSES],
+    #[cfg(target_os = "linux")]
+    residency: super::residency::Residency,
     direct: Mutex<Direct>,
     /// Whether the file was written through the page cache since `direct` was last used.
     cached: AtomicBool,
@@ -139,7 +172,27 @@ impl RealFile {
     fn new(file: fs::File) -> io::Result<Self> {
         let len = AtomicU64::new(file.metadata()?.len());
         let maps = [const { OnceLock::new() }; MAP_CLASSES];
-        Ok(Self { file, len, maps, direct: Mutex::default(), cached: AtomicBool::new(false), lost: AtomicI32::new(0) })
+        Ok(Self {
+            file: Some(file),
+            len,
+            maps,
+            #[cfg(target_os = "linux")]
+            residency: Default::default(),
+            direct: Mutex::default(),
+            cached: AtomicBool::new(false),
+            lost: AtomicI32::new(0),
+        })
+    }
+
+    fn file(&self) -> &fs::File {
+        self.file.as_ref().expect("the file is open")
+    }
+
+    /// Returns the map and the bytes `[offset, offset + len)` in it, if they are within the cached length.
+    fn mapped(&self, offset: u64, len: u64) -> Option<(&[u8], Range<usize>)> {
+        let file_len = self.len.load(Ordering::Acquire);
+        let end = offset.checked_add(len).filter(|end| *end <= file_len)?;
+        Some((self.map(file_len).ok()?, offset as usize..end as usize))
     }
 
     #[inline]
@@ -156,7 +209,7 @@ impl RealFile {
         // SAFETY: the map is read-only and outlives every slice borrowed from it. Bytes past the end of the file are
         // never accessed, because `view` checks the length first. Owners neither truncate a file nor overwrite bytes
         // while they are being viewed (see the module documentation).
-        let mapping = unsafe { MmapOptions::new().len(len).map(&self.file)? };
+        let mapping = unsafe { MmapOptions::new().len(len).map(self.file())? };
         // Records are accessed randomly, so stop the kernel from reading 128 KiB around each one. Sequential readers
         // call `read_ahead`. If the kernel rejects the advice, only performance suffers.
         let _ = mapping.advise(Advice::Random);
@@ -167,13 +220,13 @@ impl RealFile {
 
 impl File for RealFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.file().metadata()?.len())
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut done = 0;
         while done < buf.len() {
-            match self.file.read_at(&mut buf[done..], offset + done as u64) {
+            match self.file().read_at(&mut buf[done..], offset + done as u64) {
                 Ok(0) => break,
                 Ok(n) => done += n,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -190,7 +243,7 @@ impl File for RealFile {
         let mut at = offset;
         while !rest.is_empty() {
             let batch = rest.len().min(MAX_IO_SLICES);
-            match rustix::io::pwritev(&self.file, &rest[..batch], at) {
+            match rustix::io::pwritev(self.file(), &rest[..batch], at) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
                     at += n as u64;
@@ -209,7 +262,7 @@ impl File for RealFile {
         if self.cached.swap(false, Ordering::AcqRel) {
             direct.forget();
         }
-        direct.append(&self.file, self.len.load(Ordering::Acquire), data, offset)
+        direct.append(self.file(), self.len.load(Ordering::Acquire), data, offset)
     }
 
     #[cfg(target_os = "linux")]
@@ -218,7 +271,7 @@ impl File for RealFile {
 
         let all = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
         // SAFETY: the call takes only an open file descriptor and integers.
-        let done = unsafe { libc::sync_file_range(self.file.as_raw_fd(), offset as i64, len as i64, all) };
+        let done = unsafe { libc::sync_file_range(self.file().as_raw_fd(), offset as i64, len as i64, all) };
         if done == 0 {
             return;
         }
@@ -232,7 +285,7 @@ impl File for RealFile {
 
     fn sync_data(&self) -> io::Result<()> {
         // On macOS, the standard library uses `F_FULLFSYNC`, which flushes the drive's cache. A plain `fsync` does not.
-        self.file.sync_data()?;
+        self.file().sync_data()?;
         match self.lost.load(Ordering::Acquire) {
             0 => Ok(()),
             error => Err(io::Error::from_raw_os_error(error)),
@@ -241,7 +294,7 @@ impl File for RealFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.cached.store(true, Ordering::Release);
-        self.file.set_len(len)?;
+        self.file().set_len(len)?;
         self.len.store(len, Ordering::Release);
         Ok(())
     }
@@ -254,7 +307,7 @@ impl File for RealFile {
         #[cfg(not(target_os = "linux"))]
         let reserved: rustix::io::Result<()> = Err(Errno::NOSYS);
         #[cfg(target_os = "linux")]
-        let reserved = rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, len);
+        let reserved = rustix::fs::fallocate(self.file(), rustix::fs::FallocateFlags::empty(), 0, len);
         match reserved {
             Ok(()) => {
                 self.len.fetch_max(len, Ordering::Release);
@@ -277,7 +330,24 @@ impl File for RealFile {
     #[cfg(target_os = "linux")]
     fn read_ahead(&self, offset: u64, len: u64) {
         // A failed hint affects only performance.
-        let _ = rustix::fs::fadvise(&self.file, offset, std::num::NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
+        let _ = rustix::fs::fadvise(self.file(), offset, std::num::NonZeroU64::new(len), rustix::fs::Advice::WillNeed);
+    }
+
+    #[cfg(target_os = "linux")]
+    fn is_cached(&self, offset: u64, len: u64) -> bool {
+        self.mapped(offset, len).is_none_or(|(map, range)| self.residency.contains(map, range))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn load(&self, offset: u64, len: u64) {
+        let Some((map, range)) = self.mapped(offset, len) else { return };
+        self.read_ahead(offset, len);
+        // Reading instead of touching the map keeps the pages out of this process's resident memory.
+        let mut buffer = vec![0; range.len().min(LOAD_CHUNK_BYTES)];
+        for at in range.clone().step_by(LOAD_CHUNK_BYTES) {
+            let _ = self.read_at(&mut buffer[..(range.end - at).min(LOAD_CHUNK_BYTES)], at as u64);
+        }
+        self.residency.loaded(map, range);
     }
 
     fn release_pages(&self) {
@@ -288,16 +358,14 @@ impl File for RealFile {
     }
 
     fn prefetch(&self, offset: u64, len: usize) {
-        let file_len = self.len.load(Ordering::Acquire);
-        let Some(end) = offset.checked_add(len as u64).filter(|end| *end <= file_len) else { return };
-        let Ok(map) = self.map(file_len) else { return };
+        let Some((map, range)) = self.mapped(offset, len as u64) else { return };
         #[cfg(target_arch = "x86_64")]
-        for line in map[offset as usize..end as usize].chunks(64) {
+        for line in map[range].chunks(64) {
             // SAFETY: a prefetch affects only the CPU caches, for any address.
             unsafe { std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(line.as_ptr().cast()) };
         }
         #[cfg(not(target_arch = "x86_64"))]
-        let _ = (map, end);
+        let _ = (map, range);
     }
 
     fn view(&self, offset: u64, len: usize, f: &mut dyn FnMut(&[u8])) -> io::Result<()> {

@@ -95,7 +95,7 @@ impl Host {
         let ticket = Ticket { frontend: INTERNAL_FRONTEND, slot: BACKUP_SLOTS + u64::from(number) };
         let after_us = match wait {
             Wait::Read => return self.send(Event::Read(vec![ticket]), core),
-            Wait::Export => return self.send(Event::Export(ticket), core),
+            Wait::Export => return self.send(Event::ExportLogged(ticket), core),
             Wait::Request => backup.delay_us(),
             Wait::Response { verb, path, ok } => {
                 if let Some(what) = ok.then(|| backup.check_call(verb, &path, store_ms)).flatten() {

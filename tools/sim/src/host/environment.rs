@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cetera_node::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
-use cetera_node::shell::{DiskSpace, Environment};
+use cetera_node::shell::Environment;
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
@@ -53,20 +53,15 @@ impl Environment for ShellEnv<'_> {
         }
     }
 
-    fn is_idle(&self) -> bool {
-        self.process().turns.inbox.is_empty()
+    fn has_log_space(&self, bytes: u64) -> bool {
+        self.process().log.space.has(bytes)
     }
 
-    fn has_preallocated_space(&self, bytes: u64) -> bool {
-        self.process().log.has_preallocated_space(bytes)
-    }
-
-    fn has_log_space(&mut self, bytes: u64) -> bool {
-        self.powered().is_some_and(|process| process.log.has_log_space(bytes))
-    }
-
-    fn check_disk_space(&self) -> DiskSpace {
-        DiskSpace::at(self.process().vfs.as_ref(), &self.process().checkpoints)
+    fn find_log_space(&mut self) {
+        if let Some(process) = self.powered().filter(|process| process.log.space.is_full()) {
+            process.jobs.enqueue_find_space();
+            self.host.jobs_kick(self.core);
+        }
     }
 
     fn disk_low(&mut self, low: bool, _reserve_bytes: u64) {
@@ -176,10 +171,5 @@ impl Environment for ShellEnv<'_> {
             self.host.jobs_kick(self.core);
         }
         true
-    }
-
-    fn write_inline(&mut self, writes: Vec<WalWrite>) -> Option<Event> {
-        self.powered()?;
-        self.host.write_inline(writes, self.core)
     }
 }

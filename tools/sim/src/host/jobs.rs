@@ -31,6 +31,7 @@ enum ShellJob {
     Prepare(PrepareJob),
     /// Releases the write-ahead log through this index.
     Release(u64),
+    FindSpace,
     Received(TransferId, Box<ReceivedSnapshot>),
 }
 
@@ -72,6 +73,12 @@ impl Jobs {
         self.queue.push_back(ShellJob::Release(index));
     }
 
+    pub(super) fn enqueue_find_space(&mut self) {
+        if !self.queue.iter().any(|job| matches!(job, ShellJob::FindSpace)) {
+            self.queue.push_back(ShellJob::FindSpace);
+        }
+    }
+
     pub(super) fn enqueue_prepare(&mut self, job: PrepareJob) {
         self.queue.push_back(ShellJob::Prepare(job));
     }
@@ -97,12 +104,18 @@ impl Host {
         let Some(job) = process.jobs.queue.pop_front() else { return };
         let name = match &job {
             ShellJob::Node(job) => format!("{job:?}"),
+            ShellJob::FindSpace => "FindSpace".to_owned(),
             ShellJob::Prepare(_) => "Prepare".to_owned(),
             ShellJob::Release(index) => format!("Release({index})"),
             ShellJob::Received(_, received) => format!("{received:?}"),
         };
         let early = core.rng.chance(500);
-        let (low, high) = if matches!(job, ShellJob::Release(_)) { READ_US } else { core.options.job_us };
+        let (low, high) =
+            if matches!(job, ShellJob::Release(_) | ShellJob::FindSpace | ShellJob::Node(Job::RemoveSegments(_))) {
+                READ_US
+            } else {
+                core.options.job_us
+            };
         let takes_us = core.rng.skewed(low, high);
         core.trace.say(core.now_us, &format!("m{}", self.index), || {
             format!("job {name} begins and accesses the disk {}", if early { "now" } else { "at its end" })
@@ -183,8 +196,13 @@ impl Host {
     pub(super) fn job_ends(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         let running = process.jobs.running.as_ref();
-        if matches!(running, Some(Running::Begun(ShellJob::Prepare(_) | ShellJob::Release(_)) | Running::Prepared(_)))
-            && let Some(until_us) = process.log.busy_until_us()
+        if matches!(
+            running,
+            Some(
+                Running::Begun(ShellJob::Prepare(_) | ShellJob::Release(_) | ShellJob::FindSpace)
+                    | Running::Prepared(_)
+            )
+        ) && let Some(until_us) = process.log.busy_until_us()
         {
             // The log is locked while it is written.
             let after_us = until_us.saturating_sub(core.now_us) + 1;
@@ -209,6 +227,7 @@ impl Host {
             Running::Prepared(prepared) => {
                 process.log.install(prepared, now_ms);
             }
+            Running::Begun(ShellJob::FindSpace) => process.log.find_space(),
             Running::Begun(ShellJob::Release(index)) => process.log.release(index),
             Running::Begun(ShellJob::Received(transfer, received)) => self.snapshot_prepared(transfer, *received, core),
             Running::Begun(_) => unreachable!("jobs that touch the disk have done so"),

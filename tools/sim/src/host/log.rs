@@ -23,7 +23,7 @@ const ONE_STEP_PER_MILLE: u64 = 250;
 
 pub(super) struct Log {
     writer: LogWriter,
-    space: LogSpace,
+    pub(super) space: LogSpace,
     queue: VecDeque<WalWrite>,
     /// The write in progress. It stands in for the server's log lock, which cannot be held across events.
     write: Option<Write>,
@@ -36,8 +36,6 @@ struct Write {
     /// `None` if the disk is accessed only at the end.
     appended: Option<Appended>,
     done_us: u64,
-    /// The node thread performs the write and blocks on it.
-    inline: bool,
 }
 
 impl Log {
@@ -61,17 +59,9 @@ impl Log {
         self.write.as_ref().map(|write| write.done_us)
     }
 
-    /// Whether the node thread is blocked on an inline write.
-    pub(super) fn blocks_node(&self) -> bool {
-        self.write.as_ref().is_some_and(|write| write.inline)
-    }
-
-    pub(super) fn has_preallocated_space(&self, bytes: u64) -> bool {
-        self.space.is_preallocated(bytes)
-    }
-
-    pub(super) fn has_log_space(&mut self, bytes: u64) -> bool {
-        if self.write.is_none() { self.writer.reserve(bytes, &self.space) } else { self.space.had_space() }
+    /// No write may be in progress.
+    pub(super) fn find_space(&mut self) {
+        self.writer.find_space(&self.space);
     }
 
     /// Releases the entries that a checkpoint covers. No write may be in progress.
@@ -96,16 +86,6 @@ impl Host {
         self.log_kick(core);
     }
 
-    /// Writes on the node thread if the log is idle. Returns an event only if an injected bug acknowledges early.
-    pub(super) fn write_inline(&mut self, writes: Vec<WalWrite>, core: &mut Core) -> Option<Event> {
-        let process = self.process.as_mut()?;
-        if process.log.is_idle() {
-            return self.begin_write(writes.into(), true, core);
-        }
-        self.enqueue_writes(writes, core);
-        None
-    }
-
     /// Starts a write if one is queued and none is in progress.
     pub(super) fn log_kick(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
@@ -113,13 +93,13 @@ impl Host {
             return;
         }
         let writes = std::mem::take(&mut process.log.queue);
-        if let Some(early) = self.begin_write(writes, false, core) {
+        if let Some(early) = self.begin_write(writes, core) {
             self.send(early, core);
         }
     }
 
     /// Starts a write. Returns the early acknowledgment of [`Bug::AckBeforeSync`].
-    fn begin_write(&mut self, writes: VecDeque<WalWrite>, inline: bool, core: &mut Core) -> Option<Event> {
+    fn begin_write(&mut self, writes: VecDeque<WalWrite>, core: &mut Core) -> Option<Event> {
         let takes_us = if writes.iter().any(|write| write.must_sync) {
             let (low, high) = core.options.sync_us;
             let takes = core.rng.skewed(low, high) * self.sync_factor.min(SYNC_FACTOR_MAX);
@@ -133,7 +113,7 @@ impl Host {
         let written = appended.as_ref().and_then(|appended| writes.get(appended.count.checked_sub(1)?));
         let early_ack = written.filter(|_| early).map(|write| Event::Persisted(write.number));
         let process = self.process.as_mut()?;
-        process.log.write = Some(Write { writes, appended, done_us: core.now_us + takes_us, inline: inline && !early });
+        process.log.write = Some(Write { writes, appended, done_us: core.now_us + takes_us });
         self.schedule(takes_us, Thread::Log, core);
         early_ack
     }
@@ -156,7 +136,7 @@ impl Host {
         let now_ms = self.now_ms(core);
         let Some(process) = &mut self.process else { return };
         let Some(write) = process.log.write.take_if(|write| write.done_us <= core.now_us) else { return };
-        let Write { mut writes, appended, inline, .. } = write;
+        let Write { mut writes, appended, .. } = write;
         let bytes: u64 = writes.iter().map(write_bytes).sum();
         let Some(appended) = appended.or_else(|| self.append(&writes, DiskSteps::One, core)) else { return };
         let Some(process) = &mut self.process else { return };
@@ -180,28 +160,21 @@ impl Host {
             process.jobs.enqueue_prepare(job);
         }
         let event = written.event.filter(|event| failed || !is_injected(Bug::AckBeforeSync) || !is_persisted(event));
-        if inline {
-            if !writes.is_empty() {
-                self.enqueue_writes(writes, core);
-            }
-            self.node_wrote(event, core);
-        } else {
-            let left: u64 = writes.iter().map(write_bytes).sum();
-            log.space.done(bytes - left);
-            log.retrying = !writes.is_empty();
-            if log.retrying {
-                put_back(writes, &mut log.queue);
-            }
-            let (retries, is_last) = (log.retrying, log.queue.is_empty());
-            if retries {
-                self.schedule(DISK_FULL_RETRY.as_micros() as u64, Thread::LogRetry, core);
-            }
-            match event {
-                // Write the newly queued entries first.
-                Some(event) if is_last => self.submit(event, core),
-                Some(event) => self.send(event, core),
-                None => {}
-            }
+        let left: u64 = writes.iter().map(write_bytes).sum();
+        log.space.done(bytes - left);
+        log.retrying = !writes.is_empty();
+        if log.retrying {
+            put_back(writes, &mut log.queue);
+        }
+        let (retries, is_last) = (log.retrying, log.queue.is_empty());
+        if retries {
+            self.schedule(DISK_FULL_RETRY.as_micros() as u64, Thread::LogRetry, core);
+        }
+        match event {
+            // Write the newly queued entries first.
+            Some(event) if is_last => self.submit(event, core),
+            Some(event) => self.send(event, core),
+            None => {}
         }
         self.log_kick(core);
         self.jobs_kick(core);

@@ -91,10 +91,8 @@ impl Host {
     fn hold(&mut self, holder: Holder, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         process.turns.holder = Some(holder);
-        if !matches!(holder, Holder::InlineWrite) {
-            let after_us = core.rng.skewed(TURN_US.0, TURN_US.1);
-            self.schedule(after_us, Thread::ReleaseNode, core);
-        }
+        let after_us = core.rng.skewed(TURN_US.0, TURN_US.1);
+        self.schedule(after_us, Thread::ReleaseNode, core);
     }
 
     /// Releases the node and checks the inbox again.
@@ -106,7 +104,7 @@ impl Host {
         }
         match holder {
             Some(Holder::OtherThread { turns, turns_max }) => self.try_step(turns, turns_max, core),
-            Some(Holder::NodeThread | Holder::InlineWrite) => self.node_thread(core),
+            Some(Holder::NodeThread) => self.node_thread(core),
             None => {}
         }
     }
@@ -122,8 +120,7 @@ impl Host {
     fn node_thread_wakes(&mut self, after_us: u64, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         let at_us = core.now_us + after_us;
-        let is_awake =
-            process.turns.waits || matches!(process.turns.holder, Some(Holder::NodeThread | Holder::InlineWrite));
+        let is_awake = process.turns.waits || matches!(process.turns.holder, Some(Holder::NodeThread));
         if !is_awake && process.turns.wakes_us.is_none_or(|wakes_us| at_us < wakes_us) {
             process.turns.wakes_us = Some(at_us);
             self.schedule(after_us, Thread::Node, core);
@@ -172,22 +169,9 @@ impl Host {
         let now = self.now(core);
         let Some(process) = &mut self.process else { return };
         process.turns.inbox.rest(until, now);
-        let holder = if process.log.blocks_node() { Holder::InlineWrite } else { Holder::NodeThread };
+        let holder = Holder::NodeThread;
         core.trace
             .say(core.now_us, &format!("m{}", self.index), || format!("the node thread steps the node: {holder:?}"));
         self.hold(holder, core);
-    }
-
-    /// Resumes the node thread after its inline write.
-    pub(super) fn node_wrote(&mut self, event: Option<Event>, core: &mut Core) {
-        let Some(process) = &mut self.process else { return };
-        let continues = event.is_some();
-        process.turns.stepper.as_mut().expect("the node thread was blocked on its write").wrote(event);
-        if continues {
-            process.turns.holder = None;
-            self.node_turns(core);
-        } else {
-            self.release_node(core);
-        }
     }
 }

@@ -101,7 +101,6 @@ impl Process {
             .collect();
         let options = shell::Options {
             tick: Duration::from_millis(core.options.tick_ms),
-            sync_inline: true,
             reserve_bytes: core.options.log_segment_bytes + 2 * core.options.wal_segment_bytes,
         };
         Self {

@@ -9,8 +9,6 @@ use cetera_node::shell::{Inbox, Options, Stepper};
 #[derive(Copy, Clone, Debug)]
 pub(super) enum Holder {
     NodeThread,
-    /// The node thread, until its inline write is synced.
-    InlineWrite,
     /// A thread that submitted an event, and has used `turns` of its `turns_max`.
     OtherThread {
         turns: usize,

@@ -136,7 +136,6 @@ fn local_calls_behave_like_client_calls() {
         vfs,
         checkpoints: opened.checkpoints,
         tick_ms: 10,
-        sync_inline: true,
         peers: Default::default(),
         sync: true,
         stay_awake: false,

@@ -144,7 +144,6 @@ impl Group {
             vfs,
             checkpoints: opened.checkpoints,
             tick_ms,
-            sync_inline: true,
             peers: peers.clone(),
             sync: true,
             stay_awake: true,
@@ -154,6 +153,7 @@ impl Group {
         };
         let (handle, threads) = spawn(opened.node, shell).expect("threads");
         let options = PeerOptions {
+            backlog_bytes: usize::MAX,
             member_id: id,
             cluster_id: CLUSTER_ID,
             advertise_peer: vec![url(at)],

@@ -1,0 +1,137 @@
+//! Limits the data that waits for this member's disk, measures the disk, and hands leadership to a member with a faster
+//! one.
+//!
+//! A slow leader still commits at the speed of its followers, but only while all of a quorum of them are up and its own
+//! backlog has room. It therefore hands over, and never merely steps down: when all disks are slow, an election only
+//! adds an outage.
+
+use super::{Mode, Node};
+use crate::event::{Effects, Reply, Ticket};
+use crate::job::Job;
+use crate::limits;
+
+impl Node {
+    /// Returns how much more data may wait for the disk.
+    pub(super) fn backlog_room(&self) -> usize {
+        let records = self.state.store().log().unwritten_bytes() as usize;
+        let unapplied = if self.is_loading { self.committed_bytes } else { 0 };
+        self.config.backlog_bytes.saturating_sub(self.writes.bytes() + records + unapplied)
+    }
+
+    /// Returns the bytes that may be proposed now. Any other proposals are held.
+    pub(super) fn proposal_room(&self) -> usize {
+        match self.leads() {
+            true => {
+                self.config.in_flight_bytes().saturating_sub(self.group.uncommitted_bytes()).min(self.backlog_room())
+            }
+            false => self.config.in_flight_bytes().saturating_sub(self.proposals.proposed_bytes()),
+        }
+    }
+
+    /// Starts writing the revision log if at least `bytes_min` are only in memory.
+    pub(super) fn write_records(&mut self, bytes_min: u64, effects: &mut Effects) {
+        let log = self.state.store_mut().log_mut();
+        if self.writing_records_ms.is_none() && log.unwritten_bytes() >= bytes_min {
+            self.writing_records_ms = Some(self.now_ms);
+            effects.jobs.push(Job::WriteRecords { log: self.checkpoints.log(), job: log.write_job() });
+        }
+    }
+
+    /// Responds with `reply` once the log has all entries that are applied now.
+    pub(super) fn reply_when_logged(&mut self, ticket: Ticket, reply: Reply, effects: &mut Effects) {
+        // The oldest request has timed out by now.
+        if self.exports.len() >= limits::HELD_EXPORTS_MAX {
+            self.exports.pop_front();
+        }
+        self.exports.push_back((self.state.applied_index(), ticket, reply));
+        self.log_advanced(effects);
+    }
+
+    pub(super) fn log_advanced(&mut self, effects: &mut Effects) {
+        let durable = self.group.durable_index();
+        while let Some((_, ticket, reply)) = self.exports.pop_front_if(|(index, ..)| *index <= durable) {
+            effects.replies.push((ticket, reply));
+        }
+        let is_outdated = self.published.logged_index < durable.min(self.published.applied_index);
+        self.dirty |= is_outdated && self.retention.unarchived.is_some();
+    }
+
+    /// Measures this member's disk and acts on the result. Called on every tick, with the applied index at the last one.
+    pub(super) fn watch_disks(&mut self, applied_before: u64, effects: &mut Effects) {
+        let (now_ms, tick_ms, election_ms) = (self.now_ms, self.config.tick_ms, self.config.election_ms);
+        self.write_records(1, effects);
+        if self.mode == Mode::Running {
+            // The revision log may be on another disk, which matters only once it has filled the backlog.
+            let records_ms = self.writing_records_ms.filter(|_| self.backlog_room() == 0).map_or(0, |at| now_ms - at);
+            let latency_ms = self.writes.latency_ms(now_ms).max(records_ms);
+            self.disks.measured(latency_ms, tick_ms, election_ms);
+            // Without writes, a slow sync would remain the latest.
+            let pause_ms = if self.disks.is_slow() { election_ms } else { 1 };
+            if latency_ms >= limits::SLOW_SYNC_MS && self.writes.idle_ms(now_ms) >= pause_ms {
+                self.group.request_sync();
+            }
+            // A vote may queue behind another sync.
+            let vote_ms = (2 * self.vote_latency_ms()).min(limits::VOTE_ELECTIONS_MAX * election_ms);
+            self.group.set_vote_ticks((vote_ms / tick_ms) as usize);
+            self.hand_over(applied_before, effects);
+        }
+        let is_running = |member| {
+            self.state.membership().get(member).is_some()
+                && self.contacts.is_recent(member, limits::REPORT_STALE_MS, now_ms)
+        };
+        self.dirty |= self.disks.review(self.config.member_id, is_running);
+    }
+
+    /// Returns how long a voter probably takes to sync a vote for this member.
+    pub(super) fn vote_latency_ms(&self) -> u64 {
+        let own_ms = self.writes.latency_ms(self.now_ms);
+        let voters = self.state.conf_state().voters;
+        let others = voters.iter().filter_map(|voter| self.disks.of(*voter)).map(|disk| disk.latency_ms.into());
+        quorum_latency(others.chain([0]).collect(), voters.len()).unwrap_or(0).max(own_ms)
+    }
+
+    /// Transfers leadership if this member's disk is slow, another voter's is much faster, and an election would be short.
+    fn hand_over(&mut self, applied_before: u64, effects: &mut Effects) {
+        let (now_ms, election_ms) = (self.now_ms, self.config.election_ms);
+        let own_ms = u64::from(self.disks.own().latency_ms);
+        let is_stalled = own_ms >= limits::STALL_ELECTIONS * election_ms;
+        let wait_ms = election_ms * if is_stalled { limits::STALL_ELECTIONS } else { limits::HANDOVER_ELECTIONS };
+        if !self.config.yields_on_stall
+            || !self.leads()
+            || !self.disks.is_slow()
+            || own_ms < limits::SLOW_SYNC_MS
+            || self.group.transferring_to().is_some()
+            || now_ms < self.leader_since_ms.max(self.as_leader.handover_ms) + wait_ms
+        {
+            return;
+        }
+        let (mut latencies, mut successors) = (vec![own_ms], Vec::new());
+        for voter in self.progress().into_iter().filter(|it| it.is_active && !it.is_learner) {
+            let (latency_ms, slow_ms) = match self.disks.of(voter.member) {
+                Some(disk) => (disk.latency_ms.into(), disk.slow_ms.into()),
+                // etcd and older releases report nothing, but their acknowledgements may be ahead of this disk.
+                None if voter.matched > self.group.durable_index() => (self.writes.age_after(voter.matched, now_ms), 0),
+                None => (own_ms, 0),
+            };
+            latencies.push(latency_ms);
+            // Proposals are held until the successor has caught up.
+            if voter.matched >= applied_before && !self.health.is_known_fenced(voter.member) {
+                successors.push((u64::max(latency_ms, slow_ms), voter.member));
+            }
+        }
+        let is_much_faster = |latency_ms: u64| latency_ms * limits::HANDOVER_FACTOR <= own_ms;
+        let election = quorum_latency(latencies, self.state.conf_state().voters.len());
+        if election.is_some_and(|latency_ms| is_much_faster(latency_ms) || latency_ms <= election_ms * 3 / 4)
+            && let Some((_, to)) = successors.into_iter().min().filter(|(latency_ms, _)| is_much_faster(*latency_ms))
+        {
+            (self.as_leader.handover_ms, effects.tally.handover) = (now_ms, Some(to));
+            self.begin_transfer(None, to, effects);
+        }
+    }
+}
+
+/// Returns the latency of the slowest member of the fastest quorum, or `None` if too few voters have one.
+fn quorum_latency(mut latencies: Vec<u64>, voters: usize) -> Option<u64> {
+    latencies.sort_unstable();
+    latencies.get(voters / 2).copied()
+}
