@@ -126,7 +126,7 @@ pub struct WalBatch {
 pub struct WalOptions {
     /// Length of a segment file, at most [`MAX_SEGMENT_BYTES`]. A larger batch gets a larger segment.
     pub segment_bytes: u64,
-    /// The size beyond which [`Wal::reserve`] fails. Appends are limited only by the disk, because another member may
+    /// The size beyond which [`Wal::is_at_bound`] is true. Appends are limited only by the disk, because another member may
     /// have proposed the entries, and a member that rejected them would stop responding. Checkpoint and release
     /// segments well before this limit.
     pub max_bytes: u64,
@@ -153,7 +153,7 @@ enum Steps {
 /// An error from the write-ahead log. After any error except `NoSpace`, the log must not be used again.
 #[derive(Debug)]
 pub enum WalError {
-    /// The disk is full, file descriptors are exhausted, or a reservation would exceed `max_bytes`. No part of the
+    /// The disk is full or file descriptors are exhausted. No part of the
     /// batch was appended, and the log remains usable.
     NoSpace,
     /// An earlier write or sync failed. The log never retries.
@@ -433,26 +433,6 @@ impl Wal {
         Ok(())
     }
 
-    /// Ensures that batches totaling `bytes`, including headers, can be appended without allocating disk space. A write
-    /// that cannot be logged must be rejected before it is proposed.
-    ///
-    /// Returns [`WalError::NoSpace`] if the disk is full or the log would exceed its size limit. The log remains
-    /// usable.
-    pub fn reserve(&mut self, bytes: u64) -> Result<(), WalError> {
-        if self.failed {
-            return Err(WalError::Failed);
-        }
-        let (reserve, active) = (self.open_reserve(), self.active());
-        let fits = active.end + bytes + reserve <= active.len;
-        if !fits && header_bytes(&self.metadata) + bytes + reserve > MAX_SEGMENT_BYTES - 4096 {
-            return Err(WalError::NoSpace);
-        }
-        if !fits && self.bytes() + self.next_len(bytes + reserve) > self.options.max_bytes {
-            return Err(WalError::NoSpace);
-        }
-        self.ensure_capacity(bytes, reserve)
-    }
-
     /// Creates the next segment now, unless one is ready.
     pub fn reserve_next(&mut self) -> Result<(), WalError> {
         if self.failed {
@@ -474,7 +454,7 @@ impl Wal {
         next.map_or(0, |next| next.len.saturating_sub(header_bytes(&self.metadata) + self.open_reserve()))
     }
 
-    /// Returns whether the log has reached its size limit, so that [`Wal::reserve`] may fail until segments are
+    /// Returns whether the log has reached its size limit, so that proposals must be rejected until segments are
     /// released.
     pub fn is_at_bound(&self) -> bool {
         self.bytes() + self.options.segment_bytes > self.options.max_bytes

@@ -173,7 +173,7 @@ fn a_scan_starts_close_to_its_first_record() {
         for (revision, (_, location)) in history {
             let segment = log.table.get(location.segment).unwrap();
             let offset = u64::from(location.offset);
-            for start in [segment.seek(*revision).unwrap(), segment.seek_offset(offset, true).unwrap()] {
+            for start in [segment.seek(*revision, true).unwrap(), segment.seek_offset(offset).unwrap()] {
                 assert!(
                     start <= offset && offset - start < segment::SPARSE_INTERVAL + 1020,
                     "{start} for {location:?}"
