@@ -41,7 +41,13 @@ pub fn inbound(mut message: Message, peer: u64) -> Option<PeerMessage> {
         _ if message.from != peer => return None,
         _ => {}
     }
-    Some(PeerMessage { from: peer, to: message.to, body: Some(Body::Raft(message)), history: Some(stamp()) })
+    Some(PeerMessage {
+        from: peer,
+        to: message.to,
+        body: Some(Body::Raft(message)),
+        history: Some(stamp()),
+        disk: None,
+    })
 }
 
 /// Translates a message for an etcd member. Returns `None` if etcd has no equivalent or would not survive it.

@@ -109,7 +109,10 @@ impl Shared {
             let bytes = answer.encoded_len();
             let (from, to, history) = (self.hello.to, self.hello.from, Some(rafthttp::stamp()));
             self.net
-                .deliver(vec![PeerMessage { from, to, body: Some(Body::LeaseAnswer(answer)), history, disk: None }], bytes)
+                .deliver(
+                    vec![PeerMessage { from, to, body: Some(Body::LeaseAnswer(answer)), history, disk: None }],
+                    bytes,
+                )
                 .await;
             self.calls.borrow_mut().pending.remove(&number);
         }
