@@ -1,13 +1,15 @@
 //! Writes the server log in the format of etcd's logger (zap), so that existing log processors keep working.
 //!
 //! Each line goes to each output in a single write. Logging never fails: a line that an output rejects is lost. It
-//! takes a global lock, so keep it off hot paths.
+//! takes a global lock, so keep it off hot paths. The calling thread waits for the outputs, unless the process has
+//! called [`write_in_background`].
 //!
 //! Invariant: no stored value or password appears in a log. Callers must not pass them; [`write()`] redacts only
 //! private keys.
 
 #![forbid(unsafe_code)]
 
+mod queue;
 mod rotation;
 pub mod tool;
 
@@ -15,15 +17,21 @@ use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::sync::{LazyLock, Mutex};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cetera_formats::redact_keys;
 use cetera_formats::{JsonStyle, format_duration, write_json_string};
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
+use self::queue::{Entry, Queue};
 pub use self::rotation::{RotatingFile, Rotation};
+
+/// The size of the lines that may wait for the writer thread.
+const QUEUE_BYTES_MAX: usize = 1 << 20;
+/// How long a blocked output may delay the exit of the process.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Level {
@@ -103,16 +111,25 @@ struct Logger {
     outputs: Vec<Output>,
     /// Messages that start with one of these are written at any level.
     exempt: &'static [&'static str],
+    /// Whether lines go to [`QUEUE`]. The writer thread then owns the outputs.
+    is_queued: bool,
+    /// Looked up once, because the lookup reads files.
+    zone: TimeZone,
 }
 
 impl Logger {
     fn new(level: Level, format: Format, outputs: Vec<Output>) -> Logger {
-        Logger { level, format, outputs, exempt: &[] }
+        Logger { level, format, outputs, exempt: &[], is_queued: false, zone: TimeZone::system() }
     }
 }
 
 static LOGGER: LazyLock<Mutex<Logger>> =
     LazyLock::new(|| Mutex::new(Logger::new(Level::Info, Format::Json, vec![Output::Stderr])));
+static QUEUE: Queue = Queue::new(QUEUE_BYTES_MAX);
+
+fn logger() -> MutexGuard<'static, Logger> {
+    LOGGER.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Configures the global logger. Until then, it writes JSON to stderr at the info level.
 ///
@@ -130,36 +147,90 @@ pub fn configure(level: Level, format: Format, outputs: &[String], rotation: Opt
             }
         });
     }
-    *LOGGER.lock().unwrap_or_else(|e| e.into_inner()) = Logger::new(level, format, opened);
+    *logger() = Logger::new(level, format, opened);
     Ok(())
 }
 
 /// Exempts the messages that start with one of `prefixes` from the level, until the logger is configured again.
 pub fn exempt_from_level(prefixes: &'static [&'static str]) {
-    LOGGER.lock().unwrap_or_else(|e| e.into_inner()).exempt = prefixes;
+    logger().exempt = prefixes;
 }
 
 /// Replaces all outputs with the callback `write`.
 pub fn hand_to(level: Level, format: Format, write: impl FnMut(&str) + Send + 'static) {
     let outputs = vec![Output::Other(Box::new(write))];
-    *LOGGER.lock().unwrap_or_else(|e| e.into_inner()) = Logger::new(level, format, outputs);
+    *logger() = Logger::new(level, format, outputs);
+}
+
+/// Moves the outputs to a writer thread, so that a hung disk or a full pipe blocks no thread that logs. While the queue
+/// is full, lines are dropped, and a warning later takes their place.
+///
+/// Call this once, after [`configure`], and call [`flush`] before the process exits. A panic flushes the queue itself.
+pub fn write_in_background() -> io::Result<()> {
+    let run = || {
+        let (format, zone, mut outputs) = {
+            let mut logger = logger();
+            (logger.format, logger.zone.clone(), std::mem::take(&mut logger.outputs))
+        };
+        loop {
+            QUEUE.drain(|entry| match entry {
+                Entry::Line(text) => write_to(&mut outputs, &text),
+                Entry::Dropped(lines) => {
+                    let message = "dropped log lines because a log output was blocked or too slow";
+                    let now = Timestamp::now().to_zoned_datetime(zone.clone());
+                    let text =
+                        render(format, Level::Warn, &now, file!(), core::line!(), message, &[("dropped", &lines)]);
+                    write_to(&mut outputs, &text);
+                }
+            });
+        }
+    };
+    // The lock keeps the thread from taking the outputs before lines go to the queue.
+    let mut logger = logger();
+    std::thread::Builder::new().name("server-log".into()).spawn::<_, ()>(run)?;
+    logger.is_queued = true;
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        flush();
+        report(panic);
+    }));
+    Ok(())
+}
+
+/// Waits until the lines logged so far are written. Gives up after a few seconds if an output is blocked.
+pub fn flush() {
+    QUEUE.flush(FLUSH_TIMEOUT);
+}
+
+/// Returns the number of lines that were dropped because the queue was full.
+pub fn dropped_lines() -> u64 {
+    QUEUE.dropped()
 }
 
 /// Writes one line, with private keys redacted. Most callers use a macro such as [`info!`].
 pub fn write(level: Level, file: &str, line: u32, message: &str, fields: &[(&str, &dyn Field)]) {
-    let mut logger = LOGGER.lock().unwrap_or_else(|e| e.into_inner());
+    let mut logger = logger();
     if level < logger.level && !logger.exempt.iter().any(|prefix| message.starts_with(prefix)) {
         return;
     }
-    let text = render(logger.format, level, &ZonedDateTime::now(), file, line, message, fields);
+    let now = Timestamp::now().to_zoned_datetime(logger.zone.clone());
+    let text = render(logger.format, level, &now, file, line, message, fields);
     let text = redact_keys(&text);
-    for output in &mut logger.outputs {
+    if logger.is_queued {
+        QUEUE.push(&text, level);
+    } else {
+        write_to(&mut logger.outputs, &text);
+    }
+}
+
+fn write_to(outputs: &mut [Output], text: &str) {
+    for output in outputs {
         let _ = match output {
             Output::Stderr => io::stderr().write_all(text.as_bytes()),
             Output::Stdout => io::stdout().write_all(text.as_bytes()),
-            Output::File(file) => file.write(&text),
+            Output::File(file) => file.write(text),
             Output::Other(write) => {
-                write(&text);
+                write(text);
                 Ok(())
             }
         };
@@ -354,8 +425,6 @@ macro_rules! fatal { ($($rest:tt)*) => { $crate::line!(Fatal, $($rest)*) }; }
 
 #[cfg(test)]
 mod tests {
-    use jiff::tz::TimeZone;
-
     use super::*;
 
     fn at(micros: i64, zone: TimeZone) -> ZonedDateTime {

@@ -31,7 +31,11 @@ pub fn main(arguments: Vec<OsString>) -> i32 {
     let mut notes = Vec::new();
     let config = check_directory_variables().and_then(|()| Config::read(&arguments, environment(), &mut notes));
     match config.and_then(check_v2_deprecation) {
-        Ok(config) => run(config, &notes),
+        Ok(config) => {
+            let code = run(config, &notes);
+            log::flush();
+            code
+        }
         Err(stop) => report_stop(&stop, &notes),
     }
 }
@@ -122,7 +126,7 @@ fn eprint(text: &str) {
 }
 
 fn run(mut config: Config, notes: &[Note]) -> i32 {
-    if let Err(error) = terminal::configure_logging(&mut config) {
+    if let Err(error) = terminal::configure_logging(&mut config).and_then(|()| log::write_in_background()) {
         log::fatal!("failed to open log outputs", "error" = log::Shown(error));
         return 1;
     }
@@ -153,7 +157,10 @@ fn serve(config: Config) -> Result<(), String> {
     let ready = || {
         supervisor.ready();
         match (&banner, &console) {
-            (Some(banner), _) => eprint(banner),
+            (Some(banner), _) => {
+                log::flush();
+                eprint(banner);
+            }
             (None, Some(url)) => log::info!("web console is available", "url" = url),
             (None, None) => {}
         }
@@ -176,6 +183,7 @@ fn serve(config: Config) -> Result<(), String> {
 
 /// Terminates the process with `signal`. Returns only in PID 1, which has no default signal actions.
 fn exit_with_signal(signal: i32) -> std::io::Result<()> {
+    log::flush();
     if std::process::id() == 1 { Ok(()) } else { signal_hook::low_level::emulate_default_handler(signal) }
 }
 
