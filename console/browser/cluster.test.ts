@@ -48,6 +48,26 @@ test("a follower links to the leader's console", async () => {
   expect(await page.getByRole("button", { name: "Transfer leadership" }).count()).toBe(0);
 });
 
+test("the leader and a follower both mark a member with a slow disk", async () => {
+  for (const leads of [true, false]) {
+    const page = await at(leads);
+    const list = await page.request.post(new URL("/v3/cluster/member/list", page.url()).href, { data: {} });
+    const [slow] = ((await list.json()) as { members: { ID: string; name: string }[] }).members;
+    if (!slow) throw new Error("the cluster has no members");
+    await page.route("**/cetera/v1/numbers", (route) =>
+      route.fulfill({ json: { slow_disks: [{ member_id: slow.ID, latency_ms: "500" }] } }),
+    );
+    await page.reload();
+    const marked = member(page, "Slow disk: 500 ms per sync");
+    await marked.waitFor();
+    const text = await marked.getByRole("rowheader").innerText();
+    expect(text).toContain(slow.name);
+    expect(text).toContain(BigInt(slow.ID).toString(16));
+    await expectAccessible(page);
+    expectNoComplaint(page);
+  }
+});
+
 test("leadership can be transferred", async () => {
   const page = await at(true);
   await page.getByRole("button", { name: "Transfer leadership" }).first().click();

@@ -56,6 +56,13 @@ export interface Progress {
   inSnapshot: boolean;
 }
 
+/** A member whose disk is slow to sync. */
+export interface SlowDisk {
+  member: string;
+  /** The sync latency, in milliseconds. */
+  latency: number;
+}
+
 export interface Numbers {
   /** The sampling interval, in seconds. */
   every: number;
@@ -63,6 +70,8 @@ export interface Numbers {
   samples: Sample[];
   /** Empty unless this member is the leader. */
   progress: Progress[];
+  /** Every member reports the slow disks of the whole cluster. */
+  slowDisks: SlowDisk[];
 }
 
 export async function numbers(abort?: AbortSignal): Promise<Numbers> {
@@ -71,6 +80,7 @@ export async function numbers(abort?: AbortSignal): Promise<Numbers> {
     every?: string;
     samples?: Partial<Record<Counter | "median_us" | "slowest_us" | "memory_bytes" | "memory_limit_bytes", string>>[];
     progress?: { member_id?: string; behind?: string; is_active?: boolean; in_snapshot?: boolean }[];
+    slow_disks?: { member_id?: string; latency_ms?: string }[];
   }
   const reply = await call<Reply>("/cetera/v1/numbers", {}, abort);
   return {
@@ -91,6 +101,10 @@ export async function numbers(abort?: AbortSignal): Promise<Numbers> {
       behind: Number(member.behind ?? 0),
       isActive: member.is_active ?? false,
       inSnapshot: member.in_snapshot ?? false,
+    })),
+    slowDisks: (reply.slow_disks ?? []).map((disk) => ({
+      member: disk.member_id ?? "0",
+      latency: Number(disk.latency_ms ?? 0),
     })),
   };
 }

@@ -20,7 +20,7 @@ export function ClusterView() {
   const { cluster } = words.value;
   const [all, setAll] = useState<Member[]>([]);
   const [raised, setRaised] = useState<Alarm[]>([]);
-  const [past, setPast] = useState<Numbers>({ every: 1, samples: [], progress: [] });
+  const [past, setPast] = useState<Numbers>({ every: 1, samples: [], progress: [], slowDisks: [] });
   const [error, setError] = useState<unknown>(undefined);
   const [asked, setAsked] = useState(0);
   const leader = status.value?.leader;
@@ -48,7 +48,7 @@ export function ClusterView() {
     };
   }, [leader, asked]);
 
-  const { every, samples, progress } = past;
+  const { every, samples, progress, slowDisks } = past;
   const per = (value: number) => `${count(value < 10 ? Math.round(value * 10) / 10 : Math.round(value))}/s`;
   const time = (ms: number) => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
   const span = SPANS.find((seconds) => seconds >= samples.length * every) ?? 3600;
@@ -58,7 +58,13 @@ export function ClusterView() {
   return (
     <main class="cluster">
       {error !== undefined && <p class="message error">{reason(error)}</p>}
-      <Members members={all} progress={progress} alarms={raised} onChange={() => setAsked(asked + 1)} />
+      <Members
+        members={all}
+        progress={progress}
+        slowDisks={slowDisks}
+        alarms={raised}
+        onChange={() => setAsked(asked + 1)}
+      />
       <Maintenance />
       <Backup />
       <section class="card plots" aria-labelledby="plots-title">

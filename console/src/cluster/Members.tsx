@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { moveLeader, type Alarm, type Member, type Progress } from "../api/cluster";
+import { moveLeader, type Alarm, type Member, type Progress, type SlowDisk } from "../api/cluster";
 import { mayMaintain } from "../api/permissions";
 import { status } from "../api/server";
 import { count, hexId, size } from "../text";
@@ -9,12 +9,13 @@ import { words } from "../words";
 interface Props {
   members: Member[];
   progress: Progress[];
+  slowDisks: SlowDisk[];
   alarms: Alarm[];
   onChange: () => void;
 }
 
-/** Lists the members with their roles and replication lag. */
-export function Members({ members, progress, alarms, onChange }: Props) {
+/** Lists the members with their roles and replication lag, and marks those with a slow disk. */
+export function Members({ members, progress, slowDisks, alarms, onChange }: Props) {
   const { cluster } = words.value;
   const [moving, setMoving] = useState<string | undefined>(undefined);
   const now = status.value;
@@ -63,6 +64,7 @@ export function Members({ members, progress, alarms, onChange }: Props) {
             {members.map((member) => {
               const leads = member.id === now?.leader;
               const known = progress.find((each) => each.member === member.id);
+              const slow = slowDisks.find((disk) => disk.member === member.id);
               return (
                 <tr key={member.id}>
                   <th scope="row">
@@ -71,6 +73,12 @@ export function Members({ members, progress, alarms, onChange }: Props) {
                     />{" "}
                     {member.name || hexId(member.id)}
                     {member.id === now?.member && <span class="dim"> {cluster.thisOne}</span>}
+                    {slow && (
+                      <>
+                        {" "}
+                        <span class="badge slow-disk">{cluster.slowDisk(count(slow.latency), hexId(member.id))}</span>
+                      </>
+                    )}
                   </th>
                   <td>
                     {leads ? (

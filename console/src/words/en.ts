@@ -268,6 +268,7 @@ export const en = {
     learner: "Learner",
     silent: "Unreachable",
     inSnapshot: "Receiving snapshot",
+    slowDisk: (ms: string, id: string) => `Slow disk: ${ms} ms per sync (ID ${id})`,
     leaderKnows: "To see replication lag, open the leader's console:",
     entries: (number: string) => (number === "1" ? "1 entry" : `${number} entries`),
     lead: "Transfer leadership",

@@ -265,6 +265,7 @@ export const zh: Words = {
     learner: "学习者",
     silent: "无法连接",
     inSnapshot: "正在接收快照",
+    slowDisk: (ms, id) => `磁盘缓慢：每次同步 ${ms} ms（ID ${id}）`,
     leaderKnows: "复制滞后情况请在领导者的控制台查看：",
     entries: (number) => `${number} 条日志`,
     lead: "转移领导权",

@@ -216,6 +216,16 @@ fn labelled(out: &mut String, kind: &str, name: &str, help: &str, labels: &str, 
     let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name}{{{labels}}} {value}");
 }
 
+/// Escapes a label value.
+fn escape(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+/// Returns a member's name, which is empty until the member has joined.
+pub(crate) fn member_name(published: &Published, id: u64) -> &str {
+    published.members.iter().find(|member| member.id == id).map_or("", |member| member.name.as_str())
+}
+
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {
     let mut out = String::with_capacity(TEXT_BYTES);
     let metrics = &METRICS;
@@ -291,4 +301,6 @@ fn store(out: &mut String, published: &Published, metrics: &Metrics) {
     }
     let (name, help) = ("cetera_audit_log_missing_total", "The total number of audit log lines dropped.");
     metric(out, "counter", name, help, load(&metrics.audit_missing));
+    let (name, help) = ("cetera_log_dropped_lines_total", "The total number of server log lines dropped.");
+    metric(out, "counter", name, help, cetera_log::dropped_lines());
 }

@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cetera_services::ClientCalls;
 
+use super::escape;
+
 /// Bounds the label's cardinality, because clients choose its value. Further versions count as [`OTHER`].
 const VERSIONS_MAX: usize = 64;
 const OTHER: &str = "other";
@@ -42,7 +44,7 @@ impl ClientRequests {
         let _ = writeln!(out, "# HELP {NAME} The total number of client requests per client version.");
         let _ = writeln!(out, "# TYPE {NAME} counter");
         for row in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-            let version = row.version.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            let version = escape(&row.version);
             for (kind, count) in [("stream", &row.calls.stream), ("unary", &row.calls.unary)] {
                 let count = count.load(Ordering::Relaxed);
                 if count > 0 {

@@ -1,12 +1,14 @@
-//! Renders the member's own metrics: leadership, proposals, health checks and alarms.
+//! Renders the member's own metrics: leadership, proposals, health checks, slow disks and alarms.
 
+use std::fmt::Write as _;
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cetera_config::{GIT_SHA, VERSION};
+use cetera_net::clock;
 use cetera_node::published::Published;
 
-use super::{Metrics, family, labelled, metric};
+use super::{Metrics, escape, family, labelled, member_name, metric};
 
 pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Option<u64>, metrics: &Metrics) {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -37,6 +39,11 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
             "cetera_server_state_fenced",
             "Whether this member rejects requests because its state is corrupt or differs from the majority's. 1 if so, 0 otherwise.",
             u64::from(published.fenced),
+        ),
+        (
+            "cetera_server_stale",
+            "Whether this member has no leader, or cannot keep up with it or reach it. 1 if so, 0 otherwise.",
+            u64::from(published.staleness(clock::now_ms()).is_some()),
         ),
         (
             "cetera_server_foreign_members",
@@ -119,4 +126,37 @@ pub(super) fn render(out: &mut String, published: &Published, quota_bytes: Optio
         (format!("alarm_type=\"{kind}\",server_id=\"{:x}\"", alarm.member_id), 1)
     });
     family(out, "gauge", "etcd_debugging_server_alarms", "Alarms for every member in cluster.", alarms);
+    let slow = published.slow_disks.iter();
+    slow_disks(out, slow.map(|disk| (disk.member, member_name(published, disk.member), disk.latency_ms)));
+}
+
+/// Renders a series for each member ID, member name and latency in milliseconds.
+fn slow_disks<'a>(out: &mut String, disks: impl Iterator<Item = (u64, &'a str, u64)>) {
+    const NAME: &str = "cetera_server_slow_disk_latency_seconds";
+    for (index, (id, name, latency_ms)) in disks.enumerate() {
+        if index == 0 {
+            let _ = writeln!(out, "# HELP {NAME} The sync latency of each member with a slow disk.");
+            let _ = writeln!(out, "# TYPE {NAME} gauge");
+        }
+        let (name, seconds) = (escape(name), latency_ms as f64 / 1_000.0);
+        let _ = writeln!(out, "{NAME}{{member_id=\"{id:x}\",member_name=\"{name}\"}} {seconds}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_slow_disk_has_a_series_that_names_its_member() {
+        let mut text = String::new();
+        slow_disks(&mut text, std::iter::empty());
+        assert_eq!(text, "");
+        slow_disks(&mut text, [(0xab, "m1", 500), (0xcd, "m\"2", 2_000)].into_iter());
+        let series = [
+            r#"cetera_server_slow_disk_latency_seconds{member_id="ab",member_name="m1"} 0.5"#,
+            r#"cetera_server_slow_disk_latency_seconds{member_id="cd",member_name="m\"2"} 2"#,
+        ];
+        assert_eq!(text.lines().skip(2).collect::<Vec<_>>(), series);
+    }
 }

@@ -1,10 +1,14 @@
 //! Logs changes in the published state that need an operator's attention or that scripts look for.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cetera_log as log;
 use cetera_node::Published;
 use cetera_node::migration::FENCE_REMEDY;
+use cetera_node::tally::Tally;
+
+use crate::metrics::member_name;
 
 const HISTORY_REMEDY: &str = "delete no data directory: either side may have the only copy, even the one without a \
     quorum; stop any member that started empty, and compare /cetera/state on the others to decide which data to keep; \
@@ -15,6 +19,7 @@ const HISTORY_REMEDY: &str = "delete no data directory: either side may have the
 pub(super) fn log_changes(before: &Published, now: &Published) {
     log_fence(before, now);
     log_leader(before, now);
+    log_disk(before, now);
     if !Arc::ptr_eq(&before.members, &now.members) {
         log_members(before, now);
     }
@@ -41,6 +46,59 @@ pub(super) fn log_changes(before: &Published, now: &Published) {
             "remote-peer-id" = log::Hex(*member),
             "applied-index" = now.applied_index
         );
+    }
+}
+
+/// Returns the sync latency of this member's disk, if the disk is slow.
+fn slow_latency(published: &Published) -> Option<Duration> {
+    let own = published.slow_disks.iter().find(|disk| disk.member == published.member_id);
+    own.map(|disk| Duration::from_millis(disk.latency_ms))
+}
+
+/// Logs the start and the end of a period in which this member's disk is slow. The other members stay silent.
+fn log_disk(before: &Published, now: &Published) {
+    match (slow_latency(before), slow_latency(now)) {
+        (None, Some(latency)) => log::warning!(
+            "this member has a slow disk; check the disk and what else uses it, or move the member to a faster one",
+            "local-member-name" = member_name(now, now.member_id),
+            "local-member-id" = log::Hex(now.member_id),
+            "sync-latency" = latency,
+        ),
+        (Some(latency), None) => log::info!(
+            "the disk of this member has recovered",
+            "local-member-name" = member_name(now, now.member_id),
+            "local-member-id" = log::Hex(now.member_id),
+            "previous-sync-latency" = latency,
+        ),
+        _ => {}
+    }
+}
+
+/// Logs that this member started to hand over leadership, fell behind the leader or caught up.
+pub(super) fn log_health(tally: &Tally, published: &Published) {
+    let (name, id) = (member_name(published, published.member_id), log::Hex(published.member_id));
+    if let Some(target) = tally.handover {
+        log::info!(
+            "transferring leadership because another member has a much faster disk",
+            "local-member-name" = name,
+            "local-member-id" = id,
+            "transferee-member-name" = member_name(published, target),
+            "transferee-member-id" = log::Hex(target),
+        );
+    }
+    match tally.behind {
+        Some(true) => log::warning!(
+            "this member cannot keep up with the leader or cannot reach it, and is not ready; check its disk and its \
+             connections to the other members",
+            "local-member-name" = name,
+            "local-member-id" = id,
+            "applied-index" = published.applied_index,
+            "committed-index" = published.committed_index,
+        ),
+        Some(false) => {
+            log::info!("this member has caught up with the leader", "local-member-name" = name, "local-member-id" = id)
+        }
+        None => {}
     }
 }
 

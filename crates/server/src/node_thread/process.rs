@@ -88,6 +88,9 @@ impl Environment for Process {
         if let Some(revision) = tally.compaction_checked {
             log::info!("finished compaction hash check", "compact-revision" = revision);
         }
+        if tally.handover.is_some() || tally.behind.is_some() {
+            notices::log_health(tally, &self.handle.published());
+        }
     }
 
     fn send(&mut self, messages: &mut Vec<PeerMessage>, snapshots: Vec<SnapshotSend>, published: Option<&Published>) {
