@@ -548,7 +548,7 @@ pub(super) fn kind_of(message: &PeerMessage) -> Kind {
 /// Splits a large proposal batch into several messages.
 fn split(message: PeerMessage) -> impl Iterator<Item = PeerMessage> {
     let (first, rest) = match message {
-        PeerMessage { from, to, body: Some(Body::Raft(raft)), history, disk: None }
+        PeerMessage { from, to, body: Some(Body::Raft(raft)), history, disk }
             if raft.r#type() == MessageType::MsgProp =>
         {
             let mut messages = split_proposal(raft).into_iter().map(move |raft| PeerMessage {
