@@ -33,6 +33,7 @@ pub enum Kind {
     FullDisk,
     NoSpace,
     SlowDisk,
+    StalledDisk,
     FailedSync,
     FailedWrite,
     WallClock,
@@ -65,7 +66,7 @@ pub enum Topology {
 
 impl Kind {
     /// All kinds, with the names that `--faults` accepts.
-    pub const ALL: [(Kind, &'static str); 33] = [
+    pub const ALL: [(Kind, &'static str); 34] = [
         (Kind::Kill, "kill"),
         (Kind::KillInStart, "kill during start"),
         (Kind::KillSome, "kill several"),
@@ -95,6 +96,7 @@ impl Kind {
         (Kind::FullDisk, "full disk"),
         (Kind::NoSpace, "no space"),
         (Kind::SlowDisk, "slow disk"),
+        (Kind::StalledDisk, "stalled disk"),
         (Kind::FailedSync, "failed sync"),
         (Kind::FailedWrite, "failed write"),
         (Kind::WallClock, "time of day"),
@@ -132,6 +134,7 @@ impl Kind {
             Kind::FullDisk => Needs { disk: true, ..one },
             Kind::NoSpace
             | Kind::SlowDisk
+            | Kind::StalledDisk
             | Kind::FailedSync
             | Kind::FailedWrite
             | Kind::WallClock
@@ -142,7 +145,12 @@ impl Kind {
 
     /// Returns whether the fault affects the whole cluster rather than one member.
     pub fn is_cluster_wide(self) -> bool {
-        self.needs().members > 1
+        self.needs().members > 1 || self.delays_disks()
+    }
+
+    /// Returns whether the fault slows or stalls the disks of any number of members.
+    pub fn delays_disks(self) -> bool {
+        matches!(self, Kind::SlowDisk | Kind::StalledDisk)
     }
 
     /// Returns the fault's exclusion group. Faults of one group would undo each other, so they never overlap on a
@@ -152,6 +160,7 @@ impl Kind {
             Kind::KillInStart | Kind::Terminate => Kind::Kill,
             Kind::LinkDelay | Kind::LinkReset => Kind::LinkHold,
             Kind::NoSpace | Kind::FailedWrite => Kind::FailedSync,
+            Kind::StalledDisk => Kind::SlowDisk,
             other => other,
         }
     }

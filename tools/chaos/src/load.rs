@@ -128,6 +128,12 @@ impl Shared {
         self.closed.get().is_some_and(|closed| Instant::now() >= closed)
     }
 
+    /// Returns a put of a unique value, for checking that a member accepts writes.
+    pub fn unique_put(&self) -> Request {
+        let (key, value) = ([keys::KV, b"d"].concat().into(), self.recorder.unique().to_string().into());
+        Request::Put(pb::PutRequest { key, value, ..Default::default() })
+    }
+
     /// Allocates a client ID.
     pub fn client(&self) -> u32 {
         self.clients.set(self.clients.get() + 1);

@@ -4,6 +4,7 @@ mod disk;
 mod membership;
 mod network;
 mod process;
+mod progress;
 mod snapshot;
 
 use std::cell::{Cell, RefCell};
@@ -241,9 +242,8 @@ impl Harness {
                 Ok(true)
             }
             Kind::FullDisk => self.fill(member, rng).await,
-            Kind::NoSpace | Kind::SlowDisk | Kind::FailedSync | Kind::FailedWrite => {
-                self.disrupt_disk(kind, member, rng).await
-            }
+            Kind::SlowDisk | Kind::StalledDisk => self.delay_disks(kind, member, rng).await,
+            Kind::NoSpace | Kind::FailedSync | Kind::FailedWrite => self.fail_disk(kind, member, rng).await,
             Kind::WallClock => {
                 let offset = rng.within(0, 7_200_000) as i64 - 3_600_000;
                 self.members[member].hooks.set(&[("wall_offset_ms", offset)])?;

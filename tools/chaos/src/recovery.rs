@@ -199,9 +199,7 @@ async fn await_writes(shared: &Rc<Shared>, harness: &Harness, client: u32) -> Re
     for (n, member) in harness.members.iter().enumerate() {
         let name = &member.launch.place.name;
         loop {
-            let key = [cetera_check::keys::KV, b"d"].concat().into();
-            let value = shared.recorder.unique().to_string().into();
-            let request = Request::Put(pb::PutRequest { key, value, ..Default::default() });
+            let request = shared.unique_put();
             let last = match member.dial(CALL_TIMEOUT).await {
                 None => "no connection".to_owned(),
                 Some(conn) => {

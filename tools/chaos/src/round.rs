@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cetera_check::history::History;
 use cetera_rng::Rng;
@@ -25,6 +25,8 @@ use crate::sandbox::Sandbox;
 const WARM_UP: Duration = Duration::from_millis(500);
 /// A round with fewer successful calls per second proves too little.
 const SUCCESSES_PER_SECOND_MIN: u64 = 20;
+/// A round of at least this length has time to start with [`Harness::check_progress`].
+const PROGRESS_ROUND_MIN: Duration = Duration::from_secs(15);
 /// The percentage of rounds that enable auth.
 const USERS_PERCENT: u64 = 40;
 /// Leaves room for the space that any server preallocates.
@@ -150,11 +152,19 @@ pub async fn run_round(plan: &Plan, sandbox: &Rc<Sandbox>) -> Result<Round, Stri
     if plan.mixed.is_some() {
         harness.force_snapshots_both_ways(&mut rng).await?;
     }
+    let started = Instant::now();
+    if shared.is_strict && !shared.has_users.get() && plan.duration >= PROGRESS_ROUND_MIN {
+        let mut kinds = fault_plan.kinds.clone();
+        rng.shuffle(&mut kinds);
+        if let Some(kind) = kinds.into_iter().find(|kind| kind.delays_disks()) {
+            Rc::clone(&harness).check_progress(&shared, kind, &mut rng).await?;
+        }
+    }
     let mut lanes = tokio::task::JoinSet::new();
     for _ in 0..fault_plan.lanes {
         lanes.spawn_local(Rc::clone(&harness).lane(fault_plan.clone(), rng.next_u64()));
     }
-    sleep(plan.duration).await;
+    sleep(plan.duration.saturating_sub(started.elapsed())).await;
     lanes.shutdown().await;
     harness.heal()?;
     let recovery = match recovery::verify(&harness, &shared, load, &mut rng).await {
