@@ -6,10 +6,10 @@ pub(crate) mod workload;
 
 use cetera_testbed::cli::{Arg, ArgMatches, option, value};
 
-use crate::suite::chart::{self, Panel};
+use crate::suite::chart::{Comparison, Panel};
 use crate::suite::members::{Members, Transport};
-use crate::suite::results::{Figures, Results, Side};
-use crate::suite::{Benchmark, Job, setting, table};
+use crate::suite::results::{Figures, Results};
+use crate::suite::{Benchmark, Job, setting};
 
 /// The benchmark's settings.
 #[derive(Debug)]
@@ -56,21 +56,14 @@ impl Benchmark for Kubernetes {
         workload::sustain(self, &members, revisions, figures).await
     }
 
-    /// Plots the server under test against etcd, or else against the previous binary.
     fn chart(results: &Results, part: &str) -> Option<String> {
-        let [current, peer, previous] = Side::ALL.map(|side| results.runs(part, side).first().copied());
-        let records = [current, peer.or(previous)];
-        let lines = |name: &'static str| {
-            records
-                .map(|record| record.and_then(|record| record.figures.series.get(name)).map_or(&[][..], Vec::as_slice))
-        };
-        let panel = |title, is_logarithmic, name| Panel { title, is_logarithmic, lines: lines(name) };
+        let compared = Comparison::new(results, part);
+        let panel = |title, is_logarithmic, name| Panel { title, is_logarithmic, lines: compared.lines(name) };
         let panels = [
             panel("Update latency: p99 of each second, ms (log scale)", true, "update_p99_ms_by_second"),
             panel("Get latency: p99 of each second, ms (log scale)", true, "get_p99_ms_by_second"),
             panel("Anonymous memory of the largest member, MB", false, "memory_mb_by_second"),
         ];
-        let other = records[1].map(table::title).unwrap_or_default();
-        Some(chart::draw(["Cetera", other.as_str()], &panels, "Compaction", lines("compactions_at_s")[0]))
+        Some(compared.draw(&panels, "Compaction", "compactions_at_s"))
     }
 }

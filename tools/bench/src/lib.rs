@@ -14,6 +14,7 @@ pub mod overload;
 mod rpc;
 pub mod scale;
 pub mod single;
+pub mod slow_disk;
 pub mod store;
 pub mod suite;
 

@@ -207,7 +207,7 @@ fn version(program: &Path) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{backup, cluster, kubernetes, overload, scale, single, store};
+    use crate::{backup, cluster, kubernetes, overload, scale, single, slow_disk, store};
 
     fn parse<B: Benchmark>(args: &[&str]) -> ArgMatches {
         let flag = format!("--{}", B::NAME);
@@ -224,6 +224,7 @@ mod tests {
         }
         check::<single::Single>();
         check::<cluster::Cluster>();
+        check::<slow_disk::SlowDisk>();
         check::<kubernetes::Kubernetes>();
         check::<scale::Scale>();
         check::<overload::Overload>();

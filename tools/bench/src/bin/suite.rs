@@ -8,6 +8,7 @@ use cetera_bench::kubernetes::Kubernetes;
 use cetera_bench::overload::Overload;
 use cetera_bench::scale::Scale;
 use cetera_bench::single::Single;
+use cetera_bench::slow_disk::SlowDisk;
 use cetera_bench::store::Store;
 use cetera_bench::suite::entry;
 use cetera_testbed::cli::{self, Command};
@@ -16,6 +17,7 @@ fn main() -> ExitCode {
     let benchmarks = [
         entry::<Single>(),
         entry::<Cluster>(),
+        entry::<SlowDisk>(),
         entry::<Kubernetes>(),
         entry::<Scale>(),
         entry::<Overload>(),

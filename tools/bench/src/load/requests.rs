@@ -1,5 +1,7 @@
 //! Generates the requests of the common loads.
 
+use std::time::Instant;
+
 use super::wire;
 use crate::rng::Rng;
 
@@ -7,6 +9,9 @@ use crate::rng::Rng;
 pub trait Requests {
     /// Encodes a slot's next request and returns its path, or `None` if there are no more requests.
     fn next(&mut self, slot: usize, body: &mut Vec<u8>) -> Option<&'static str>;
+
+    /// Reports the time from which the latency of a slot's new request is measured.
+    fn on_start(&mut self, _slot: usize, _at: Instant) {}
 
     /// Handles a response of `bytes` bytes. `message` is empty unless [`Requests::needs_responses`] returns true.
     ///

@@ -170,6 +170,7 @@ async fn run(
             let slot = &mut slots[n];
             slot.response.clear();
             (slot.bytes, slot.sent) = (0, pace.as_mut().map_or_else(Instant::now, Pace::advance));
+            requests.borrow_mut().on_start(slot.number, slot.sent);
             in_flight.insert(connection.start(path, &body, true), n);
         }
         if in_flight.is_empty() && (is_exhausted || shared.stop.get()) {

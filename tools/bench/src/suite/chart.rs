@@ -4,7 +4,8 @@
 
 use std::fmt::Write as _;
 
-use super::table::grouped;
+use super::results::{Record, Results, Side};
+use super::table::{grouped, title};
 
 const WIDTH: f64 = 720.0;
 /// The left and right edges of a plot.
@@ -73,8 +74,30 @@ impl Panel<'_> {
     }
 }
 
+/// The first runs of a part on the server under test, and on etcd or else the previous binary.
+#[derive(Debug)]
+pub(crate) struct Comparison<'a>([Option<&'a Record>; 2]);
+
+impl<'a> Comparison<'a> {
+    pub(crate) fn new(results: &'a Results, part: &str) -> Comparison<'a> {
+        let [current, peer, previous] = Side::ALL.map(|side| results.runs(part, side).first().copied());
+        Comparison([current, peer.or(previous)])
+    }
+
+    /// Returns both servers' series of this name. A missing series is empty.
+    pub(crate) fn lines(&self, name: &str) -> [&'a [f64]; 2] {
+        self.0.map(|record| record.and_then(|record| record.figures.series.get(name)).map_or(&[][..], Vec::as_slice))
+    }
+
+    /// Draws the panels, with dashed lines at the times in the series `marks`.
+    pub(crate) fn draw(&self, panels: &[Panel<'_>], mark_name: &str, marks: &str) -> String {
+        let other = self.0[1].map(title).unwrap_or_default();
+        draw(["Cetera", other.as_str()], panels, mark_name, self.lines(marks)[0])
+    }
+}
+
 /// Draws the panels one above the other. `names` label the two lines, and `mark_name` the dashed lines at `marks`.
-pub(crate) fn draw(names: [&str; 2], panels: &[Panel<'_>], mark_name: &str, marks: &[f64]) -> String {
+fn draw(names: [&str; 2], panels: &[Panel<'_>], mark_name: &str, marks: &[f64]) -> String {
     let seconds = panels.iter().flat_map(|panel| panel.lines).map(<[f64]>::len).fold(1, usize::max) as f64;
     let height = LEGEND_HEIGHT + PANEL_HEIGHT * panels.len() as f64;
     let mut svg = format!(r#"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" "#);

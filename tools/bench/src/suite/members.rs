@@ -1,6 +1,7 @@
 //! Starts the servers of one run, samples their CPU time and memory, and stops them before they exhaust the machine.
 
 use std::cell::{Cell, RefCell};
+use std::io;
 use std::time::{Duration, Instant};
 
 use cetera_client::{Client, Config};
@@ -45,7 +46,11 @@ impl Member {
 
     /// Starts the process without waiting for it.
     pub(crate) fn spawn(&self) -> Result<(), String> {
-        let server = self.launch.start().map_err(|error| format!("cannot start the server: {error}"))?;
+        self.spawn_with(Launch::start)
+    }
+
+    fn spawn_with(&self, spawn: impl FnOnce(&Launch) -> io::Result<Server>) -> Result<(), String> {
+        let server = spawn(&self.launch).map_err(|error| format!("cannot start the server: {error}"))?;
         self.server.replace(Some(server));
         Ok(())
     }
@@ -130,7 +135,18 @@ impl Members {
         transport: Transport,
         flags: &[String],
     ) -> Result<Members, String> {
-        let describe = |error: std::io::Error| format!("{}: {error}", job.dir.display());
+        Members::start_with(job, count, transport, flags, Launch::start).await
+    }
+
+    /// Like [`Members::start`], but calls `spawn` to start each voter's process, in order.
+    pub(crate) async fn start_with(
+        job: &Job<'_>,
+        count: usize,
+        transport: Transport,
+        flags: &[String],
+        mut spawn: impl FnMut(&Launch) -> io::Result<Server>,
+    ) -> Result<Members, String> {
+        let describe = |error: io::Error| format!("{}: {error}", job.dir.display());
         let mut voters = Vec::new();
         for place in Place::group(count, 1).map_err(describe)? {
             let mut launch = Launch::at(job.program, &job.dir.join(&place.name), place).map_err(describe)?;
@@ -148,7 +164,7 @@ impl Members {
         }
         let mut spare = voters.remove(count);
         spare.launch.flags.push("--initial-cluster-state=existing".to_owned());
-        voters.iter().try_for_each(Member::spawn)?;
+        voters.iter().try_for_each(|member| member.spawn_with(&mut spawn))?;
         for member in &voters {
             member.ready().await?;
         }
