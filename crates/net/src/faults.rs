@@ -1,7 +1,8 @@
 //! Injects disk and clock faults into a running server. Only test builds include this module.
 //!
 //! [`VARIABLE`] names a file of `name value` lines; every value defaults to 0. The server reads the file at startup and
-//! every few milliseconds afterward, and creates `<file>.on` to show that it supports faults.
+//! every few milliseconds afterward, and creates `<file>.on` to show that it supports faults. A new delay also applies
+//! to the operations in progress, so a test can end a hang.
 //!
 //! | Name | Effect |
 //! | --- | --- |

@@ -337,14 +337,18 @@ fn a_response_that_writes_nothing_waits_only_for_earlier_writes() {
     }
     assert!(cluster.0[follower].drain().is_empty(), "the entry is not durable");
     // The same again (a duplicate): there is nothing new to write, but the answer says the same.
-    for message in messages {
+    for message in messages.clone() {
         cluster.0[follower].group.step(message);
     }
     assert!(cluster.0[follower].drain().is_empty(), "the entry is still not durable");
     cluster.0[follower].sync();
-    let is_heartbeat_response =
-        cluster.0[follower].drain().iter().filter(|m| m.r#type() == MessageType::MsgAppResp).count();
-    assert_eq!(is_heartbeat_response, 2, "the second answer stays behind although all is durable");
+    let responses =
+        |member: &mut Member| member.drain().iter().filter(|m| m.r#type() == MessageType::MsgAppResp).count();
+    assert_eq!(responses(&mut cluster.0[follower]), 1, "the second response replaces the first");
+    for message in messages {
+        cluster.0[follower].group.step(message);
+    }
+    assert_eq!(responses(&mut cluster.0[follower]), 1, "a response is held although everything is durable");
 }
 
 #[test]

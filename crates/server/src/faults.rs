@@ -4,16 +4,20 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use cetera_net::faults::VARIABLE;
 use cetera_net::faults::faults;
 use cetera_storage::vfs::{File, Lock, Vfs};
 
+/// How often a delay in progress checks whether it was changed.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
+
 fn wait(delay_us: &AtomicI64) {
-    let delay = delay_us.load(Ordering::Relaxed);
-    if delay > 0 {
-        std::thread::sleep(Duration::from_micros(delay as u64));
+    let began = Instant::now();
+    let delay = || Duration::from_micros(u64::try_from(delay_us.load(Ordering::Relaxed)).unwrap_or(0));
+    while let Some(left) = delay().checked_sub(began.elapsed()).filter(|left| !left.is_zero()) {
+        std::thread::sleep(left.min(RECHECK_INTERVAL));
     }
 }
 
@@ -126,6 +130,22 @@ impl File for FaultyFile {
 
     fn read_ahead(&self, offset: u64, len: u64) {
         self.0.read_ahead(offset, len);
+    }
+
+    fn is_cached(&self, offset: u64, len: u64) -> bool {
+        self.0.is_cached(offset, len)
+    }
+
+    fn load(&self, offset: u64, len: u64) {
+        self.0.load(offset, len);
+    }
+
+    fn release_pages(&self) {
+        self.0.release_pages();
+    }
+
+    fn write_out(&self, offset: u64, len: u64) {
+        self.0.write_out(offset, len);
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -7,6 +7,8 @@ mod auth;
 mod bootstrap;
 mod discovery;
 mod history;
+#[cfg(feature = "fault-hooks")]
+mod hung_disks;
 mod ids;
 mod member;
 mod metrics;

@@ -257,7 +257,7 @@ fn a_single_member_keeps_serving_when_a_compaction_finds_corruption() {
     let mut cluster = Cluster::new(1);
     let only = cluster.elect(None);
     cluster.put(only, "victim", "a value of its own");
-    cluster.settle();
+    cluster.tick(1);
     cluster.rot(only, "a value of its own");
     cluster.put(only, "victim", "2");
     cluster.compact(only);

@@ -99,7 +99,8 @@ fn respond(cluster: &mut Cluster, leader: usize, follower: usize, reply: &lease_
     };
     let replies = batch.questions.iter().map(|it| LeaseReply { number: it.number, reply: Some(reply.clone()) });
     let body = Some(Body::LeaseAnswer(LeaseAnswer { replies: replies.collect() }));
-    let response = PeerMessage { from: leader as u64 + 1, to: follower as u64 + 1, body, history: Some(STAMP) };
+    let response =
+        PeerMessage { from: leader as u64 + 1, to: follower as u64 + 1, body, history: Some(STAMP), disk: None };
     cluster.step(follower, vec![Event::Peer(vec![response])]);
 }
 

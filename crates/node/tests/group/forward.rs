@@ -126,8 +126,9 @@ fn a_follower_read_sees_all_acknowledged_writes() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
     let follower = (leader + 1) % 3;
-    // The follower's disk is slow: it has the entry, and cannot apply it.
-    cluster.hosts[follower].stalled = true;
+    // The follower receives the entry but cannot apply it.
+    cluster.put_cold_record(leader);
+    cluster.stall_apply(follower);
     let write = cluster.put(leader, "a", "1");
     cluster.settle();
     assert!(matches!(cluster.reply(leader, write), Some(Reply::Applied(Ok(_)))));

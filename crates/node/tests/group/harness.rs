@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cetera_node::event::{Change, Effects, Event, EventBatch, Keepalive, Proposal, Renewal, Reply, Ticket};
-use cetera_node::job::Job;
+use cetera_node::job::{Job, Lane};
 use cetera_node::limits;
 use cetera_node::recovery::{self, Opened, Report, Start, StartError};
 use cetera_node::snapshot::{SnapshotError, SnapshotReceiver, SnapshotSend};
@@ -32,6 +32,7 @@ pub(crate) const ELECTION_MS: u64 = 10 * TICK_MS;
 /// How long a request may take.
 pub(crate) const REQUEST_TICKS: usize = ((5_000 + 2 * ELECTION_MS) / TICK_MS) as usize;
 const DIR: &str = "/data";
+const COLD_KEY: &str = "cold";
 
 /// Ticks in this many seconds.
 pub(crate) fn seconds(seconds: u64) -> usize {
@@ -46,6 +47,8 @@ struct Life {
     snapshots: SnapshotReceiver,
     /// Batches written and not reported durable.
     unsynced: Option<u64>,
+    /// The last batch that the sync in progress covers, and when that sync started.
+    syncing: Option<(u64, u64)>,
     _data_dir: DataDir,
 }
 
@@ -54,6 +57,8 @@ pub(crate) struct Host {
     life: Option<Life>,
     /// Its disk does not answer.
     pub(crate) stalled: bool,
+    /// The duration of a sync of the write-ahead log, including one in progress. Jobs are not delayed.
+    pub(crate) sync_ms: u64,
     /// It gets no time and no messages: paused.
     pub(crate) paused: bool,
     /// When it asked to be woken.
@@ -101,6 +106,7 @@ pub(crate) struct Cluster {
     /// As the flags say, for members that start from now on.
     pub(crate) pre_vote: bool,
     pub(crate) yields_on_stall: bool,
+    pub(crate) backlog_bytes: usize,
     pub(crate) nospace_clear_below: Option<u64>,
     pub(crate) force_new_cluster: bool,
     pub(crate) etcd_flags: EtcdFlags,
@@ -127,6 +133,7 @@ fn host() -> Host {
         vfs: MemoryVfs::new(),
         life: None,
         stalled: false,
+        sync_ms: 0,
         paused: false,
         wake_ms: None,
         replies: Vec::new(),
@@ -171,6 +178,7 @@ impl Cluster {
             chunks: 0,
             pre_vote: true,
             yields_on_stall: true,
+            backlog_bytes: Start::default().backlog_bytes,
             nospace_clear_below: None,
             force_new_cluster: false,
             etcd_flags: EtcdFlags::DEFAULT,
@@ -200,7 +208,8 @@ impl Cluster {
         let host = &mut self.hosts[at];
         host.report = report;
         let jobs = VecDeque::new();
-        host.life = Some(Life { node, wal, checkpoints, jobs, snapshots, unsynced: None, _data_dir: data_dir });
+        host.life =
+            Some(Life { node, wal, checkpoints, jobs, snapshots, unsynced: None, syncing: None, _data_dir: data_dir });
         Ok(())
     }
 
@@ -215,6 +224,7 @@ impl Cluster {
             election_ms: ELECTION_MS,
             pre_vote: self.pre_vote,
             yields_on_stall: self.yields_on_stall,
+            backlog_bytes: self.backlog_bytes,
             nospace_clear_below: self.nospace_clear_below,
             nonce: self.nonce,
             now_ms: self.now_ms,
@@ -293,7 +303,7 @@ impl Cluster {
         let host = &mut self.hosts[at];
         host.life = None;
         host.wake_ms = None;
-        host.stalled = false;
+        (host.stalled, host.sync_ms) = (false, 0);
         host.vfs = host.vfs.crash(self.nonce);
     }
 
@@ -363,7 +373,12 @@ impl Cluster {
             if host.stalled {
                 return Ok(());
             }
-            let Some(number) = life.unsynced.take() else { return Ok(()) };
+            let (now_ms, sync_ms) = (self.now_ms, host.sync_ms);
+            if life.syncing.is_none() {
+                life.syncing = life.unsynced.take().map(|number| (number, now_ms));
+            }
+            let synced = life.syncing.take_if(|(_, since_ms)| now_ms - *since_ms >= sync_ms);
+            let Some((number, _)) = synced else { return Ok(()) };
             life.wal.sync().map_err(|error| error.to_string())?;
             events.push(Event::Persisted(number));
         }
@@ -441,7 +456,33 @@ impl Cluster {
     /// The disk of a member answers again.
     pub(crate) fn resume_disk(&mut self, at: usize) {
         self.hosts[at].stalled = false;
+        self.hosts[at].sync_ms = 0;
         self.step(at, Vec::new());
+    }
+
+    /// Writes the record that [`Cluster::stall_apply`] needs, and waits until it is in every member's revision log.
+    pub(crate) fn put_cold_record(&mut self, leader: usize) {
+        self.put(leader, COLD_KEY, "1");
+        self.tick(3);
+    }
+
+    /// Stalls a member's disk and commits a comparison with a value that is not in its page cache, so that it applies
+    /// nothing until [`Cluster::resume_disk`]. Returns the comparison's slot on that member.
+    pub(crate) fn stall_apply(&mut self, at: usize) -> u64 {
+        self.hosts[at].vfs.evict();
+        self.hosts[at].stalled = true;
+        let compare = pb::Compare {
+            target: pb::compare::CompareTarget::Value as i32,
+            key: COLD_KEY.into(),
+            target_union: Some(pb::compare::TargetUnion::Value("1".into())),
+            ..Default::default()
+        };
+        let request = put("compared", "1", 0).put.map(|put| pb::request_op::Request::RequestPut(*put));
+        let txn =
+            pb::TxnRequest { compare: vec![compare], success: vec![pb::RequestOp { request }], failure: Vec::new() };
+        let slot = self.propose(at, pb::InternalRaftRequest { txn: Some(txn.into()), ..Default::default() });
+        self.settle();
+        slot
     }
 
     pub(crate) fn link(&mut self, from: usize, to: usize, up: bool) {
@@ -477,6 +518,9 @@ impl Cluster {
         let is_etcd = self.etcd_member.is_some_and(|at| at == from || at == to);
         if (is_etcd || self.misses_reports == Some(to)) && matches!(message.body, Some(Body::StateReport(_))) {
             return true;
+        }
+        if is_etcd {
+            message.disk = None;
         }
         if let Some(Body::Raft(raft)) = &mut message.body
             && is_etcd
@@ -526,7 +570,9 @@ impl Cluster {
         for at in 0..self.hosts.len() {
             let host = &mut self.hosts[at];
             let Some(life) = host.life.as_mut().filter(|_| !host.stalled) else { continue };
-            let Some(job) = life.jobs.pop_front() else { continue };
+            // Short jobs have their own thread in the server, so they do not queue behind the others.
+            let next = life.jobs.iter().position(|job| job.lane() == Lane::Reads).unwrap_or(0);
+            let Some(job) = life.jobs.remove(next) else { continue };
             let vfs: Arc<dyn Vfs> = Arc::new(host.vfs.clone());
             let done = job.run(&vfs, &life.checkpoints.clone());
             if host.vfs.has_stopped() {
@@ -711,11 +757,6 @@ impl Cluster {
         panic!("{stored} is not there");
     }
 
-    /// The disk of a member is nearly full.
-    pub(crate) fn set_low_on_space(&mut self, at: usize) {
-        self.hosts[at].life.as_mut().expect("the member runs").node.set_low_on_space(true);
-    }
-
     /// Bytes of a member's revision log on its disk, and of those the ones that wait for a checkpoint.
     pub(crate) fn revision_log_bytes(&self, at: usize) -> (u64, u64) {
         let log = self.hosts[at].life.as_ref().expect("the member runs").node.state().store().log();
@@ -740,7 +781,7 @@ fn write_over(message: &mut PeerMessage, from: &[u8], to: &[u8]) {
 }
 
 fn downgrade(message: &mut PeerMessage) {
-    message.history = None;
+    (message.history, message.disk) = (None, None);
     if let Some(Body::StateReport(report)) = &mut message.body {
         report.states.iter_mut().for_each(|state| (state.outline, state.compacted) = (0, 0));
         report.membership = None;

@@ -64,9 +64,10 @@ fn a_leader_with_a_slow_disk_does_not_expire_a_regranted_lease() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
     let other = (leader + 1) % 3;
+    cluster.put_cold_record(leader);
     cluster.grant(leader, 9, 5);
     cluster.tick(seconds(5) - 2);
-    cluster.hosts[leader].stalled = true;
+    cluster.stall_apply(leader);
     grant_again(&mut cluster, other, 5);
     assert!(cluster.value(other, "k").is_some(), "the others are enough to commit it");
     assert!(cluster.value(leader, "k").is_none(), "the leader does not know yet");
@@ -117,10 +118,11 @@ fn a_leader_with_a_slow_disk_still_expires_leases() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect(None);
     let other = (leader + 1) % 3;
+    cluster.put_cold_record(leader);
     cluster.grant(leader, 9, 5);
     cluster.propose(leader, put("k", "v", 9));
     cluster.tick(seconds(5) - 2);
-    cluster.hosts[leader].stalled = true;
+    cluster.stall_apply(leader);
     for _ in 0..5 {
         cluster.propose(other, put("load", "v", 0));
         cluster.tick(1);
@@ -222,7 +224,8 @@ fn a_grant_acknowledged_elsewhere_is_known_to_the_lessor() {
     let leader = cluster.elect(None);
     let follower = (leader + 1) % 3;
     // The leader's disk is slow: the others commit and apply before it does.
-    cluster.hosts[leader].stalled = true;
+    cluster.put_cold_record(leader);
+    cluster.stall_apply(leader);
     let grant = cluster.grant(follower, 9, 60);
     cluster.tick(2);
     assert!(matches!(cluster.reply(follower, grant), Some(Reply::Applied(Ok(_)))));

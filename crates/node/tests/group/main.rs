@@ -19,6 +19,7 @@ mod quarantine;
 mod report;
 mod revocation;
 mod room;
+mod slow_disks;
 mod snapshot;
 mod space;
 mod stall;

@@ -20,7 +20,8 @@ pub(crate) fn adopt_etcd_history(cluster: &mut Cluster) {
         let (to, history) = (at as u64 + 1, Some(HistoryStamp { id: History::ETCD.id, ..HistoryStamp::default() }));
         let from = to % 3 + 1;
         let pre_vote = Message { r#type: MessageType::MsgPreVote as i32, from, to, term: 1, ..Message::default() };
-        cluster.step(at, vec![Event::Peer(vec![PeerMessage { from, to, body: Some(Body::Raft(pre_vote)), history }])]);
+        let message = PeerMessage { from, to, body: Some(Body::Raft(pre_vote)), history, disk: None };
+        cluster.step(at, vec![Event::Peer(vec![message])]);
     }
 }
 

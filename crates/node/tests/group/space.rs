@@ -38,7 +38,7 @@ fn all_garbage_is_reclaimed_when_the_disk_is_nearly_full() {
     cluster.tick(200);
     let (before, retired) = cluster.revision_log_bytes(only);
     assert_eq!((before > 1 << 20, retired), (true, 0), "{before} bytes for 800,000 that live");
-    cluster.set_low_on_space(only);
+    cluster.node_mut(only).set_disk_space(0, true);
     cluster.tick(200);
     let (after, retired) = cluster.revision_log_bytes(only);
     assert!(after < 950 << 10 && retired == 0, "{after} bytes for 800,000 that live");

@@ -186,6 +186,33 @@ impl TestMember {
         self.statuses(&[call]).remove(0)
     }
 
+    #[track_caller]
+    fn until(&mut self, condition: &str, mut holds: impl FnMut(&mut Self) -> bool) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        while !holds(self) {
+            assert!(Instant::now() < deadline, "timed out waiting for {condition}");
+            self.handle.wait_for_change(Duration::from_millis(10));
+        }
+    }
+
+    /// Waits until the background job has allocated the revision log's first segment.
+    fn await_segment(&mut self, disk: &MemoryVfs) {
+        let dir = Path::new("/data/member/log");
+        let is_allocated =
+            |name: &String| disk.open(&dir.join(name)).and_then(|file| file.len()).is_ok_and(|len| len > 0);
+        self.until("a segment", |_| disk.list(dir).expect("a revision log").iter().any(is_allocated));
+    }
+
+    /// Repeats a put until the member has noticed that the disk has space again.
+    fn put_once_there_is_space(&mut self, n: usize, bytes: usize) {
+        self.until("free space", |member| {
+            let call = member.put(n, bytes);
+            let status = member.status(call);
+            assert!(status == Some(ok()) || status == rejected(Error::NoSpace), "{status:?}");
+            status == Some(ok())
+        });
+    }
+
     /// Returns all keys, checking that linearizable and serializable reads agree.
     fn keys(&mut self) -> Vec<Bytes> {
         let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), keys_only: true, ..Default::default() };
@@ -338,14 +365,16 @@ fn a_failed_segment_creation_ends_the_log_without_a_gap() {
     member.stop();
 }
 
-/// Puts values until the disk is full. Returns the acknowledged keys.
-fn fill(member: &mut TestMember, from: usize, bytes: usize) -> Vec<usize> {
-    let mut acknowledged = Vec::new();
+/// Puts values until the disk is full. Returns the acknowledged keys, and the key of any put that was accepted before
+/// the member knew that the disk was full. That put waits for space.
+fn fill(member: &mut TestMember, from: usize, bytes: usize) -> (Vec<usize>, Option<usize>) {
+    let (mut acknowledged, mut waiting) = (Vec::new(), None);
     for n in from.. {
         let call = member.put(n, bytes);
         match member.status(call) {
-            status if status == Some(ok()) => acknowledged.push(n),
-            status if status == rejected(Error::NoSpace) => return acknowledged,
+            status if status == Some(ok()) && waiting.is_none() => acknowledged.push(n),
+            status if status == rejected(Error::Timeout) && waiting.is_none() => waiting = Some(n),
+            status if status == rejected(Error::NoSpace) => return (acknowledged, waiting),
             status => panic!("put {n}: {status:?}"),
         }
     }
@@ -359,10 +388,11 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     let mut member = TestMember::start(&disk, sizes, 1).expect("an empty disk");
     let call = member.put(0, 100);
     assert_eq!(member.status(call), Some(ok()));
+    member.await_segment(&disk);
     // Leave space for only a few more WAL segments.
     disk.set_capacity((32 << 20) + (400 << 10));
-    let mut acknowledged = vec![0];
-    acknowledged.extend(fill(&mut member, 1, 1_000));
+    let (mut acknowledged, waiting) = fill(&mut member, 1, 1_000);
+    acknowledged.push(0);
     assert!(acknowledged.len() > 100, "{}", acknowledged.len());
     // The rejection is clean: reads continue, and the next write fails the same way.
     assert_eq!(member.keys().len(), acknowledged.len());
@@ -370,9 +400,8 @@ fn a_full_disk_rejects_writes_until_space_is_freed() {
     assert_eq!(member.status(rejected_call), rejected(Error::NoSpace));
     assert!(!member.handle.published().log_failed);
     disk.set_capacity(64 << 20);
-    let call = member.put(99_999, 1_000);
-    assert_eq!(member.status(call), Some(ok()));
-    acknowledged.push(99_999);
+    member.put_once_there_is_space(99_999, 1_000);
+    acknowledged.extend(waiting.into_iter().chain([99_999]));
     check_keys(&member.keys(), &acknowledged, &[]);
     for seed in 0..5 {
         let mut again = TestMember::start(&disk.crash(seed), sizes, 2).expect("a disk that crashed");
@@ -391,6 +420,7 @@ fn an_exhausted_reserve_rejects_requests_that_grow_the_store() {
     let mut member = TestMember::start_with_reserve(&disk, sizes, 1, RESERVE).expect("an empty disk");
     let call = member.put(0, 100);
     assert_eq!(member.status(call), Some(ok()));
+    member.await_segment(&disk);
     disk.set_capacity(RESERVE);
     let deadline = Instant::now() + TEST_TIMEOUT;
     while !member.handle.disk_low() && Instant::now() < deadline {
@@ -423,8 +453,9 @@ fn a_lease_that_expires_on_a_full_disk_is_revoked_once_space_is_freed() {
         calls.push(member.front.call("/etcdserverpb.Lease/LeaseGrant", &LeaseGrantRequest { ttl: 1, id }));
     }
     assert!(member.statuses(&calls).iter().all(|status| *status == Some(ok())));
+    member.await_segment(&disk);
     disk.set_capacity(32 << 20);
-    let acknowledged = fill(&mut member, 1, 1_000);
+    let (acknowledged, waiting) = fill(&mut member, 1, 1_000);
     let leases = |member: &mut TestMember| {
         let call = member.front.call("/etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {});
         assert_eq!(member.status(call), Some(ok()));
@@ -444,9 +475,8 @@ fn a_lease_that_expires_on_a_full_disk_is_revoked_once_space_is_freed() {
         assert!(Instant::now() < deadline, "the leases were not revoked");
         member.handle.wait_for_change(Duration::from_millis(50));
     }
-    let call = member.put(99_999, 10);
-    assert_eq!(member.status(call), Some(ok()));
-    assert_eq!(member.keys().len(), acknowledged.len() + 2);
+    member.put_once_there_is_space(99_999, 10);
+    assert_eq!(member.keys().len(), acknowledged.len() + usize::from(waiting.is_some()) + 2);
     member.stop();
 }
 
@@ -461,10 +491,11 @@ fn a_revision_log_without_space_stops_the_member_and_loses_nothing() {
         assert_eq!(member.status(call), Some(ok()));
         acknowledged.push(n);
     }
+    member.await_segment(&disk);
     // The WAL has space, but the revision log cannot allocate its next segment.
     disk.fail(Fault::always(Op::Allocate, FaultError::Enospc).path("/log/"));
     let mut unknown = None;
-    for n in 10..1_000 {
+    for n in 10..10_000 {
         let call = member.put(n, 1_000);
         match member.status(call) {
             None => {
@@ -476,14 +507,18 @@ fn a_revision_log_without_space_stops_the_member_and_loses_nothing() {
         acknowledged.push(n);
     }
     let unknown = unknown.expect("the member ended");
-    assert!((40..70).contains(&unknown), "{unknown}");
+    // Writes continue until the background job reports the failure.
+    assert!(unknown >= 40, "{unknown}");
     let TestMember { threads, _data_dir: data_dir, .. } = member;
     let error = threads.join().expect_err("it could not go on").to_string();
-    assert!(error.starts_with("revision log: allocate segment-"), "{error}");
+    assert!(error.starts_with("revision log: write segment-"), "{error}");
     drop(data_dir);
-    // A restart without space fails and changes nothing.
-    let error = TestMember::start(&disk, sizes, 2).err().expect("there is still no room").to_string();
-    assert!(error.starts_with("revision log: allocate segment-"), "{error}");
+    // A restart without space fails too: during replay, or afterward if the record's commit was not logged.
+    let error = match TestMember::start(&disk, sizes, 2) {
+        Err(error) => error.to_string(),
+        Ok(member) => member.threads.join().expect_err("there is still no room").to_string(),
+    };
+    assert!(error.starts_with("revision log: ") && error.contains(" segment-"), "{error}");
     disk.clear_faults();
     for seed in 0..5 {
         let mut again = TestMember::start(&disk.crash(seed), sizes, 3).expect("there is room");
@@ -491,8 +526,7 @@ fn a_revision_log_without_space_stops_the_member_and_loses_nothing() {
         again.stop();
     }
     let mut again = TestMember::start(&disk, sizes, 4).expect("there is room");
-    // There was no crash, so the logged write is applied now.
-    assert_eq!(again.keys().len(), acknowledged.len() + 1);
+    check_keys(&again.keys(), &acknowledged, &[unknown]);
     again.stop();
 }
 

@@ -423,6 +423,28 @@ mod tests {
         assert_eq!(file.read_at(&mut buf, 99_995).unwrap(), 5);
     }
 
+    /// A hole is not in the page cache until it is read, even on a file system that cannot evict pages.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn pages_are_cached_once_they_are_written_or_loaded() {
+        const HOLE: u64 = 8 << 20;
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealVfs.create(&dir.path().join("a")).unwrap();
+        file.set_len(2 * HOLE).unwrap();
+        file.write_at(&[b"cached"], 0).unwrap();
+        assert!(file.is_cached(0, 6));
+        assert!(!file.is_cached(HOLE, 1) && !file.is_cached(0, HOLE));
+        // On tmpfs, a loaded hole counts as cached only briefly, and this thread may be descheduled for longer.
+        let is_loaded = |_| {
+            file.load(HOLE - 1, 300 << 10);
+            file.is_cached(HOLE - 1, 300 << 10)
+        };
+        assert!((0..10).any(is_loaded));
+        // A view beyond the end fails without waiting.
+        file.load(2 * HOLE, 1);
+        assert!(file.is_cached(2 * HOLE, 1));
+    }
+
     #[test]
     fn files_and_directories_are_private_to_their_owner() {
         let dir = tempfile::tempdir().unwrap();

@@ -367,26 +367,22 @@ fn a_rejected_batch_is_not_recovered() {
 }
 
 #[test]
-fn reservations_are_bounded_in_bytes() {
+fn the_log_reports_its_size_limit_but_still_appends() {
     let (_, mut wal) = new_log();
     wal.options.max_bytes = 8192 * 4;
     let mut index = 1;
-    let full = loop {
-        if let Err(error) = wal.reserve(600) {
-            break error;
-        }
+    while !wal.is_at_bound() {
         wal.append_synced(&batch([entry(index, 1, 500)])).unwrap();
         index += 1;
-    };
-    assert!(matches!(full, WalError::NoSpace));
+    }
     assert!(wal.bytes() <= 8192 * 4 && index > 20);
     for _ in 0..20 {
-        wal.append_synced(&batch([entry(index, 1, 500)])).expect("it was reserved elsewhere");
+        wal.append_synced(&batch([entry(index, 1, 500)])).expect("another member may have proposed it");
         index += 1;
     }
     assert!(wal.bytes() > 8192 * 4);
     wal.release(index - 3).unwrap();
-    wal.reserve(600).unwrap();
+    assert!(!wal.is_at_bound());
 }
 
 #[test]

@@ -1,0 +1,116 @@
+//! Tests how a member behaves while every write and sync of its disk hangs.
+
+use std::fs::{self, File};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use cetera_testbed::calls::http_get;
+use cetera_testbed::wait;
+
+use super::member::{CETERA, Member, Place, ctl, until};
+use super::{cluster, leader};
+
+/// Longer than any test runs.
+const HANG: Duration = Duration::from_secs(3_600);
+
+fn place(name: &'static str, dir: &tempfile::TempDir) -> Place {
+    Place { binary: env!("CARGO_BIN_EXE_cetera-faults").into(), ..Place::new(name, dir.path()) }
+}
+
+fn delay_disk(place: &Place, delay: Duration) {
+    let text = format!("sync_delay_us {0}\nwrite_delay_us {0}\n", delay.as_micros());
+    fs::write(place.data.with_extension("faults"), text).expect("a file");
+}
+
+fn start(place: &Place, initial_cluster: &str) -> Member {
+    let faults = place.data.with_extension("faults");
+    let flags = [initial_cluster, "--heartbeat-interval=30", "--election-timeout=300", "--memory-limit=128MiB"];
+    place.start_with(&flags, &[("CETERA_TEST_FAULTS", faults.to_str().expect("text"))])
+}
+
+fn get(place: &Place, key: &str) -> String {
+    ctl(&place.client, &["get", key, "--print-value-only"]).expect("a linearizable read").trim().to_owned()
+}
+
+fn ctl_command(place: &Place, arguments: &[&str]) -> Command {
+    let mut command = Command::new(CETERA);
+    command.args(["ctl", "--endpoints", &place.client]).args(arguments);
+    command
+}
+
+fn readiness(place: &Place) -> String {
+    http_get(place.client.trim_start_matches("http://"), "/readyz").expect("a response")
+}
+
+#[test]
+fn a_sole_member_serves_renewals_and_reads_while_its_disk_hangs() {
+    const TTL: u64 = 3;
+    let dir = tempfile::tempdir().expect("a directory");
+    let place = place("one", &dir);
+    let member = start(&place, &cluster(&[&place]));
+    member.await_serving();
+    let granted = ctl(&place.client, &["lease", "grant", &TTL.to_string()]).expect("a lease");
+    let lease = granted.split(' ').nth(1).expect("an ID");
+    ctl(&place.client, &["put", "session", "alive", "--lease", lease]).expect("a put");
+    let renew = || {
+        let renewed = ctl(&place.client, &["lease", "keep-alive", "--once", lease]).expect("a renewal");
+        assert!(renewed.contains(&format!("TTL({TTL})")), "{renewed}");
+    };
+
+    delay_disk(&place, HANG);
+    let mut value = String::new();
+    wait::until("a put that hangs", || {
+        renew();
+        value.push('x');
+        ctl(&place.client, &["put", "key", &value, "--command-timeout=500ms"]).is_err() && get(&place, "key") != value
+    });
+    let hung = Instant::now();
+    wait::until("the lease to outlive its TTL", || {
+        renew();
+        assert_eq!(get(&place, "session"), "alive");
+        hung.elapsed() > Duration::from_secs(TTL)
+    });
+    assert_ne!(get(&place, "key"), value, "the put was applied without a sync");
+
+    delay_disk(&place, Duration::ZERO);
+    ctl(&place.client, &["put", "key", "after"]).expect("the disk has recovered");
+    renew();
+}
+
+#[test]
+fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_recovers() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let places = ["one", "two", "three"].map(|name| place(name, &dir));
+    let all = cluster(&places.each_ref());
+    let members: Vec<(&Place, Member)> = places.iter().map(|place| (place, start(place, &all))).collect();
+    members.iter().for_each(|(_, member)| member.await_serving());
+    let healthy = leader(&members).0;
+    let hung = places.iter().find(|place| place.name != healthy.name).expect("a follower");
+    let mut watch = ctl_command(hung, &["watch", "key", "--rev=1"]);
+    let watch = Member::spawn(&mut watch, &dir.path().join("watch.log")).expect("the binary runs");
+
+    // The follower delivers changes while its backlog has room.
+    delay_disk(hung, HANG);
+    until(&healthy.client, &["put", "key", "delivered"], |_| true);
+    watch.await_log("delivered");
+
+    // The memory limit allows a backlog of 8 MiB.
+    let value = dir.path().join("value");
+    fs::write(&value, "x".repeat(1 << 20)).expect("a file");
+    for _ in 0..10 {
+        wait::until("a large put", || {
+            let mut put = ctl_command(healthy, &["put", "large"]);
+            put.stdin(File::open(&value).expect("a file")).output().expect("the binary runs").status.success()
+        });
+    }
+    until(&healthy.client, &["put", "key", "missed"], |_| true);
+    let (status, log) = watch.await_exit();
+    assert!(!status.success() && log.contains("no leader") && !log.contains("missed"), "{log}");
+    let report = readiness(hung);
+    assert!(report.contains("[-]"), "{report}");
+    wait::until("the healthy member to be ready", || readiness(healthy) == "ok\n");
+
+    delay_disk(hung, Duration::ZERO);
+    wait::until("the follower to be ready", || readiness(hung) == "ok\n");
+    assert_eq!(get(hung, "key"), "missed");
+}
