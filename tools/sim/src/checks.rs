@@ -19,6 +19,8 @@ pub(crate) struct Mirror {
     durable: usize,
     /// Entries through this index are covered by a received snapshot.
     snapshot: usize,
+    /// The log is still writing entries that were queued before that snapshot, which discards them.
+    superseded: bool,
     /// The disk was wiped, and the member has not started since.
     gone: bool,
     /// Term and vote as written, and as synced.
@@ -34,7 +36,7 @@ pub(crate) struct Mirror {
 
 impl Mirror {
     pub(crate) fn append(&mut self, entries: &[WalEntry]) {
-        let Some(first) = entries.first() else { return };
+        let Some(first) = entries.first().filter(|_| !self.superseded) else { return };
         let keep = first.index as usize - 1;
         self.terms.resize(keep, 0);
         self.durable = self.durable.min(keep);
@@ -62,6 +64,17 @@ impl Mirror {
         self.terms = vec![0; self.snapshot];
         self.durable = self.snapshot;
         self.durable_commit = self.durable_commit.max(index);
+        self.superseded = true;
+    }
+
+    /// Records that the log has reached the write that restarts it after the snapshot at `index`.
+    pub(crate) fn restart(&mut self, index: u64) {
+        self.superseded &= index < self.snapshot as u64;
+    }
+
+    /// Whether the disk has the entry at `index`, and not one of another term that the entry replaces.
+    fn covers(&self, index: u64, term: u64) -> bool {
+        index == 0 || self.holds(index, term) || self.holds(index, 0)
     }
 
     /// Whether the entry is certainly on disk.
@@ -87,7 +100,7 @@ impl Mirror {
                 return Err(format!("entry {index} was synced with term {before}, but restarted with {term}"));
             }
         }
-        self.gone = false;
+        (self.gone, self.superseded) = (false, false);
         self.terms.resize(last as usize, 0);
         for (index, term) in entries {
             self.terms[*index as usize - 1] = *term;
@@ -324,6 +337,17 @@ impl Checks {
             self.violated(format!(
                 "member {member} votes for {vote:x} in term {}, but its durable vote is for {durable:x} in term {term}",
                 message.term
+            ));
+        }
+    }
+
+    /// Checks that a member starts a checkpoint only of entries that are durable in its own log.
+    pub(crate) fn checkpoints(&mut self, member: usize, index: u64, term: u64) {
+        if !self.mirrors[member].covers(index, term) && !self.corrupted[member] {
+            let durable = self.durable_index(member);
+            self.violated(format!(
+                "member {member} starts a checkpoint at entry {index} of term {term}, which is not in its durable log \
+                 (through {durable})"
             ));
         }
     }

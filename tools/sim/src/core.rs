@@ -172,6 +172,8 @@ pub(crate) struct Core {
     pub(crate) starts: u64,
     /// The number of snapshots that members installed.
     pub(crate) snapshots: u64,
+    /// The number of leadership transfers that leaders started because of a slow disk.
+    pub(crate) handovers: u64,
     pub(crate) unique: u64,
     /// The open snapshot transfers.
     pub(crate) transfers: BTreeMap<TransferId, Endpoints>,
@@ -202,6 +204,7 @@ impl Core {
             drops_reports: false,
             starts: 0,
             snapshots: 0,
+            handovers: 0,
             unique: 0,
             transfers: BTreeMap::new(),
             task_replies: Vec::new(),

@@ -15,6 +15,7 @@ mod node;
 mod process;
 mod publish;
 mod snapshot;
+mod speed;
 mod turns;
 
 use std::path::Path;
@@ -34,6 +35,7 @@ use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
 use cetera_storage::wal::WalOptions;
 
 use self::process::Process;
+pub(crate) use self::speed::{STALLED_US, Slowdown};
 use crate::client::Conn;
 use crate::clock::Clock;
 use crate::core::{Core, SimEvent, Thread};
@@ -97,10 +99,8 @@ pub(crate) struct Host {
     pub(crate) disk_faults: u32,
     /// The process may fail, because its disk has had a fault or was full since it started.
     pub(crate) may_fail: bool,
-    /// Multiplies the sync latency.
-    pub(crate) sync_factor: u64,
-    /// No sync completes before this time.
-    pub(crate) stalled_until_us: u64,
+    /// The slowdowns of the disk, which outlast restarts.
+    slowdowns: Vec<Slowdown>,
     /// The next start loses power after this many disk operations.
     pub(crate) crash_next_start: Option<u64>,
     /// The disk was wiped since the member last started.
@@ -127,8 +127,7 @@ impl Host {
             stop_reason: None,
             disk_faults: 0,
             may_fail: false,
-            sync_factor: 1,
-            stalled_until_us: 0,
+            slowdowns: Vec::new(),
             crash_next_start: None,
             wiped: false,
             has_power: true,
@@ -167,6 +166,14 @@ impl Host {
 
     pub(crate) fn is_serving(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.serving())
+    }
+
+    pub(crate) fn is_stale(&self, core: &Core) -> bool {
+        self.node().is_some_and(|node| node.published().staleness(self.now_ms(core)).is_some())
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        self.node().map(|node| node.published()).is_some_and(|seen| seen.leader == seen.member_id)
     }
 
     /// Whether the process is running with a failed log, so that an operator would restart it.
@@ -247,7 +254,10 @@ impl Host {
         let nonce = core.rng.bits();
         let options = core.options.vary(&mut core.rng);
         core.trace.say(core.now_us, &self.name(), || {
-            format!("starts with --max-learners {} --election-timeout {}", options.max_learners, options.election_ms)
+            let Options { max_learners, election_ms, backlog_bytes, .. } = &options;
+            format!(
+                "starts with --max-learners {max_learners} --election-timeout {election_ms}, backlog {backlog_bytes}"
+            )
         });
         let mut wanted = start_of(&options, self.role, core.ids[self.index], nonce, self.now_ms(core));
         if let Some(Flags { initial_members, cluster_id }) = self.flags.clone() {
@@ -518,6 +528,7 @@ pub(crate) fn start_of(options: &Options, role: Role, member_id: u64, nonce: u64
         tick_ms: options.tick_ms,
         election_ms: options.election_ms,
         pre_vote: options.pre_vote,
+        backlog_bytes: options.backlog_bytes,
         nonce,
         now_ms,
         wal: WalOptions { segment_bytes: options.wal_segment_bytes, max_bytes: options.wal_max_bytes, salt: nonce },

@@ -26,6 +26,7 @@ mod network;
 mod packet;
 pub mod plan;
 mod probe;
+mod progress;
 mod restores;
 pub mod rng;
 pub mod run;

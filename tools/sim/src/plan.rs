@@ -31,16 +31,19 @@ pub struct Plan {
     pub users: bool,
     /// Whether members have a quota that is occasionally exhausted.
     pub quota: bool,
+    /// Whether the only faults are slow disks, cold caches and power loss. See [`Plan::checks_progress`].
+    pub disks: bool,
     /// Whether the run is a sequence of operator actions (restores, replacements, mistakes) instead of random faults.
     pub runbook: bool,
     /// Whether the members archive to a faulty object store, from which the run finally restores.
     pub backup: bool,
 }
 
-/// In each group of this many consecutive seeds, one has users and another has a quota.
+/// In each group of this many consecutive seeds, one has users, one has a quota and one has only disk faults.
 const SEEDS_PER_KIND: u64 = 8;
 const SEED_WITH_USERS: u64 = 6;
 const SEED_WITH_QUOTA: u64 = 3;
+const SEED_WITH_DISKS: u64 = 7;
 
 impl Plan {
     pub fn new(seed: u64, members: usize) -> Self {
@@ -57,6 +60,7 @@ impl Plan {
             trace: false,
             users: kind == SEED_WITH_USERS,
             quota: kind == SEED_WITH_QUOTA,
+            disks: kind == SEED_WITH_DISKS,
             runbook: false,
             backup: false,
         }
@@ -65,7 +69,12 @@ impl Plan {
     /// The runbook of a seed. The seed also selects the size of the first cluster.
     pub fn runbook(seed: u64) -> Self {
         let members = [3, 1, 3, 5][(seed % 4) as usize];
-        Self { runbook: true, users: true, quota: false, ..Self::new(seed, members) }
+        Self { runbook: true, users: true, quota: false, disks: false, ..Self::new(seed, members) }
+    }
+
+    /// Whether writes, leadership and leases are checked during the faults. Logins and quotas cause their own outages.
+    pub fn checks_progress(&self) -> bool {
+        self.disks && !self.users && !self.quota
     }
 }
 
@@ -117,9 +126,12 @@ faults! {
     ClockPace = "clock-pace",
     /// A member's clock jumps forward.
     ClockJump = "clock-jump",
+    /// Syncs, reads and jobs are slow on some members.
     SlowDisk = "slow-disk",
-    /// Syncs hang.
+    /// Syncs, reads and jobs hang on some members.
     StalledDisk = "stalled-disk",
+    /// Some members lose their page cache.
+    ColdCache = "cold-cache",
     /// A disk operation fails.
     DiskError = "disk-error",
     FullDisk = "full-disk",
@@ -175,6 +187,8 @@ pub struct Options {
     pub laggard_log_bytes: Option<u64>,
     /// The applied entries and bytes kept in memory for lagging members.
     pub keep: (usize, usize),
+    /// The most data that may wait for a member's disk.
+    pub backlog_bytes: usize,
     /// The segment size of the revision log.
     pub log_segment_bytes: u64,
     /// Log bytes between checkpoints.
@@ -231,7 +245,7 @@ impl Options {
             ((200, 64 << 10), 1 << 30, None),
             ((5_000, 16 << 20), 1 << 30, None),
         ]);
-        Self {
+        let options = Self {
             members: plan.members,
             machines: plan.members + if moves { spare } else { 0 },
             tick_ms,
@@ -241,6 +255,7 @@ impl Options {
             wal_max_bytes,
             laggard_log_bytes,
             keep,
+            backlog_bytes: limits::backlog_bytes(usize::MAX),
             log_segment_bytes: rng.pick(&[8 << 10, 32 << 10, 128 << 10]),
             checkpoint_log_bytes: rng.pick(&[8 << 10, 16 << 10, 32 << 10, 128 << 10]),
             frontends: rng.pick(&[1, 1, 2, 3]),
@@ -272,6 +287,22 @@ impl Options {
             mixed_flags: true,
             migrates,
             similar_ids: rng.chance(SIMILAR_IDS_PER_MILLE) && !plan.runbook,
+        };
+        if plan.disks { options.for_disk_faults() } else { options }
+    }
+
+    /// Removes the other causes of outages, and shortens timeouts and jobs so that faults outlast the progress bounds.
+    fn for_disk_faults(self) -> Self {
+        let tick_ms = self.tick_ms.max(50);
+        Self {
+            machines: self.members,
+            migrates: false,
+            tick_ms,
+            election_ms: 5 * tick_ms,
+            pre_vote: true,
+            job_us: (self.job_us.0, self.job_us.1.min(200_000)),
+            transfer_breaks_per_mille: 0,
+            ..self
         }
     }
 
@@ -288,6 +319,7 @@ impl Options {
             pre_vote: self.pre_vote || rng.chance(500),
             quota_bytes: self.quota_bytes.map(|quota| quota + rng.pick(&[0, 0, 4 << 10])),
             checkpoint_log_bytes: self.checkpoint_log_bytes / rng.pick(&[1, 1, 2]),
+            backlog_bytes: self.backlog_bytes.min(rng.pick(&[64 << 10, 256 << 10, usize::MAX])),
             keep: (self.keep.0 / rng.pick(&[1, 1, 2]), self.keep.1),
             response_sizes: rng.pick(&[self.response_sizes, self.response_sizes, ResponseSizes::default()]),
             ..self.clone()

@@ -1,6 +1,7 @@
 //! Drives one run through its phases.
 //!
-//! 1. Clients work under faults until the plan's duration, operations and faults are reached.
+//! 1. Clients work under faults until the plan's duration, operations and faults are reached. With only disk
+//!    faults, the cluster must also make progress.
 //! 2. All faults end. Every live member must serve a write and a linearizable read within a time bound.
 //! 3. Clients become idle, and all members reach the same applied index and state.
 //! 4. Every member restarts, some after a power loss, and must recover its state.
@@ -18,8 +19,9 @@ use crate::actors::PAUSE_US_MAX;
 use crate::client::Client;
 use crate::core::SimEvent;
 use crate::corruption;
-use crate::plan::{Plan, Report};
+use crate::plan::{FaultKind, Plan, Report};
 use crate::probe::Probe;
+use crate::progress::Progress;
 use crate::rng::{SimRng, Stream};
 use crate::world::{World, nemesis};
 
@@ -151,7 +153,15 @@ fn run_and_check(plan: &Plan, make_clients: ClientFactory<'_>, world: &mut World
 /// Runs phases 1 to 3. Returns the final revision if the cluster settled.
 fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64> {
     // 1. Faults.
+    let mut progress = plan.checks_progress().then(|| Progress::new(world));
+    let mut check_progress = |world: &mut World| {
+        if let Some(progress) = &mut progress {
+            let snapshot_us = jobs_us(world, SNAPSHOT_JOBS);
+            progress.check(world, snapshot_us);
+        }
+    };
     let enough = until(world, RUN_US_MAX, |world| {
+        check_progress(world);
         let now_us = world.core.now_us;
         if now_us < world.nemesis.ends_us {
             return false;
@@ -181,7 +191,11 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
     let probes: Vec<(usize, usize)> =
         living.iter().map(|member| (*member, world.join(Box::new(Probe::new(*member))))).collect();
     let election_us = world.core.options.election_ms * 1_000;
-    let bound_us = RECOVERY_ELECTIONS * election_us + RECOVERY_US + jobs_us(world, SNAPSHOT_JOBS);
+    // A candidate waits longer for votes until it learns that the voters' disks have recovered.
+    let was_slow =
+        [FaultKind::SlowDisk, FaultKind::StalledDisk].iter().any(|kind| world.nemesis.counts.contains_key(kind.name()));
+    let elections = RECOVERY_ELECTIONS + if was_slow { limits::VOTE_ELECTIONS_MAX } else { 0 };
+    let bound_us = elections * election_us + RECOVERY_US + jobs_us(world, SNAPSHOT_JOBS);
     // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
     let bound_us =
         bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
@@ -213,6 +227,8 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
         return None;
     }
     let worked = until(world, RUN_US_MAX, |world| {
+        // A lease that expired during a stall is revoked only now.
+        check_progress(world);
         let now_us = world.core.now_us;
         now_us >= healed_us + CALM_US
             && now_us >= plan.seconds * 1_000_000

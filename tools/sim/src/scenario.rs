@@ -15,7 +15,7 @@ use cetera_services::hub::HubOptions;
 
 use crate::client::{CallId, Client, ClientEvent, Conn, WatchKey};
 use crate::core::SimEvent;
-use crate::host::{Host, Role};
+use crate::host::{Host, Role, STALLED_US, Slowdown};
 use crate::network::LinkFaults;
 use crate::plan::{Options, Plan};
 use crate::run::{self, catch_panic};
@@ -90,6 +90,23 @@ pub fn run_scenario(
     match ended {
         Ok(violations) => violations,
         Err(what) => vec![format!("panic: {what}")],
+    }
+}
+
+/// Asserts that the scenario passes, and with the `plants` feature, that it detects each of the bugs.
+pub fn assert_scenario(
+    members: usize,
+    bugs: &[Bug],
+    tune: impl Fn(&mut Options),
+    scenario: impl Fn(&mut Script) -> Result<(), ScriptError>,
+) {
+    let violations = run_scenario(members, None, &tune, &scenario);
+    assert!(violations.is_empty(), "{violations:#?}");
+    if cfg!(feature = "plants") {
+        for bug in bugs {
+            let violations = run_scenario(members, Some(*bug), &tune, &scenario);
+            assert!(!violations.is_empty(), "the scenario does not detect {}", bug.name());
+        }
     }
 }
 
@@ -376,9 +393,39 @@ impl Script {
         }
     }
 
-    /// Multiplies a member's sync latency by `factor`.
-    pub fn slow_disk(&mut self, member: usize, factor: u64) {
-        self.world.hosts[member].sync_factor = factor;
+    /// Adds latency to a member's syncs, reads and jobs until [`Script::heal_disk`].
+    pub fn slow_disk(&mut self, member: usize, us: u64) {
+        let slowdown = Slowdown { latency_us: (us, us), until_us: u64::MAX };
+        self.world.hosts[member].slow_down(slowdown, self.world.core.now_us);
+    }
+
+    /// Makes a member's syncs, reads and jobs hang until [`Script::heal_disk`].
+    pub fn stall_disk(&mut self, member: usize) {
+        self.slow_disk(member, STALLED_US);
+    }
+
+    pub fn heal_disk(&mut self, member: usize) {
+        let World { core, hosts, .. } = &mut self.world;
+        hosts[member].heal_disk(core);
+    }
+
+    pub fn now_us(&self) -> u64 {
+        self.world.core.now_us
+    }
+
+    /// Whether a running member reports that it is stale.
+    pub fn is_stale(&self, member: usize) -> bool {
+        self.world.hosts[member].is_stale(&self.world.core)
+    }
+
+    /// Returns the number of terms that had a leader.
+    pub fn leaders(&self) -> u64 {
+        self.world.core.checks.leaders()
+    }
+
+    /// Returns the number of leadership transfers that leaders have started because of a slow disk.
+    pub fn handovers(&self) -> u64 {
+        self.world.core.handovers
     }
 
     /// Returns the number of snapshots that members have installed.
@@ -490,7 +537,7 @@ impl Script {
                 self.resume(member);
             }
             self.world.hosts[member].start_blockers = 0;
-            self.world.hosts[member].sync_factor = 1;
+            self.heal_disk(member);
         }
         self.world.core.faults_on = false;
         run::until(&mut self.world, TIMEOUT_US, |world| {
@@ -524,6 +571,7 @@ impl Options {
             wal_segment_bytes: 64 << 10,
             wal_max_bytes: 1 << 30,
             keep: (5_000, 16 << 20),
+            backlog_bytes: cetera_node::limits::backlog_bytes(usize::MAX),
             log_segment_bytes: 8 << 10,
             checkpoint_log_bytes: 16 << 10,
             laggard_log_bytes: None,
@@ -564,6 +612,14 @@ pub fn put(key: &str, value: bytes::Bytes, lease: i64) -> Request {
 /// Returns a linearizable read of one key.
 pub fn get(key: &str) -> Request {
     Request::Range(pb::RangeRequest { key: key.to_owned().into(), ..Default::default() })
+}
+
+pub fn grant(id: i64, ttl: i64) -> Request {
+    Request::LeaseGrant(pb::LeaseGrantRequest { id, ttl })
+}
+
+pub fn keep_alive(id: i64) -> Request {
+    Request::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id })
 }
 
 pub fn compact(revision: i64) -> Request {

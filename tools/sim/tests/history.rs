@@ -5,26 +5,11 @@ use cetera_bugs::Bug;
 use cetera_check::history::{Outcome, Request, Response, WatchPayload};
 use cetera_proto::etcdserverpb as pb;
 use cetera_sim::Options;
-use cetera_sim::scenario::{Script, ScriptError, compact, everything_from, get, put, run_scenario};
+use cetera_sim::scenario::{
+    Script, ScriptError, assert_scenario, compact, everything_from, get, grant, keep_alive, put,
+};
 
 type ScriptResult = Result<(), ScriptError>;
-
-/// Asserts that the scenario passes, and that it detects each of the bugs.
-fn assert_scenario(
-    members: usize,
-    bugs: &[Bug],
-    tune: impl Fn(&mut Options),
-    scenario: impl Fn(&mut Script) -> ScriptResult,
-) {
-    let violations = run_scenario(members, None, &tune, &scenario);
-    assert!(violations.is_empty(), "{violations:#?}");
-    if cfg!(feature = "plants") {
-        for bug in bugs {
-            let violations = run_scenario(members, Some(*bug), &tune, &scenario);
-            assert!(!violations.is_empty(), "the scenario does not detect {}", bug.name());
-        }
-    }
-}
 
 fn defaults(_: &mut Options) {}
 
@@ -34,14 +19,6 @@ fn value_at(script: &mut Script, member: usize, key: &str) -> Result<bytes::Byte
         Response::Range(range) => Ok(range.kvs.first().map(|kv| kv.value.clone()).unwrap_or_default()),
         other => Err(ScriptError(format!("unexpected response to a read: {other:?}"))),
     }
-}
-
-fn grant(id: i64, ttl: i64) -> Request {
-    Request::LeaseGrant(pb::LeaseGrantRequest { id, ttl })
-}
-
-fn keep_alive(id: i64) -> Request {
-    Request::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id })
 }
 
 fn delete(key: &str) -> Request {

@@ -26,6 +26,8 @@ struct Found {
 fn sizes(bug: Bug) -> &'static [usize] {
     match bug {
         Bug::AppendAckBeforeDurable
+        | Bug::UnsyncedLeaderCounts
+        | Bug::CheckpointAheadOfLog
         | Bug::VoteBeforeDurable
         | Bug::VoteForgotten
         | Bug::ReadWithoutRound
@@ -132,6 +134,7 @@ bug, and replace `--members` with `--runbooks` for a disaster recovery bug.
 - `members` compares the logs, states, votes and leaders of all members.
 - `linearizable`, `watch`, `lease` and `rights` (permissions) check what the clients observed.
 - `liveness` checks that the cluster settles after the faults stop.
+- `progress` checks writes, leadership and leases while disks are slow.
 - `runbook` checks the expected outcome of an operator action.
 - `panic` is an assertion in the member itself.
 

@@ -154,13 +154,18 @@ impl Host {
 
     /// Checks that the node, which releases its log through `index`, causes no gap while the log is within its limit.
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
+        // Retention also yields to free space, which the node may have last measured during a disk fault.
+        let may_lack_space = self.may_fail;
         let (Some(archiving), Some(backup)) = (self.archiving(), &core.backup) else { return };
         let wal = &archiving.member.wal;
         let first = wal.range().0.max(archiving.released + 1);
         archiving.released = archiving.released.max(index);
         // A member that does not know the archive's position must retain as much as fits.
         let needed = if archiving.is_positioned { first } else { index };
-        if index < first || wal.bytes_from(needed) > backup.log_bytes.min(core.options.following_log_bytes()) {
+        if may_lack_space
+            || index < first
+            || wal.bytes_from(needed) > backup.log_bytes.min(core.options.following_log_bytes())
+        {
             return;
         }
         // The archive needs no entries before its first base.

@@ -79,6 +79,10 @@ impl Environment for ShellEnv<'_> {
             core.checks.mirror(index).snapshot(through);
             core.snapshots += 1;
         }
+        if let Some(to) = effects.tally.handover {
+            core.trace.say(core.now_us, &format!("m{index}"), || format!("hands over to {to:x}: its disk is slow"));
+            core.handovers += 1;
+        }
         core.checks.stepped(index, node);
         if let Some(published) = &effects.publish {
             core.checks.check_published(index, node, published);
@@ -166,6 +170,11 @@ impl Environment for ShellEnv<'_> {
     }
 
     fn work(&mut self, job: Job) -> bool {
+        if let Job::Checkpoint { index, state, .. } = &job
+            && !self.host.disk.has_stopped()
+        {
+            self.core.checks.checkpoints(self.host.index, *index, state.applied_term());
+        }
         if let Some(process) = self.powered() {
             process.jobs.enqueue(job);
             self.host.jobs_kick(self.core);

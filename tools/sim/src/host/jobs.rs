@@ -15,6 +15,7 @@ use cetera_services::{Work, WorkKind};
 use cetera_storage::wal::{PrepareJob, Prepared};
 
 use super::Host;
+use super::process::Process;
 use crate::core::{Core, Thread};
 use crate::trace::Kind;
 use crate::transfer::TransferId;
@@ -46,8 +47,12 @@ enum Running {
 pub(super) struct Jobs {
     queue: VecDeque<ShellJob>,
     running: Option<Running>,
+    running_until_us: u64,
+    /// The running job waits for the end of a log write.
+    waits_for_log: bool,
     reads: VecDeque<Job>,
     reading: Option<Job>,
+    reading_until_us: u64,
     work: VecDeque<(WorkKind, Ticket, Work)>,
     working: Option<(Ticket, Work)>,
 }
@@ -110,19 +115,20 @@ impl Host {
             ShellJob::Received(_, received) => format!("{received:?}"),
         };
         let early = core.rng.chance(500);
-        let (low, high) =
+        let healthy_us =
             if matches!(job, ShellJob::Release(_) | ShellJob::FindSpace | ShellJob::Node(Job::RemoveSegments(_))) {
                 READ_US
             } else {
                 core.options.job_us
             };
-        let takes_us = core.rng.skewed(low, high);
+        let takes_us = self.disk_us(healthy_us, core);
         core.trace.say(core.now_us, &format!("m{}", self.index), || {
             format!("job {name} begins and accesses the disk {}", if early { "now" } else { "at its end" })
         });
         let running = Running::Begun(job);
         let process = self.process.as_mut().expect("checked above");
         process.jobs.running = Some(running);
+        process.jobs.running_until_us = core.now_us + takes_us;
         if early {
             self.job_touches_disk();
             if self.disk.has_stopped() {
@@ -133,14 +139,28 @@ impl Host {
     }
 
     fn reads_kick(&mut self, core: &mut Core) {
+        let Some(Process { jobs, .. }) = self.process.as_deref() else { return };
+        if jobs.reading.is_some() || jobs.reads.is_empty() {
+            return;
+        }
+        let takes_us = self.disk_us(READ_US, core);
+        let jobs = &mut self.process.as_mut().expect("checked above").jobs;
+        (jobs.reading, jobs.reading_until_us) = (jobs.reads.pop_front(), core.now_us + takes_us);
+        self.schedule(takes_us, Thread::Read, core);
+    }
+
+    /// Completes the running job and read now, because the disk has recovered.
+    pub(super) fn jobs_end_now(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
-        if process.jobs.reading.is_none()
-            && let Some(job) = process.jobs.reads.pop_front()
-        {
-            process.jobs.reading = Some(job);
-            let (low, high) = READ_US;
-            let takes_us = core.rng.skewed(low, high);
-            self.schedule(takes_us, Thread::Read, core);
+        (process.jobs.running_until_us, process.jobs.reading_until_us) = (core.now_us, core.now_us);
+        self.schedule(0, Thread::Job, core);
+        self.schedule(0, Thread::Read, core);
+    }
+
+    /// Gives the log's lock to a job that waits for it, before the next write starts.
+    pub(super) fn log_unlocked(&mut self, core: &mut Core) {
+        if self.process.as_mut().is_some_and(|process| std::mem::take(&mut process.jobs.waits_for_log)) {
+            self.job_ends(core);
         }
     }
 
@@ -172,6 +192,9 @@ impl Host {
 
     pub(super) fn read_ends(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
+        if core.now_us < process.jobs.reading_until_us {
+            return;
+        }
         let Some(job) = process.jobs.reading.take() else { return };
         let done = job.run(&process.vfs, &process.checkpoints);
         if self.disk.has_stopped() {
@@ -195,6 +218,10 @@ impl Host {
 
     pub(super) fn job_ends(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
+        // The event belongs to an earlier job, which ended when the disk recovered.
+        if core.now_us < process.jobs.running_until_us {
+            return;
+        }
         let running = process.jobs.running.as_ref();
         if matches!(
             running,
@@ -202,11 +229,11 @@ impl Host {
                 Running::Begun(ShellJob::Prepare(_) | ShellJob::Release(_) | ShellJob::FindSpace)
                     | Running::Prepared(_)
             )
-        ) && let Some(until_us) = process.log.busy_until_us()
+        ) && process.log.is_writing()
         {
             // The log is locked while it is written.
-            let after_us = until_us.saturating_sub(core.now_us) + 1;
-            return self.schedule(after_us, Thread::Job, core);
+            process.jobs.waits_for_log = true;
+            return;
         }
         self.job_touches_disk();
         if self.disk.has_stopped() {

@@ -14,8 +14,6 @@ use super::Host;
 use crate::core::{Core, Thread};
 use crate::trace::Kind;
 
-/// The limit on the combined slowdown from overlapping faults.
-const SYNC_FACTOR_MAX: u64 = 200;
 /// The duration of a write without a sync.
 const WRITE_US: u64 = 15;
 /// The share of writes that are written and synced in one step.
@@ -54,9 +52,8 @@ impl Log {
         self.queue.is_empty() && self.write.is_none()
     }
 
-    /// Returns when the write in progress ends.
-    pub(super) fn busy_until_us(&self) -> Option<u64> {
-        self.write.as_ref().map(|write| write.done_us)
+    pub(super) fn is_writing(&self) -> bool {
+        self.write.is_some()
     }
 
     /// No write may be in progress.
@@ -101,9 +98,7 @@ impl Host {
     /// Starts a write. Returns the early acknowledgment of [`Bug::AckBeforeSync`].
     fn begin_write(&mut self, writes: VecDeque<WalWrite>, core: &mut Core) -> Option<Event> {
         let takes_us = if writes.iter().any(|write| write.must_sync) {
-            let (low, high) = core.options.sync_us;
-            let takes = core.rng.skewed(low, high) * self.sync_factor.min(SYNC_FACTOR_MAX);
-            takes.max(self.stalled_until_us.saturating_sub(core.now_us))
+            self.disk_us(core.options.sync_us, core)
         } else {
             WRITE_US
         };
@@ -123,6 +118,9 @@ impl Host {
         let appended = process.log.writer.append(writes, steps);
         let mirror = core.checks.mirror(self.index);
         for write in writes.iter().take(appended.count) {
+            if let Some(index) = write.batch.restart {
+                mirror.restart(index);
+            }
             mirror.append(&write.batch.entries);
             if let Some(state) = &write.batch.state {
                 mirror.hard_state(state);
@@ -170,6 +168,10 @@ impl Host {
         if retries {
             self.schedule(DISK_FULL_RETRY.as_micros() as u64, Thread::LogRetry, core);
         }
+        self.log_unlocked(core);
+        if self.disk.has_stopped() {
+            return;
+        }
         match event {
             // Write the newly queued entries first.
             Some(event) if is_last => self.submit(event, core),
@@ -181,7 +183,7 @@ impl Host {
     }
 
     /// Completes the pending sync now, because the disk has recovered.
-    pub(crate) fn sync_ends_now(&mut self, core: &mut Core) {
+    pub(super) fn sync_ends_now(&mut self, core: &mut Core) {
         let Some(process) = &mut self.process else { return };
         if let Some(write) = &mut process.log.write {
             write.done_us = core.now_us;

@@ -11,7 +11,7 @@ use cetera_storage::vfs::memory::{Fault as DiskFault, FaultError, MemoryVfs, Op}
 
 use super::World;
 use crate::core::{Core, SimEvent};
-use crate::host::{DATA_DIR, Host, Role};
+use crate::host::{DATA_DIR, Host, Role, STALLED_US, Slowdown};
 use crate::network::LinkFaults;
 use crate::plan::{FaultKind, Options, Plan, Report};
 use crate::rng::{SimRng, Stream};
@@ -29,6 +29,8 @@ const CALM_US: u64 = 10_000_000;
 const MORE_US: u64 = 150_000_000;
 /// The capacity of a disk without a limit.
 const UNBOUNDED: u64 = 1 << 40;
+/// The share of slow and stalled disks whose machines also lose power.
+const POWER_LOSS_PER_MILLE: u64 = 400;
 
 /// The action that ends a fault.
 enum Undo {
@@ -37,7 +39,6 @@ enum Undo {
     Resume(usize),
     Links(Vec<(usize, usize, LinkFaults)>),
     Pace(usize),
-    Slow(usize, u64),
     Disk(usize),
     PowerLossAtOp(usize, MemoryVfs),
 }
@@ -46,6 +47,8 @@ struct Fault {
     kind: FaultKind,
     begins_us: u64,
     lasts_us: u64,
+    /// The machines of a power loss that accompanies a slow disk. Other faults pick their own targets.
+    targets: Vec<usize>,
     /// Set while the fault is active.
     undo: Option<Undo>,
 }
@@ -58,6 +61,8 @@ pub(crate) struct Nemesis {
     faults: Vec<Fault>,
     longest_us: u64,
     active: u64,
+    /// Whether the run may have [`FaultKind::PowerLoss`].
+    pub(crate) cuts_power: bool,
     pub(crate) counts: BTreeMap<&'static str, u64>,
     pub(crate) overlaps: u64,
     pub(crate) ends_us: u64,
@@ -68,7 +73,11 @@ impl Nemesis {
         let mut rng = SimRng::new(plan.seed, Stream::Nemesis);
         let moves = options.machines > options.members;
         let fits = |kind: &FaultKind| kind.fits(options.machines) && !(moves && *kind == FaultKind::BitRot);
-        let possible: Vec<FaultKind> = FaultKind::ALL.iter().copied().filter(fits).collect();
+        let mut possible: Vec<FaultKind> = FaultKind::ALL.iter().copied().filter(fits).collect();
+        if plan.disks {
+            possible = vec![FaultKind::SlowDisk, FaultKind::SlowDisk, FaultKind::StalledDisk, FaultKind::ColdCache];
+            possible.extend(rng.chance(500).then_some(FaultKind::PowerLoss));
+        }
         let share = rng.pick(&[150, 300, 500, 800]);
         let mut kinds: Vec<FaultKind> = possible.iter().copied().filter(|_| rng.chance(share)).collect();
         while kinds.len() < 3 {
@@ -76,9 +85,15 @@ impl Nemesis {
         }
         // Filter only now, so that `--without` does not change the random draws.
         kinds.retain(|kind| !plan.without.contains(kind));
-        let more = possible.into_iter().filter(|kind| !plan.without.contains(kind)).collect();
-        let longest_us = rng.pick(&[500_000, 2_000_000, 6_000_000, 15_000_000]);
-        let gap_us = rng.pick(&[800_000, 2_000_000, 4_000_000]);
+        let more: Vec<FaultKind> = possible.into_iter().filter(|kind| !plan.without.contains(kind)).collect();
+        let cuts_power = more.contains(&FaultKind::PowerLoss);
+        // Progress can be checked only if faults and the gaps between them outlast its bounds.
+        let (longest_us, gap_us) = match plan.disks {
+            true => (rng.pick(&[15_000_000, 60_000_000]), rng.pick(&[4_000_000, 8_000_000])),
+            false => {
+                (rng.pick(&[500_000, 2_000_000, 6_000_000, 15_000_000]), rng.pick(&[800_000, 2_000_000, 4_000_000]))
+            }
+        };
         let ends_us = plan.seconds * 1_000_000 - CALM_US;
         let mut nemesis = Self {
             rng,
@@ -87,6 +102,7 @@ impl Nemesis {
             faults: Vec::new(),
             longest_us,
             active: 0,
+            cuts_power,
             counts: BTreeMap::new(),
             overlaps: 0,
             ends_us,
@@ -105,7 +121,20 @@ impl Nemesis {
         let lasts_us = self.rng.skewed(100_000, self.longest_us);
         if !self.kinds.is_empty() {
             let kind = self.kinds[(kind % self.kinds.len() as u64) as usize];
-            self.faults.push(Fault { kind, begins_us, lasts_us, undo: None });
+            self.faults.push(Fault { kind, begins_us, lasts_us, targets: Vec::new(), undo: None });
+        }
+    }
+
+    /// Often schedules a power loss on machines whose disks are slow for the next `slow_us`: either just before the
+    /// disks recover, or earlier, so that the members restart on them.
+    fn add_power_loss(&mut self, targets: &[usize], slow_us: u64, core: &mut Core) {
+        let rng = &mut self.rng;
+        let after_us = if rng.chance(500) { slow_us.saturating_sub(1) } else { rng.below(slow_us) };
+        let (begins_us, lasts_us) = (core.now_us + after_us, rng.skewed(100_000, 3_000_000));
+        if rng.chance(POWER_LOSS_PER_MILLE) && self.cuts_power {
+            core.at(begins_us, SimEvent::FaultBegins { fault: self.faults.len() });
+            let (kind, targets) = (FaultKind::PowerLoss, targets.to_vec());
+            self.faults.push(Fault { kind, begins_us, lasts_us, targets, undo: None });
         }
     }
 
@@ -152,7 +181,8 @@ impl World {
         let kind = self.nemesis.faults[at].kind;
         let left_us = self.nemesis.ends_us.saturating_sub(self.core.now_us);
         let lasts_us = self.nemesis.faults[at].lasts_us.min(left_us);
-        let Some((undo, what)) = self.inject(kind, lasts_us) else { return };
+        let targets = std::mem::take(&mut self.nemesis.faults[at].targets);
+        let Some((undo, what)) = self.inject(kind, lasts_us, targets) else { return };
         self.core.trace.note(self.core.now_us, Kind::Fault, at as u64, kind as u64, 1);
         self.core.trace.say(self.core.now_us, "FAULT", || format!("#{at} {} begins: {what}", kind.name()));
         *self.nemesis.counts.entry(kind.name()).or_default() += 1;
@@ -191,7 +221,6 @@ impl World {
                 }
             }
             Undo::Pace(member) => hosts[member].clock.set_drift(core.now_us, 0),
-            Undo::Slow(member, factor) => hosts[member].sync_factor /= factor,
             Undo::Disk(member) => {
                 let host = &mut hosts[member];
                 host.end_disk_fault();
@@ -226,8 +255,7 @@ impl World {
             host.crash_next_start = None;
             // Cancel a power loss that is still pending from a start.
             host.disk.crash_after(u64::MAX);
-            host.stalled_until_us = 0;
-            host.sync_ends_now(core);
+            host.heal_disk(core);
             if host.log_has_failed() {
                 host.kill(core);
             }
@@ -236,12 +264,18 @@ impl World {
     }
 
     /// Injects a fault, unless it has no valid target.
-    fn inject(&mut self, kind: FaultKind, lasts_us: u64) -> Option<(Undo, String)> {
+    fn inject(&mut self, kind: FaultKind, lasts_us: u64, targets: Vec<usize>) -> Option<(Undo, String)> {
         use FaultKind::*;
         let clients = self.clients();
         let World { core, hosts, nemesis, .. } = self;
         let rng = &mut nemesis.rng;
         match kind {
+            PowerLoss if !targets.is_empty() => {
+                let members: Vec<usize> = targets.into_iter().filter(|at| hosts[*at].is_alive()).collect();
+                members.iter().for_each(|member| down(&mut hosts[*member], true, core));
+                let what = names(&members);
+                (!members.is_empty()).then_some((Undo::Start(members), what))
+            }
             Kill | PowerLoss => {
                 let member = pick(hosts, rng, |host| host.is_alive())?;
                 if rng.chance(300) && nemesis.kinds.contains(&PowerLossAtOp) {
@@ -300,17 +334,18 @@ impl World {
                 core.jumped_us[member] += by_us;
                 Some((Undo::Nothing, format!("m{member} by {by_us} us")))
             }
-            SlowDisk => {
-                let member = rng.index(hosts.len());
-                let factor = rng.pick(&[5, 20, 100]);
-                hosts[member].sync_factor *= factor;
-                Some((Undo::Slow(member, factor), format!("m{member} by {factor}")))
+            SlowDisk | StalledDisk => {
+                let members = subset(hosts, rng)?;
+                let latency_us = if kind == SlowDisk { latency(&core.options, rng) } else { (STALLED_US, STALLED_US) };
+                let slowdown = Slowdown { latency_us, until_us: core.now_us + lasts_us };
+                members.iter().for_each(|member| hosts[*member].slow_down(slowdown, core.now_us));
+                nemesis.add_power_loss(&members, lasts_us, core);
+                Some((Undo::Nothing, format!("{}: {slowdown:?}", names(&members))))
             }
-            StalledDisk => {
-                let member = rng.index(hosts.len());
-                let host = &mut hosts[member];
-                host.stalled_until_us = host.stalled_until_us.max(core.now_us + lasts_us);
-                Some((Undo::Nothing, format!("m{member}")))
+            ColdCache => {
+                let members = subset(hosts, rng)?;
+                members.iter().for_each(|member| hosts[*member].disk.evict());
+                Some((Undo::Nothing, names(&members)))
             }
             DiskError => {
                 let member = rng.index(hosts.len());
@@ -387,6 +422,33 @@ fn pick(hosts: &[Host], rng: &mut SimRng, fits: impl Fn(&Host) -> bool) -> Optio
     // Always draw, so that later draws do not shift.
     let random = rng.bits();
     (!fitting.is_empty()).then(|| fitting[(random % fitting.len() as u64) as usize])
+}
+
+/// Picks one member, a majority, all members or any number of them. The leader is among them more often than not.
+fn subset(hosts: &[Host], rng: &mut SimRng) -> Option<Vec<usize>> {
+    let mut members: Vec<usize> = (0..hosts.len()).filter(|at| hosts[*at].role != Role::Unused).collect();
+    rng.shuffle(&mut members);
+    if rng.chance(400) {
+        members.sort_by_key(|at| !hosts[*at].leads());
+    }
+    let all = members.len();
+    let any = 1 + rng.index(all);
+    members.truncate(rng.pick(&[1, 1, 1, all / 2 + 1, all, any]));
+    members.sort_unstable();
+    (!members.is_empty()).then_some(members)
+}
+
+fn names(members: &[usize]) -> String {
+    members.iter().map(|member| format!("m{member}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the latency range of a slow disk: erratic, or steady and near or above the election timeout.
+fn latency(options: &Options, rng: &mut SimRng) -> (u64, u64) {
+    if rng.chance(400) {
+        return (0, options.sync_us.1 * rng.pick(&[5, 20, 100]));
+    }
+    let low_us = options.election_ms * rng.pick(&[500, 900, 1_200, 2_500, 5_000]);
+    (low_us, low_us + low_us / 10)
 }
 
 fn down(host: &mut Host, power: bool, core: &mut Core) {
