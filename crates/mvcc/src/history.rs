@@ -3,7 +3,10 @@
 use std::ops::ControlFlow;
 
 use bytes::{Bytes, BytesMut};
-use cetera_storage::{revision::Revision, revlog::LogError};
+use cetera_storage::{
+    revision::Revision,
+    revlog::{Location, LogError},
+};
 
 use crate::{
     encode::key_of_payload,
@@ -21,15 +24,16 @@ impl View {
     /// Returns the encoded KeyValue at `mod_revision - 1`, for an event's `prev_kv`. Returns `None` if the event
     /// created the key or that revision is compacted (W-9).
     pub fn previous(&self, event: &EventRec) -> Result<Option<Bytes>, LogError> {
+        self.previous_location(event).map(|location| self.at(location)).transpose()
+    }
+
+    /// Returns the location of the record that [`View::previous`] reads, using only the index.
+    pub fn previous_location(&self, event: &EventRec) -> Option<Location> {
         // The key may have existed at the previous revision and been deleted earlier in the same transaction.
         if event.creates {
-            return Ok(None);
+            return None;
         }
-        match self.kv(&event.key, event.revision.main - 1) {
-            Ok(found) => Ok(found),
-            Err(MvccError::Compacted | MvccError::FutureRevision) => Ok(None),
-            Err(MvccError::Log(error)) => Err(error),
-        }
+        self.get(&event.key, event.revision.main - 1).ok().flatten().map(|previous| previous.location)
     }
 
     /// Returns the events from revision `from` onward whose keys satisfy `matches`, in order, and the revision at which

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use cetera_storage::revlog::{Location, LogError, LogReader};
+use cetera_storage::revlog::{Cold, Location, LogError, LogReader};
 
 use crate::{
     error::MvccError,
@@ -44,6 +44,17 @@ impl View {
     /// Returns a view for one full scan; see [`LogReader::releasing_pages`].
     pub fn releasing_pages(self) -> Self {
         Self { log: self.log.releasing_pages(), ..self }
+    }
+
+    /// Returns a view whose scans of history fail with [`LogError::Cold`] instead of waiting for the disk. Reads by key
+    /// or location still wait; check them with [`View::cold`] first.
+    pub fn nonblocking(self) -> Self {
+        Self { log: self.log.nonblocking(), ..self }
+    }
+
+    /// Returns those of the records that cannot be read without waiting for the disk, if any.
+    pub fn cold(&self, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
+        self.log.cold(locations)
     }
 
     /// Returns the revision of this snapshot. An empty store is at 1 (KV-19).

@@ -29,7 +29,7 @@ use crate::service::Service;
 use crate::settings::Settings;
 use crate::status::{Code, Error, other};
 use crate::transport::{CallId, CallMetadata, Inbound, JobOutput, Mail, Outbound, Services, Status};
-use crate::watch::WatchService;
+use crate::watch::{LOAD_CALL, WatchService};
 
 /// Limits on the input that an RPC may buffer while this member has not applied its token: the number of messages, and
 /// their total size excluding the last one.
@@ -98,7 +98,7 @@ impl<N: NodeAccess> RpcServices<N> {
             auth: Auth,
             lock: Lock::default(),
             election: Election::default(),
-            health: Health,
+            health: Health::default(),
             browse: Browse::default(),
             migration: Migration,
         }
@@ -279,6 +279,9 @@ impl<N: NodeAccess> RpcServices<N> {
     }
 
     fn on_job_result(&mut self, call: CallId, result: Result<JobOutput, Status>) {
+        if call == LOAD_CALL {
+            return self.watch.on_load_result(result.is_ok());
+        }
         if let Some(State::Stream(service)) = self.cx.calls.get(&call) {
             with!(self, *service, service => service.on_job_result(&mut self.cx, call, result));
             return;
@@ -399,6 +402,7 @@ impl<N: NodeAccess> Services for RpcServices<N> {
         self.maintenance.tick(&mut self.cx);
         self.lock.tick(&mut self.cx);
         self.election.tick(&mut self.cx);
+        self.health.tick(&mut self.cx);
         self.watch.tick(&mut self.cx, now_ms);
         self.end(out);
     }

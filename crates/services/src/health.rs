@@ -1,4 +1,7 @@
-//! Implements the standard gRPC health service (G-15). The only known service name is `""`, which is always serving.
+//! Implements the standard gRPC health service (G-15). The only known service name is `""`, which is serving unless
+//! this member is stale.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cetera_proto::health::{
@@ -12,9 +15,32 @@ use crate::calls::Call;
 use crate::context::{Context, decode, decode_of_stream};
 use crate::service::{CallResult, Service};
 use crate::status::{Code, other, unimplemented};
-use crate::transport::Outbound;
+use crate::transport::{CallId, Outbound};
 
-pub(crate) struct Health;
+#[derive(Default)]
+pub(crate) struct Health {
+    watchers: BTreeMap<CallId, Watcher>,
+}
+
+/// A Watch stream for the known service name.
+struct Watcher {
+    sent: ServingStatus,
+    /// While the stream is under backpressure, changes are not queued. It gets the latest status once it has drained.
+    is_full: bool,
+}
+
+impl Health {
+    /// Sends the status to the streams that last received a different one.
+    pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        let status = current(cx);
+        for (call, watcher) in &mut self.watchers {
+            if watcher.sent != status && !watcher.is_full {
+                watcher.sent = status;
+                send(cx, *call, status);
+            }
+        }
+    }
+}
 
 impl<N: NodeAccess> Service<N> for Health {
     fn request(&mut self, cx: &mut Context<N>, call: Call, body: Bytes) -> CallResult {
@@ -24,25 +50,50 @@ impl<N: NodeAccess> Service<N> for Health {
                 if !request.service.is_empty() {
                     return Err(other(Code::NotFound, "unknown service"));
                 }
-                cx.respond(call.id, vec![serving(ServingStatus::Serving).encode_to_vec().into()]);
+                let response = serving(current(cx));
+                cx.respond(call.id, vec![response.encode_to_vec().into()]);
             }
             MethodId::HealthList => {
-                let statuses = [(String::new(), serving(ServingStatus::Serving))].into();
+                let statuses = [(String::new(), serving(current(cx)))].into();
                 cx.respond(call.id, vec![HealthListResponse { statuses }.encode_to_vec().into()]);
             }
             MethodId::HealthWatch => {
-                // The status never changes, so the stream sends one response and stays open.
                 let request: HealthCheckRequest = decode_of_stream(body)?;
-                let known = request.service.is_empty();
-                let status = if known { ServingStatus::Serving } else { ServingStatus::ServiceUnknown };
-                let slices = vec![serving(status).encode_to_vec().into()];
-                cx.out.push(Outbound::Message { call: call.id, slices });
+                let mut status = ServingStatus::ServiceUnknown;
+                if request.service.is_empty() {
+                    status = current(cx);
+                    self.watchers.insert(call.id, Watcher { sent: status, is_full: false });
+                }
+                send(cx, call.id, status);
                 cx.stream(call.id, ServiceId::Health);
             }
             _ => return Err(unimplemented(call.method)),
         }
         Ok(())
     }
+
+    fn cancel(&mut self, _: &mut Context<N>, call: CallId) {
+        self.watchers.remove(&call);
+    }
+
+    fn full(&mut self, _: &mut Context<N>, call: CallId) {
+        self.watchers.entry(call).and_modify(|watcher| watcher.is_full = true);
+    }
+
+    fn drained(&mut self, _: &mut Context<N>, call: CallId) {
+        self.watchers.entry(call).and_modify(|watcher| watcher.is_full = false);
+    }
+}
+
+fn current<N: NodeAccess>(cx: &Context<N>) -> ServingStatus {
+    match cx.published.staleness(cx.node.now_ms()) {
+        None => ServingStatus::Serving,
+        Some(_) => ServingStatus::NotServing,
+    }
+}
+
+fn send<N: NodeAccess>(cx: &mut Context<N>, call: CallId, status: ServingStatus) {
+    cx.out.push(Outbound::Message { call, slices: vec![serving(status).encode_to_vec().into()] });
 }
 
 fn serving(status: ServingStatus) -> HealthCheckResponse {

@@ -9,6 +9,7 @@
 //! - A watcher is *parked* when a change matches it while its stream is under backpressure. When the stream drains, the
 //!   watcher catches up from that change.
 //! - A watcher is *transferring* while it is sent a revision that is too large to encode at once (`hub/large.rs`).
+//! - A watcher is *loading* while previous pairs that it needs are read from disk (`hub/loads.rs`). It then catches up.
 //! - A watcher that needs *compacted* changes is canceled.
 //!
 //! Invariants:
@@ -23,6 +24,7 @@ mod catch_up;
 mod encode;
 mod intervals;
 mod large;
+mod loads;
 mod ring;
 mod serve;
 mod table;
@@ -45,6 +47,7 @@ use cetera_proto::watch::{DUPLICATE_ID, RESERVED_ID, resumable_revision};
 
 use self::encode::Head;
 pub use self::encode::Origin;
+use self::loads::{Loads, Reader};
 use self::ring::Ring;
 pub use self::table::StreamKey;
 use self::table::{Group, Slab, Stream};
@@ -216,6 +219,7 @@ pub struct Hub {
     transferring: BTreeSet<u32>,
     /// Transferring streams that can accept output, in the order of their turns.
     scheduled: VecDeque<u32>,
+    loads: Loads,
     is_backlogged: bool,
     /// Total size of the watchers' keys.
     key_bytes: usize,
@@ -254,6 +258,7 @@ impl Hub {
             resumable: Vec::new(),
             transferring: BTreeSet::new(),
             scheduled: VecDeque::new(),
+            loads: Loads::default(),
             is_backlogged: false,
             key_bytes: 0,
             progress_requests: Vec::new(),
@@ -342,6 +347,7 @@ impl Hub {
             self.notify.remove(&(at, stream.0));
         }
         self.transferring.remove(&stream.0);
+        self.loads.remove(Reader::Stream(stream.0));
         if closed.is_scheduled {
             self.scheduled.retain(|other| *other != stream.0);
         }
@@ -400,7 +406,8 @@ impl Hub {
         let (state, place) = (State::Unplaced { behind: false }, Place::default());
         self.key_bytes += keys.len();
         let keys = Arc::new(keys);
-        let watcher = self.watchers.insert(Watcher { stream: stream.0, id, start, from, keys, flags, state, place });
+        let watcher = Watcher { stream: stream.0, id, start, from, keys, flags, misses: 0, state, place };
+        let watcher = self.watchers.insert(watcher);
         owner.watchers.insert(id, watcher);
         if create.progress_notify {
             owner.notified += 1;

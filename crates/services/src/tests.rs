@@ -4,6 +4,8 @@ mod auth;
 mod browse;
 mod callers;
 mod cluster;
+mod cold;
+mod health;
 mod line;
 mod maintenance;
 mod range_model;

@@ -17,6 +17,7 @@ mod permission;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cetera_mvcc::{Cold, View};
 use cetera_node::event::EventBatch;
 use cetera_node::published::Published;
 use cetera_proto::etcdserverpb::watch_create_request::FilterType;
@@ -27,7 +28,7 @@ use cetera_state::auth::AuthStore;
 
 use self::output::{Ending, Output};
 use self::permission::{Subscriber, rejection};
-use crate::access::NodeAccess;
+use crate::access::{NodeAccess, WorkKind};
 use crate::budget::WatcherState;
 use crate::calls::{Call, IdMap};
 use crate::context::internal::FIRST_INTERNAL_CALL;
@@ -38,6 +39,9 @@ use crate::service::Service;
 use crate::status::{Code, Error, other, too_long};
 use crate::transport::{CallId, Outbound, Status};
 
+/// Stands in for an RPC in the ticket of the hub's background load. No RPC ever has this ID.
+pub(crate) const LOAD_CALL: CallId = CallId(u64::MAX);
+
 pub struct WatchService {
     hub: Hub,
     calls: IdMap<(StreamKey, Subscriber)>,
@@ -45,6 +49,8 @@ pub struct WatchService {
     auth: Arc<AuthStore>,
     output: Output,
     is_subscribed: bool,
+    /// Whether the hub's load was rejected. It is retried after the next tick, so that the thread does not spin.
+    is_load_rejected: bool,
     /// Whether this is the only member of the cluster.
     is_alone: bool,
     /// The statistics last reported to the metrics.
@@ -132,7 +138,17 @@ impl WatchService {
         let hub = Hub::new(options, published.view.clone(), origin(published));
         let (calls, output, counted) = (IdMap::default(), Output::default(), HubStats::default());
         let auth = Arc::clone(&published.auth);
-        WatchService { hub, calls, auth, output, is_subscribed: false, is_alone: true, counted, charge: None }
+        WatchService {
+            hub,
+            calls,
+            auth,
+            output,
+            is_subscribed: false,
+            is_load_rejected: false,
+            is_alone: true,
+            counted,
+            charge: None,
+        }
     }
 
     /// Creates a watcher if there is memory for it. Otherwise ends the stream, because clients treat a rejected watcher
@@ -188,10 +204,21 @@ impl WatchService {
         self.hub.deliver(batch, &mut self.output);
     }
 
+    /// Handles the result of the job for [`LOAD_CALL`].
+    pub(crate) fn on_load_result(&mut self, is_loaded: bool) {
+        self.is_load_rejected = !is_loaded;
+        if is_loaded {
+            self.hub.end_load();
+        }
+    }
+
     /// Runs the hub's periodic work, and ends all streams if this member must not serve its state.
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>, now_ms: u64) {
         if cx.published.withholds_state() {
             self.end_all(cx);
+        }
+        if std::mem::take(&mut self.is_load_rejected) {
+            self.hub.end_load();
         }
         self.hub.tick(now_ms, &mut self.output);
     }
@@ -233,6 +260,13 @@ impl WatchService {
             };
             self.calls.remove(&call);
             cx.end(call, status);
+        }
+        if let Some(records) = self.hub.begin_load() {
+            let load = move |_: &View| {
+                records.iter().for_each(Cold::load);
+                Ok((0, Vec::new()))
+            };
+            cx.node.run_job(WorkKind::Response, cx.ticket(LOAD_CALL), Box::new(load));
         }
         let stats = self.hub.stats();
         if stats != self.counted {

@@ -118,6 +118,11 @@ impl LargeRevision {
         LargeRevision { summary: Arc::new(summary), log }
     }
 
+    /// Returns a revision whose reads fail with [`LogError::Cold`] instead of waiting for the disk.
+    pub fn nonblocking(self) -> LargeRevision {
+        LargeRevision { log: self.log.map(LogReader::nonblocking), ..self }
+    }
+
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
@@ -143,7 +148,7 @@ impl LargeRevision {
 
     /// Passes each matching change from `cursor` onward to `f`, together with its position. Stops when `f` breaks, in
     /// which case the cursor stays on that change, or when `budget` bytes have been read. Returns whether it reached
-    /// the end of the revision.
+    /// the end of the revision. After an error, the cursor is past the changes that `f` has accepted.
     pub fn read(
         &self,
         filter: &ChangeFilter<'_>,
@@ -163,7 +168,8 @@ impl LargeRevision {
                     Some(sub) => sub,
                     None => self.search(log, run, filter.start, budget)?,
                 };
-                let mut paused = None;
+                cursor.sub = Some(from);
+                let mut is_paused = false;
                 log.scan(Revision::new(main, from), &mut |_, record| {
                     let (key, sub) = (key_of_payload(record.payload), record.revision.sub);
                     let is_past = filter.ends_before(key);
@@ -177,14 +183,14 @@ impl LargeRevision {
                     let is_spent = *budget == 0 && sub > from;
                     *budget = budget.saturating_sub(RECORD_COST + record.payload.len());
                     if is_spent || (matches && f(&EventRec::of_record(&record, key, &mut arena), here).is_break()) {
-                        paused = Some(here);
+                        (*cursor, is_paused) = (here, true);
                         return ControlFlow::Break(());
                     }
+                    cursor.sub = Some(sub + 1);
                     ControlFlow::Continue(())
                 })?;
                 *budget = budget.saturating_sub(SEEK_COST);
-                if let Some(paused) = paused {
-                    *cursor = paused;
+                if is_paused {
                     return Ok(false);
                 }
             }
@@ -242,9 +248,21 @@ impl View {
     /// Adds about `max_bytes` more records to a summary, whose revision must not be below the watermark. Once it is
     /// complete, returns the event that stands for the revision.
     pub fn summarize(&self, summary: &mut Summary, max_bytes: usize) -> Result<Option<EventRec>, LogError> {
+        self.summarize_with(summary, max_bytes, true)
+    }
+
+    /// Like [`View::summarize`], but unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the
+    /// disk. The summary then keeps the records added so far. `may_block` does not affect reads of the returned event.
+    pub fn summarize_with(
+        &self,
+        summary: &mut Summary,
+        max_bytes: usize,
+        may_block: bool,
+    ) -> Result<Option<EventRec>, LogError> {
+        let log = if may_block { self.log.clone() } else { self.log.clone().nonblocking() };
         let from = Revision::new(summary.revision, summary.runs.last().map_or(0, |run| run.subs.end));
         let (mut read, mut is_complete) = (0, true);
-        self.log.scan(from, &mut |_, record| {
+        log.scan(from, &mut |_, record| {
             if record.revision.main > from.main {
                 return ControlFlow::Break(());
             }

@@ -3,6 +3,9 @@
 //! Every round, each member is probed with a linearizable read. A member gets a *strike* for each round in which it
 //! serves no probe although another member does. Requests leave a member only because of strikes, so an election, a
 //! loss of quorum or a pause of the proxy itself moves nothing.
+//!
+//! The probe requires a leader, so a stale member rejects it at once. Its strikes move all requests, including watches
+//! that do not require a leader themselves.
 
 mod member;
 

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use cetera_net::clock;
 use cetera_proto::etcdserverpb::{AlarmType, RangeRequest};
 use cetera_proto::services::MethodId;
 use cetera_services::transport::CallMetadata;
@@ -88,7 +89,7 @@ fn health_page(reason: Option<String>) -> Page {
 }
 
 impl Checker<'_> {
-    /// Checks alarms, the leader and then one Range (H-1). The error is the reported reason.
+    /// Checks alarms, the leader, staleness and then one Range (H-1). The error is the reported reason.
     async fn unhealthy(&self, serializable: bool, exclude: &BTreeSet<String>) -> Result<(), String> {
         let published = (self.published)();
         if published.log_failed {
@@ -109,6 +110,9 @@ impl Checker<'_> {
         }
         if !serializable && published.leader == 0 {
             return Err("RAFT NO LEADER".to_string());
+        }
+        if !serializable && let Some(stale) = published.staleness(clock::now_ms()) {
+            return Err(format!("STALE MEMBER:{stale}"));
         }
         self.range(serializable).await.map_err(|error| format!("RANGE ERROR:{error}"))
     }
@@ -160,7 +164,10 @@ impl Checker<'_> {
                 Err(HISTORY_CONFLICT.to_string())
             }
             "serializable_read" => self.range(true).await,
-            "linearizable_read" => self.range(false).await,
+            "linearizable_read" => match published.staleness(clock::now_ms()) {
+                Some(stale) => Err(stale.to_string()),
+                None => self.range(false).await,
+            },
             "non_learner" if published.is_learner => Err("not supported for learner".to_string()),
             "data_corruption" if published.alarms.iter().any(|alarm| alarm.alarm == AlarmType::Corrupt as i32) => {
                 Err("alarm activated: CORRUPT".to_string())

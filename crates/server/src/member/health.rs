@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use cetera_net::clock;
 use cetera_net::supervisor::Supervisor;
 use cetera_node::Published;
 use cetera_node::event::{Event, LeaseAccess, LeaseCheck};
@@ -42,6 +43,7 @@ fn problem(published: &Published) -> Option<&'static str> {
         (published.fenced, "Waiting for a repair from the leader"),
         (published.history.isolated, "No quorum within this member's cluster history; see the log"),
         (published.leader == 0, "Waiting for a quorum"),
+        (published.staleness(clock::now_ms()).is_some(), "Cannot keep up with the leader or cannot reach it"),
     ];
     problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem))
 }

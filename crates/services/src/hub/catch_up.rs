@@ -3,6 +3,7 @@
 use cetera_bugs::{Bug, is_injected};
 use cetera_mvcc::{EventRec, LogError, MvccError, Summary};
 
+use super::loads::{MISSES_MAX, Reader};
 use super::serve::Pass;
 use super::table::Group;
 use super::watcher::{State, Watcher};
@@ -19,7 +20,12 @@ impl Hub {
     pub fn pending(&self) -> bool {
         !self.resumable.is_empty()
             || !self.scheduled.is_empty()
-            || self.groups[1..].iter().any(|group| group.targets.len() > 0)
+            || (RECENT..=*PAST.end()).any(|group| self.can_read(group))
+    }
+
+    /// Returns whether a catch-up group has watchers and is not waiting for a load.
+    fn can_read(&self, group: u8) -> bool {
+        self.groups[usize::from(group)].targets.len() > 0 && !self.loads.is_suspended(Reader::Group(group))
     }
 
     /// Runs one bounded round of catching up.
@@ -35,9 +41,8 @@ impl Hub {
                 }
             }
         }
-        let is_used = |group: &u8| self.groups[usize::from(*group)].targets.len() > 0;
-        let next = (self.last_past + 1..=*PAST.end()).chain(PAST).find(is_used);
-        if is_used(&RECENT) {
+        let next = (self.last_past + 1..=*PAST.end()).chain(PAST).find(|group| self.can_read(*group));
+        if self.can_read(RECENT) {
             self.slice(RECENT, sink);
         }
         if let Some(group) = next {
@@ -102,12 +107,18 @@ impl Hub {
         }
         match self.read_history(group, at) {
             Ok((events, next)) => {
+                self.groups[usize::from(group)].misses = 0;
                 // The view may contain changes that the hub has not received yet. Those are sent when they arrive.
                 let known = events.partition_point(|event| event.revision.main < self.head);
                 let events: Vec<&EventRec> = events[..known].iter().collect();
                 let next = next.min(self.head);
                 self.serve(Pass { group, events: &events, through: Some(next - 1) }, sink);
                 next
+            }
+            Err(LogError::Cold(cold)) => {
+                self.groups[usize::from(group)].misses += 1;
+                self.loads.suspend(Reader::Group(group), Some(cold));
+                at
             }
             Err(error) => {
                 let targets = &self.groups[usize::from(group)].targets;
@@ -122,12 +133,14 @@ impl Hub {
 
     /// Returns a group's next changes from the log, and the revision at which it continues.
     fn read_history(&mut self, group: u8, at: i64) -> Result<(Vec<EventRec>, i64), LogError> {
-        let Group { targets, summary, .. } = &mut self.groups[usize::from(group)];
+        let Group { targets, summary, misses, .. } = &mut self.groups[usize::from(group)];
+        let may_block = *misses >= MISSES_MAX;
         let large_bytes = LARGE_PARTS * self.options.part_bytes;
         if summary.revision != at {
+            let view = if may_block { self.view.clone() } else { self.view.clone().nonblocking() };
             let matches = &mut |key: &[u8]| targets.covers(key);
-            match self.view.history_of_small_revisions(at, self.options.slice_bytes, large_bytes, matches) {
-                Ok((_, next)) if next == at && at <= self.view.revision() => *summary = Summary::new(at),
+            match view.history_of_small_revisions(at, self.options.slice_bytes, large_bytes, matches) {
+                Ok((_, next)) if next == at && at <= view.revision() => *summary = Summary::new(at),
                 Ok(slice) => return Ok(slice),
                 Err(MvccError::Log(error)) => return Err(error),
                 Err(MvccError::Compacted | MvccError::FutureRevision) => {
@@ -135,7 +148,8 @@ impl Hub {
                 }
             }
         }
-        Ok(self.view.summarize(summary, large_bytes)?.map_or((Vec::new(), at), |large| (vec![large], at + 1)))
+        let large = self.view.summarize_with(summary, large_bytes, may_block)?;
+        Ok(large.map_or((Vec::new(), at), |large| (vec![large], at + 1)))
     }
 
     /// Cancels the group's watchers whose next changes are compacted (W-6). The others resume at the compacted

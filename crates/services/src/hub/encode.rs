@@ -104,11 +104,23 @@ impl Head {
 }
 
 /// Appends one element of the `events` field. If `previous` is given, includes the previous key-value pair from that
-/// view.
-pub(super) fn put_event(out: &mut BytesMut, event: &EventRec, previous: Option<&View>) -> Result<(), LogError> {
+/// view. Unless it `may_block`, fails with [`LogError::Cold`] if that pair is not in memory. An error leaves `out`
+/// unchanged.
+pub(super) fn put_event(
+    out: &mut BytesMut,
+    event: &EventRec,
+    previous: Option<&View>,
+    may_block: bool,
+) -> Result<(), LogError> {
     let previous = match previous {
         Some(view) if is_injected(Bug::PrevKvIsNew) => view.kv(&event.key, event.revision.main).unwrap_or(None),
-        Some(view) => view.previous(event)?,
+        Some(view) => {
+            let location = view.previous_location(event);
+            if !may_block && let Some(cold) = view.cold(location) {
+                return Err(LogError::Cold(cold));
+            }
+            location.map(|location| view.at(location)).transpose()?
+        }
         None => None,
     };
     let previous_len = previous.as_ref().map_or(0, |kv| 1 + varint_len(kv.len() as u64) + kv.len());
@@ -128,9 +140,8 @@ pub(super) fn put_event(out: &mut BytesMut, event: &EventRec, previous: Option<&
 /// Returns the number of bytes that [`put_event`] appends, without reading the previous pair.
 pub(super) fn event_len(event: &EventRec, previous: Option<&View>) -> usize {
     let field_len = |len: usize| 1 + varint_len(len as u64) + len;
-    let previous =
-        previous.filter(|_| !event.creates).and_then(|view| view.get(&event.key, event.revision.main - 1).ok());
-    field_len(event.event.len() + previous.flatten().map_or(0, |kv| field_len(kv.location.len as usize)))
+    let previous = previous.and_then(|view| view.previous_location(event));
+    field_len(event.event.len() + previous.map_or(0, |location| field_len(location.len as usize)))
 }
 
 /// Splits a response of `limit` bytes or more into fragments (W-10), and calls `f` with the head and events of each. A

@@ -4,8 +4,9 @@
 //! fragments without checking their watch IDs, so this also holds between fragments.
 
 use bytes::Bytes;
-use cetera_mvcc::LargeRevision;
+use cetera_mvcc::{LargeRevision, LogError};
 
+use super::loads::Reader;
 use super::table::StreamKey;
 use super::transfer::{Limits, Output, Step, Transfer};
 use super::watcher::{FRAGMENT, QUIET, State, filter};
@@ -30,17 +31,21 @@ impl Hub {
     pub(super) fn start_transfer(&mut self, slot: u32, changes: LargeRevision) {
         self.transition(slot, State::Transferring);
         let (watcher, revision) = (self.watchers.at_mut(slot), changes.summary().revision);
-        watcher.from = revision + 1;
+        (watcher.from, watcher.misses) = (revision + 1, 0);
         let stream = watcher.stream;
         self.streams.at_mut(stream).transfers.push_back(Transfer::new(slot, watcher, &self.origin, changes));
         self.transferring.insert(stream);
         self.schedule_transfer(stream);
     }
 
-    /// Queues a stream for its next turn, if it has a transfer and can accept output.
+    /// Queues a stream for its next turn, if it has a transfer, can accept output and is not waiting for a load.
     pub(super) fn schedule_transfer(&mut self, stream: u32) {
         let owner = self.streams.at_mut(stream);
-        if !owner.is_scheduled && !owner.full && !owner.transfers.is_empty() {
+        if !owner.is_scheduled
+            && !owner.full
+            && !owner.transfers.is_empty()
+            && !self.loads.is_suspended(Reader::Stream(stream))
+        {
             owner.is_scheduled = true;
             self.scheduled.push_back(stream);
         }
@@ -63,6 +68,7 @@ impl Hub {
             owner.is_scheduled = false;
             match self.advance_transfer(stream, &mut budget, sink) {
                 Ok(()) => self.schedule_transfer(stream),
+                Err(Failure::Log(LogError::Cold(cold))) => self.loads.suspend(Reader::Stream(stream), Some(cold)),
                 Err(failure) => self.fail(stream, &failure, sink),
             }
         }

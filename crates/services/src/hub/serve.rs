@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cetera_bugs::{Bug, is_injected};
-use cetera_mvcc::{EventRec, LogError, Summary, View};
+use cetera_mvcc::{Cold, EventRec, LogError, Summary, View};
 use cetera_node::event::EventBatch;
 
 use super::encode::{Head, Origin, fragments, put_event};
+use super::loads::{Lookahead, MISSES_MAX, Reader};
 use super::table::StreamKey;
 use super::targets::Target;
 use super::watcher::{FRAGMENT, NO_DELETE, NO_PUT, PREV_KV, QUIET, State, VARIANT};
@@ -29,6 +30,14 @@ struct Body {
     end: usize,
     /// Whether the revision at `end` is too large to encode at once.
     ends_at_large: bool,
+    /// Whether the response at `end` needs previous pairs that are not in memory.
+    ends_at_cold: bool,
+}
+
+impl Body {
+    fn excludes(&self, event: &EventRec) -> bool {
+        self.variant & (if event.tombstone { NO_DELETE } else { NO_PUT }) != 0
+    }
 }
 
 /// One response without its watch ID.
@@ -64,7 +73,7 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     /// Encodes the next response of `body`, if any of the remaining hits passes its filters. Returns the bytes encoded.
-    fn extend(&self, body: &mut Body, hits: &[u32], sink: &mut impl Sink) -> Result<usize, LogError> {
+    fn extend(&self, body: &mut Body, hits: &[u32], may_block: bool, sink: &mut impl Sink) -> Result<usize, LogError> {
         let mut out = BytesMut::new();
         let (mut first, mut last, mut count) = (0, 0, 0);
         // The state before the first event of revision `last`.
@@ -72,7 +81,7 @@ impl Encoder<'_> {
         let mut discarded = 0;
         while let Some(hit) = hits.get(body.end) {
             let event = self.pass.events[*hit as usize];
-            if body.variant & (if event.tombstone { NO_DELETE } else { NO_PUT }) != 0 {
+            if body.excludes(event) {
                 body.end += 1;
                 continue;
             }
@@ -91,7 +100,7 @@ impl Encoder<'_> {
             if main != last {
                 before = (body.end, out.len(), last, count);
             }
-            put_event(&mut out, event, Some(self.view).filter(|_| body.variant & PREV_KV != 0))?;
+            put_event(&mut out, event, Some(self.view).filter(|_| body.variant & PREV_KV != 0), may_block)?;
             let is_divisible = main == last || self.cuts_events;
             (body.end, last, count) = (body.end + 1, main, count + 1);
             // A compacted revision has no previous pairs, so it is no larger than the events that are in memory.
@@ -111,6 +120,17 @@ impl Encoder<'_> {
         }
         Ok(encoded)
     }
+
+    /// Returns the previous pairs that `body` needs next and that are not in memory.
+    fn cold_previous(&self, body: &Body, hits: &[u32]) -> Option<Cold> {
+        let mut ahead = Lookahead::default();
+        for event in hits[body.end..].iter().map(|hit| self.pass.events[*hit as usize]) {
+            if !body.excludes(event) && !ahead.add(self.view, event) {
+                break;
+            }
+        }
+        ahead.cold(self.view)
+    }
 }
 
 /// Work deferred until a group's targets are back in place.
@@ -120,6 +140,8 @@ struct Deferred {
     parked: Vec<(u32, i64)>,
     /// Watchers that continue with the transfer of a revision.
     large: Vec<(u32, i64)>,
+    /// Watchers that resume at a revision once its previous pairs are loaded.
+    loading: Vec<(u32, i64, Option<Cold>)>,
     /// Bytes that the pass may still encode.
     budget: usize,
     broken: Vec<u32>,
@@ -207,6 +229,11 @@ impl Hub {
         for (watcher, from) in deferred.parked {
             self.park(watcher, from);
         }
+        for (watcher, from, cold) in deferred.loading {
+            self.transition(watcher, State::Loading);
+            self.watchers.at_mut(watcher).from = from;
+            self.loads.suspend(Reader::Watcher(watcher), cold);
+        }
         for (watcher, revision) in deferred.large {
             self.start_transfer(watcher, self.view.revision_reader(revision));
         }
@@ -242,7 +269,14 @@ impl Hub {
             let variant = watcher.flags & VARIANT;
             let known = bodies.iter().position(|body| body.variant == variant && body.start == start);
             let known = known.unwrap_or_else(|| {
-                bodies.push(Body { variant, start, chunks: Vec::new(), end: start, ends_at_large: false });
+                bodies.push(Body {
+                    variant,
+                    start,
+                    chunks: Vec::new(),
+                    end: start,
+                    ends_at_large: false,
+                    ends_at_cold: false,
+                });
                 bodies.len() - 1
             });
             let body = &mut bodies[known];
@@ -252,14 +286,28 @@ impl Hub {
                         deferred.parked.push((*slot, main(hits[body.end])));
                         break;
                     }
-                    match encoder.extend(body, hits, sink) {
-                        Ok(encoded) => deferred.budget = deferred.budget.saturating_sub(encoded),
-                        Err(error) => {
-                            body.end = body.chunks.last().map_or(start, |chunk| chunk.end);
-                            deferred.broken.push(watcher.stream);
-                            deferred.error = Some(error);
-                            break;
+                    let (end, may_block) = (body.end, watcher.misses >= MISSES_MAX);
+                    let mut cold = None;
+                    if may_block || !body.ends_at_cold {
+                        body.ends_at_cold = false;
+                        match encoder.extend(body, hits, may_block, sink) {
+                            Ok(encoded) => deferred.budget = deferred.budget.saturating_sub(encoded),
+                            Err(LogError::Cold(_)) => {
+                                cold = encoder.cold_previous(body, hits);
+                                (body.end, body.ends_at_cold) = (end, true);
+                            }
+                            Err(error) => {
+                                body.end = end;
+                                deferred.broken.push(watcher.stream);
+                                deferred.error = Some(error);
+                                break;
+                            }
                         }
+                    }
+                    if body.ends_at_cold {
+                        watcher.misses += 1;
+                        deferred.loading.push((*slot, main(hits[end]), cold));
+                        break;
                     }
                 }
                 let Some(chunk) = body.chunks.get(number) else {
@@ -271,6 +319,7 @@ impl Hub {
                     break;
                 }
                 watcher.flags &= !QUIET;
+                watcher.misses = 0;
                 let key = StreamKey(watcher.stream);
                 self.scratch.copy_with_id(&chunk.head, watcher.id);
                 stream.sent(turn, self.scratch.bytes().len() + chunk.events.len());

@@ -81,6 +81,8 @@ pub(super) struct Group {
     pub(super) next: i64,
     /// The part of a large revision that has been examined so far.
     pub(super) summary: Summary,
+    /// Consecutive attempts that found history missing from memory.
+    pub(super) misses: u8,
 }
 
 /// Stores values by slot number and reuses free slots.

@@ -1,6 +1,7 @@
 //! Tests the hub against individual contract rows, and against a naive model under random load.
 
 mod large;
+mod loads;
 mod model;
 mod rows;
 

@@ -8,12 +8,16 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use cetera_mvcc::{ChangeCursor, LargeRevision, MvccError, View};
+use cetera_mvcc::{ChangeCursor, Cold, LargeRevision, LogError, MvccError, View};
 
 use super::Failure;
 use super::encode::{Head, Origin, event_len, put_event};
+use super::loads::{Lookahead, MISSES_MAX};
 use super::targets::Keys;
 use super::watcher::{PREV_KV, Watcher, filter};
+
+/// Bytes of changes that are read ahead to find the previous pairs to load.
+const LOOKAHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Transfer {
@@ -31,6 +35,8 @@ pub(super) struct Transfer {
     /// Whether any output has been produced.
     pub(super) has_started: bool,
     cursor: ChangeCursor,
+    /// Consecutive steps that found a record missing from memory and did not advance.
+    misses: u8,
     stage: Stage,
 }
 
@@ -122,6 +128,7 @@ impl Transfer {
             stale_since_ms: None,
             has_started: false,
             cursor: ChangeCursor::default(),
+            misses: 0,
             stage: MEASURING,
         }
     }
@@ -142,20 +149,35 @@ impl Transfer {
         0
     }
 
-    /// Reads about `budget` bytes, and subtracts them from it.
+    /// Reads about `budget` bytes, and subtracts them from it. After [`LogError::Cold`], the step can be repeated.
     pub(super) fn step(&mut self, view: &View, limits: Limits, budget: &mut usize) -> Result<Step, Failure> {
         if matches!(self.previous, Previous::Undecided) {
             self.changes.follow(view);
             let is_included = self.flags & PREV_KV != 0 && view.has_whole(self.changes.summary().revision);
             self.previous = if is_included { Previous::From(view.clone()) } else { Previous::Omitted };
         }
-        match self.stage {
-            Stage::Measuring { .. } => self.measure(limits, budget),
-            Stage::Encoding(_) => self.encode(limits, budget),
-        }
+        let (cursor, may_block) = (self.cursor, self.misses >= MISSES_MAX);
+        let changes = if may_block { self.changes.clone() } else { self.changes.clone().nonblocking() };
+        let step = match self.stage {
+            Stage::Measuring { .. } => self.measure(&changes, limits, budget),
+            Stage::Encoding(_) => self.encode(&changes, may_block, limits, budget),
+        };
+        self.misses = if step.is_err() && self.cursor == cursor { self.misses + 1 } else { 0 };
+        step
     }
 
-    fn measure(&mut self, limits: Limits, budget: &mut usize) -> Result<Step, Failure> {
+    /// Returns the previous pairs from the cursor onward that are not in memory.
+    fn cold_previous(&self, changes: &LargeRevision) -> Option<Cold> {
+        let view = self.previous.view()?;
+        let (mut ahead, mut cursor, mut budget) = (Lookahead::default(), self.cursor, LOOKAHEAD_BYTES);
+        // An error only ends the lookahead. The transfer handles it when it gets there.
+        let _ = changes.read(&filter(&self.keys, self.flags), &mut cursor, &mut budget, &mut |event, _| {
+            if ahead.add(view, event) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        ahead.cold(view)
+    }
+
+    fn measure(&mut self, changes: &LargeRevision, limits: Limits, budget: &mut usize) -> Result<Step, Failure> {
         let Stage::Measuring { first, total, fragment } = &mut self.stage else {
             unreachable!("checked by the caller")
         };
@@ -163,18 +185,17 @@ impl Transfer {
         let limit = limits.fragment_bytes.unwrap_or(usize::MAX);
         let (previous, has_started) = (self.previous.view(), self.has_started);
         let mut is_fragment = false;
-        let at_end =
-            self.changes.read(&filter(&self.keys, self.flags), &mut self.cursor, budget, &mut |event, at| {
-                first.get_or_insert(at);
-                let bytes = total.bytes + event_len(event, previous);
-                if fragment.is_none() && total.events > 0 && marked + bytes >= limit {
-                    *fragment = Some(*total);
-                }
-                *total = Extent { events: total.events + 1, bytes };
-                // A response that fits without the `fragment` field is not split.
-                is_fragment = fragment.is_some() && (has_started || plain + bytes >= limit);
-                if is_fragment { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
+        let at_end = changes.read(&filter(&self.keys, self.flags), &mut self.cursor, budget, &mut |event, at| {
+            first.get_or_insert(at);
+            let bytes = total.bytes + event_len(event, previous);
+            if fragment.is_none() && total.events > 0 && marked + bytes >= limit {
+                *fragment = Some(*total);
+            }
+            *total = Extent { events: total.events + 1, bytes };
+            // A response that fits without the `fragment` field is not split.
+            is_fragment = fragment.is_some() && (has_started || plain + bytes >= limit);
+            if is_fragment { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
         if !at_end && !is_fragment {
             return Ok(Step::Working);
         }
@@ -190,7 +211,13 @@ impl Transfer {
         Ok(Step::Working)
     }
 
-    fn encode(&mut self, limits: Limits, budget: &mut usize) -> Result<Step, Failure> {
+    fn encode(
+        &mut self,
+        changes: &LargeRevision,
+        may_block: bool,
+        limits: Limits,
+        budget: &mut usize,
+    ) -> Result<Step, Failure> {
         let Stage::Encoding(message) = &mut self.stage else { unreachable!("checked by the caller") };
         let Message { out, skip, .. } = message;
         let left = message.len - message.sent;
@@ -198,26 +225,34 @@ impl Transfer {
         out.reserve(wanted.saturating_sub(out.len()));
         let (previous, before) = (self.previous.view(), out.len());
         let mut result = Ok(());
-        let at_end =
-            self.changes.read(&filter(&self.keys, self.flags), &mut self.cursor, budget, &mut |event, _| {
-                if out.len() >= wanted {
-                    return ControlFlow::Break(());
-                }
-                let room = if limits.cuts_events { limits.part_bytes - out.len() } else { usize::MAX };
-                if *skip == 0 && (!limits.cuts_events || event_len(event, previous) <= room) {
-                    result = put_event(out, event, previous);
-                    return if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
-                }
-                let mut whole = BytesMut::new();
-                result = put_event(&mut whole, event, previous);
-                whole.advance(whole.len().min(*skip));
-                out.extend_from_slice(&whole[..whole.len().min(room)]);
-                *skip = if whole.len() > room { *skip + room } else { 0 };
-                if *skip == 0 && result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })?;
-        result.map_err(Failure::Log)?;
+        let at_end = changes.read(&filter(&self.keys, self.flags), &mut self.cursor, budget, &mut |event, _| {
+            if out.len() >= wanted {
+                return ControlFlow::Break(());
+            }
+            let room = if limits.cuts_events { limits.part_bytes - out.len() } else { usize::MAX };
+            if *skip == 0 && (!limits.cuts_events || event_len(event, previous) <= room) {
+                result = put_event(out, event, previous, may_block);
+                return if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
+            }
+            let mut whole = BytesMut::new();
+            result = put_event(&mut whole, event, previous, may_block);
+            if result.is_err() {
+                return ControlFlow::Break(());
+            }
+            whole.advance(whole.len().min(*skip));
+            out.extend_from_slice(&whole[..whole.len().min(room)]);
+            *skip = if whole.len() > room { *skip + room } else { 0 };
+            if *skip == 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
         // The log scan does not see the previous pairs.
         *budget = budget.saturating_sub(if previous.is_some() { out.len() - before } else { 0 });
+        match result {
+            Ok(()) => {}
+            Err(LogError::Cold(cold)) => {
+                return Err(Failure::Log(LogError::Cold(self.cold_previous(changes).unwrap_or(cold))));
+            }
+            Err(error) => return Err(Failure::Log(error)),
+        }
         if out.len() > left || (at_end && out.len() < left) {
             // The state was replaced by one with another history.
             return Err(Failure::Stale);

@@ -1,6 +1,7 @@
 //! Defines the single function that changes a watcher's state.
 
 use super::Hub;
+use super::loads::Reader;
 use super::targets::Place;
 use super::watcher::{State, Watcher};
 
@@ -19,6 +20,10 @@ impl Hub {
             None if from == State::Parked => {
                 owner.parked.swap_remove(place.at as usize);
                 owner.parked.get(place.at as usize).copied()
+            }
+            None if from == State::Loading => {
+                self.loads.remove(Reader::Watcher(watcher));
+                None
             }
             None => None,
         };

@@ -43,6 +43,8 @@ pub(super) struct Watcher {
     pub(super) from: i64,
     pub(super) keys: Arc<Keys>,
     pub(super) flags: u8,
+    /// Consecutive attempts that found a previous pair missing from memory.
+    pub(super) misses: u8,
     /// Only [`super::Hub::transition`] writes this field and `place`.
     pub(super) state: State,
     pub(super) place: Place,
@@ -60,6 +62,8 @@ pub(super) enum State {
     CatchingUp { group: u8, behind: bool },
     /// Waiting for its stream to accept more output. etcd calls this a victim.
     Parked,
+    /// Waiting for previous pairs to be loaded from disk. The other watchers of its stream are not affected.
+    Loading,
     /// Receiving a large revision, or waiting for other watchers of its stream to receive theirs.
     Transferring,
     /// Canceled because it needed compacted changes. It remains only so that a cancel request gets a response, as in
@@ -73,13 +77,13 @@ impl State {
         match self {
             State::Live => Some(usize::from(LIVE)),
             State::CatchingUp { group, .. } => Some(usize::from(group)),
-            State::Unplaced { .. } | State::Parked | State::Transferring | State::Compacted => None,
+            State::Unplaced { .. } | State::Parked | State::Loading | State::Transferring | State::Compacted => None,
         }
     }
 
     /// Returns whether the watcher counts as slow: it has changes to catch up on.
     pub(super) fn is_slow(self) -> bool {
-        matches!(self, State::CatchingUp { .. } | State::Parked | State::Transferring)
+        matches!(self, State::CatchingUp { .. } | State::Parked | State::Loading | State::Transferring)
     }
 
     /// Returns whether the watcher was parked and has not been live since.
