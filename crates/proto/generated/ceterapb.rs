@@ -134,6 +134,9 @@ pub struct NumbersResponse {
     /// Replication progress of the other members. Only the leader reports it.
     #[prost(message, repeated, tag = "4")]
     pub progress: ::prost::alloc::vec::Vec<MemberProgress>,
+    /// The running members with a slow disk. Every member reports all of them.
+    #[prost(message, repeated, tag = "5")]
+    pub slow_disks: ::prost::alloc::vec::Vec<SlowDisk>,
 }
 /// Activity on this member since the previous sample.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -174,6 +177,14 @@ pub struct MemberProgress {
     pub is_active: bool,
     #[prost(bool, tag = "4")]
     pub in_snapshot: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlowDisk {
+    #[prost(uint64, tag = "1")]
+    pub member_id: u64,
+    /// The duration of a recent slow sync, or of the one in progress.
+    #[prost(uint64, tag = "2")]
+    pub latency_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryRequest {

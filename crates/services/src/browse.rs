@@ -10,7 +10,7 @@ use bytes::Bytes;
 use cetera_mvcc::{View, prefix_end};
 use cetera_proto::ceterapb::{
     Change, Child, ChildrenRequest, ChildrenResponse, Folder, FoldersRequest, FoldersResponse, HistoryRequest,
-    HistoryResponse, MemberProgress, NumbersResponse, SearchRequest,
+    HistoryResponse, MemberProgress, NumbersResponse, SearchRequest, SlowDisk,
 };
 use cetera_proto::services::MethodId;
 use cetera_state::auth::Requirement;
@@ -165,7 +165,9 @@ fn numbers<N: NodeAccess>(cx: &Context<N>) -> NumbersResponse {
         is_active: member.is_active,
         in_snapshot: member.in_snapshot,
     });
-    NumbersResponse { header: None, every, samples, progress: progress.collect() }
+    let slow = cx.published.slow_disks.iter();
+    let slow_disks = slow.map(|disk| SlowDisk { member_id: disk.member, latency_ms: disk.latency_ms }).collect();
+    NumbersResponse { header: None, every, samples, progress: progress.collect(), slow_disks }
 }
 
 fn history(view: &View, request: &HistoryRequest) -> HistoryResponse {
