@@ -18,6 +18,11 @@ pub trait Source: Send + Sync {
     /// Exports the current state, or returns `None` if the member is fenced or stopping.
     fn export(&self) -> Option<StateExport>;
 
+    /// Like [`Source::export`], but waits until the member's own log has every entry of the state.
+    fn export_logged(&self) -> Option<StateExport> {
+        self.export()
+    }
+
     /// Asks the member to retain the log entries after `index`, as far as its limits allow.
     fn retain(&self, index: u64);
 

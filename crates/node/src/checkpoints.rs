@@ -29,7 +29,7 @@ pub(crate) struct Checkpoints {
     /// Write-ahead log bytes applied since the last checkpoint started.
     log_bytes: u64,
     phase: CheckpointPhase,
-    /// The job that writes the state at this index, until the write-ahead log is durable that far.
+    /// The next job and the index of its state, until the write-ahead log is durable that far.
     unlogged: Option<(u64, Job)>,
     /// Size of the last checkpoint. With a long history, it far exceeds the estimate from the key count.
     last_bytes: u64,
@@ -147,6 +147,11 @@ impl Checkpoints {
 
     pub(crate) fn should_write(&self) -> bool {
         self.phase == CheckpointPhase::Synced
+    }
+
+    /// Queues the job that syncs the revision log as of `index`.
+    pub(crate) fn sync(&mut self, index: u64, job: Job) {
+        self.unlogged = Some((index, job));
     }
 
     /// Queues the job that writes the state at `index`.

@@ -13,7 +13,7 @@
 //! - applied <= committed <= last index. Each entry is applied once, in order.
 //! - The write-ahead log is the only file synced before a write is acknowledged, and the reply is sent only after a
 //!   quorum has synced the write. This member need not be in that quorum, so the state can be ahead of its log.
-//! - No checkpoint, replacement state or archive upload is ahead of this member's durable log.
+//! - No checkpoint, revision log file, replacement state or archive upload is ahead of this member's durable log.
 //! - A reply is returned together with the published state that contains its effect, and is delivered after it.
 //! - Background slices are bounded, and run after the batch's replies have been produced.
 
@@ -63,6 +63,7 @@ use crate::freshness::Confirmations;
 use crate::health::Health;
 pub use crate::health::Trust;
 use crate::history::Peers;
+use crate::job::Job;
 use crate::leader::Leader;
 use crate::leases::Leases;
 use crate::limits;
@@ -103,8 +104,10 @@ pub struct Node {
     writes: LogWrites,
     disks: Disks,
     confirmations: Confirmations,
-    /// When the job that writes the revision log started, while it runs.
+    /// When the job that writes the revision log was created, until it ends.
     writing_records_ms: Option<u64>,
+    /// That job, until the write-ahead log is durable through this index.
+    unlogged_records: Option<(u64, Job)>,
     /// Exports that wait for the log to reach their index.
     exports: VecDeque<(u64, Ticket, Reply)>,
     /// Committed entries that are not applied yet, and their size.
@@ -112,8 +115,8 @@ pub struct Node {
     committed_bytes: usize,
     /// Whether a ready was processed since the last apply.
     has_readies: bool,
-    /// Whether apply waits for records to be loaded, and the last entry that waited.
-    is_loading: bool,
+    /// Since when apply waits for records to be loaded, if it does, and the last entry that waited.
+    loading_ms: Option<u64>,
     loaded_index: u64,
     /// Whether background slices wait for records to be loaded.
     is_slice_loading: bool,
@@ -209,11 +212,12 @@ impl Node {
             disks: Disks::default(),
             confirmations,
             writing_records_ms: None,
+            unlogged_records: None,
             exports: VecDeque::new(),
             committed: VecDeque::new(),
             committed_bytes: 0,
             has_readies: false,
-            is_loading: false,
+            loading_ms: None,
             loaded_index: 0,
             is_slice_loading: false,
             quarantine: Quarantine::new(health.is_fenced(), &state),

@@ -81,6 +81,10 @@ pub const SEGMENT_BYTES: u64 = 64 << 20;
 /// Number of pending bytes at which an append first tries to flush.
 pub const MAX_PENDING_BYTES: usize = 8 << 20;
 
+/// Bytes appended without a flush above which even deferred writes wait for the disk. One bulk deletion could otherwise
+/// exhaust the memory.
+const BURST_BYTES_MAX: usize = 4 * MAX_PENDING_BYTES;
+
 pub fn segment_name(id: u32) -> String {
     segment::file_name(id)
 }
@@ -132,6 +136,8 @@ pub struct RevLog {
     is_low_on_space: bool,
     /// If writes are deferred, the files that may have unwritten records, oldest first.
     deferred: Option<Vec<Arc<DeferredFile>>>,
+    /// Bytes appended since the caller's last flush, in whole buffers.
+    burst_bytes: usize,
 }
 
 struct Active {
@@ -169,7 +175,12 @@ impl RevLog {
         let size = (RECORD_HEADER + len) as u64;
         if self.pending.buffer.len() >= MAX_PENDING_BYTES {
             // On failure, the records stay pending and the caller's next flush reports the error.
+            let burst_bytes = self.burst_bytes + self.pending.buffer.len();
             let _ = self.flush();
+            self.burst_bytes = burst_bytes;
+            if burst_bytes >= BURST_BYTES_MAX {
+                let _ = self.write_job().run();
+            }
         }
         let active = match &mut self.active {
             Some(active) if active.position + size <= active.limit => active,
@@ -202,6 +213,7 @@ impl RevLog {
         // Check even if nothing is pending: a member that can no longer checkpoint must not keep running until its next
         // write.
         self.sync.check()?;
+        self.burst_bytes = 0;
         let mut flushed = 0;
         let mut result = Ok(());
         while flushed < self.pending.chunks.len() {
@@ -283,10 +295,10 @@ impl RevLog {
 
     /// Returns a job that writes those records to their files.
     pub fn write_job(&mut self) -> WriteJob {
-        let Some(files) = &mut self.deferred else { return WriteJob(Vec::new()) };
+        let Some(files) = &mut self.deferred else { return WriteJob::new(&[]) };
         let sealed = files.len().saturating_sub(1);
         files.drain(..files[..sealed].iter().take_while(|file| file.unwritten_bytes() == 0).count());
-        WriteJob(files.clone())
+        WriteJob::new(files)
     }
 
     /// Returns the number of segments at the end of the log that may still be written to.

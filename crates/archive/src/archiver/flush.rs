@@ -36,7 +36,10 @@ impl Archiver {
         while mark.index < published.applied_index {
             let first = mark.index + 1;
             // A quorum of other members can commit an entry before it reaches this member's log.
-            let samples = self.shared().marks.between(first, published.logged_index.min(wal.range().1));
+            let samples = self
+                .shared()
+                .marks
+                .between(first, self.source.published().logged_index.min(published.applied_index).min(wal.range().1));
             if samples.is_empty() {
                 return Err(Error::other(format!("entry {first} has not reached this member's log")).into());
             }

@@ -129,7 +129,7 @@ impl Archiver {
     /// Uploads a base and reads it back. The log is streamed from an earlier index, so it covers what follows the base.
     fn take_base(&self, upkeep: &mut Upkeep, tenure: &Tenure, reason: &str) -> Result<(), Error> {
         self.may_export().map_err(Error::other)?;
-        let state = self.source.export().ok_or_else(|| Error::other("the member is fenced or stopping"))?;
+        let state = self.source.export_logged().ok_or_else(|| Error::other("the member is fenced or stopping"))?;
         let cetera_node::Published { feature_level, etcd_flags, .. } = *self.source.published();
         let mut shared = self.shared();
         let label = Label { id: shared.rng.next_u64(), time_ms: shared.clock.now_ms, feature_level, etcd_flags };

@@ -42,16 +42,16 @@ impl Node {
     /// keeps running meanwhile.
     fn waits_for_records(&mut self, effects: &mut Effects) -> bool {
         // Each entry waits at most once, so it is applied even if the records are evicted again.
-        if !self.is_loading
+        if self.loading_ms.is_none()
             && !self.health.is_broken()
             && let Some(entry) = self.committed.front().filter(|entry| entry.index > self.loaded_index)
             && entry.kind == EntryKind::Normal
             && let Some(cold) = self.state.cold_records(&entry.data)
         {
-            (self.is_loading, self.loaded_index) = (true, entry.index);
+            (self.loading_ms, self.loaded_index) = (Some(self.now_ms), entry.index);
             effects.jobs.push(Job::Load(cold, Loader::Apply));
         }
-        self.is_loading
+        self.loading_ms.is_some()
     }
 
     /// Has new entries logged with this member's flags for as long as apply follows etcd's rules.

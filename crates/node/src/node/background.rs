@@ -88,20 +88,20 @@ impl Node {
             self.write_checkpoint()?;
         }
         if self.checkpoints.is_due(self.state.store(), &self.published.view, self.now_ms) {
-            self.begin_checkpoint(effects)?;
+            self.begin_checkpoint()?;
         }
         let durable = if is_injected(Bug::CheckpointAheadOfLog) { u64::MAX } else { self.group.durable_index() };
         effects.jobs.extend(self.checkpoints.take_logged(durable));
         Ok(())
     }
 
-    pub(super) fn begin_checkpoint(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
+    pub(super) fn begin_checkpoint(&mut self) -> Result<(), Fatal> {
         self.checkpoints.begun();
         let sync = self.state.store_mut().sync_ahead().map_err(fatal)?;
         if sync.is_empty() {
             return self.write_checkpoint();
         }
-        effects.jobs.push(Job::SyncLog(sync));
+        self.checkpoints.sync(self.state.applied_index(), Job::SyncLog(sync));
         Ok(())
     }
 
@@ -125,7 +125,7 @@ impl Node {
                 // The files of a replaced state may be gone.
                 return error.filter(|_| log == self.checkpoints.log()).map_or(Ok(()), |error| Err(Fatal(error)));
             }
-            JobDone::Loaded(Loader::Apply) => self.is_loading = false,
+            JobDone::Loaded(Loader::Apply) => self.loading_ms = None,
             JobDone::Loaded(Loader::Slices) => self.is_slice_loading = false,
             JobDone::LogSynced => {
                 if !self.checkpoints.log_synced() {

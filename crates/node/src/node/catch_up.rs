@@ -67,7 +67,7 @@ impl Node {
         }
         if self.outgoing.wants_another(&members, self.state.applied_index()) && !self.checkpoints.is_in_progress() {
             self.outgoing.make();
-            self.begin_checkpoint(effects)?;
+            self.begin_checkpoint()?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ impl Node {
     /// Broadcasts the commit index before a slow apply, and returns whether it did. The followers then apply at the
     /// same time as the leader. Otherwise they would start when it has finished, and the stall would double.
     pub(super) fn broadcast_commit_before_slow_apply(&mut self, effects: &mut Effects) -> bool {
-        if self.is_loading {
+        if self.loading_ms.is_some() {
             return false;
         }
         let requests = self.committed.iter().filter(|entry| entry.kind == EntryKind::Normal);

@@ -6,15 +6,16 @@
 //! adds an outage.
 
 use super::{Mode, Node};
-use crate::event::{Effects, Reply, Ticket};
+use crate::event::{Effects, Rejection, Reply, Ticket};
 use crate::job::Job;
 use crate::limits;
+use crate::replies::reject_all;
 
 impl Node {
     /// Returns how much more data may wait for the disk.
     pub(super) fn backlog_room(&self) -> usize {
         let records = self.state.store().log().unwritten_bytes() as usize;
-        let unapplied = if self.is_loading { self.committed_bytes } else { 0 };
+        let unapplied = if self.loading_ms.is_some() { self.committed_bytes } else { 0 };
         self.config.backlog_bytes.saturating_sub(self.writes.bytes() + records + unapplied)
     }
 
@@ -33,15 +34,18 @@ impl Node {
         let log = self.state.store_mut().log_mut();
         if self.writing_records_ms.is_none() && log.unwritten_bytes() >= bytes_min {
             self.writing_records_ms = Some(self.now_ms);
-            effects.jobs.push(Job::WriteRecords { log: self.checkpoints.log(), job: log.write_job() });
+            let job = Job::WriteRecords { log: self.checkpoints.log(), job: log.write_job() };
+            self.unlogged_records = Some((self.state.applied_index(), job));
         }
+        // A salvage takes the records in the files as proof that the log's entries are committed.
+        let durable = self.group.durable_index();
+        effects.jobs.extend(self.unlogged_records.take_if(|(index, _)| *index <= durable).map(|(_, job)| job));
     }
 
     /// Responds with `reply` once the log has all entries that are applied now.
     pub(super) fn reply_when_logged(&mut self, ticket: Ticket, reply: Reply, effects: &mut Effects) {
-        // The oldest request has timed out by now.
         if self.exports.len() >= limits::HELD_EXPORTS_MAX {
-            self.exports.pop_front();
+            reject_all(self.exports.pop_front().map(|(_, oldest, _)| oldest), Rejection::Timeout, &mut effects.replies);
         }
         self.exports.push_back((self.state.applied_index(), ticket, reply));
         self.log_advanced(effects);
@@ -63,7 +67,8 @@ impl Node {
         if self.mode == Mode::Running {
             // The revision log may be on another disk, which matters only once it has filled the backlog.
             let records_ms = self.writing_records_ms.filter(|_| self.backlog_room() == 0).map_or(0, |at| now_ms - at);
-            let latency_ms = self.writes.latency_ms(now_ms).max(records_ms);
+            let loading_ms = self.loading_ms.map_or(0, |at| now_ms - at);
+            let latency_ms = self.writes.latency_ms(now_ms).max(records_ms).max(loading_ms);
             self.disks.measured(latency_ms, tick_ms, election_ms);
             // Without writes, a slow sync would remain the latest.
             let pause_ms = if self.disks.is_slow() { election_ms } else { 1 };

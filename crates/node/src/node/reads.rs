@@ -1,5 +1,7 @@
 //! Drives the confirmation rounds that linearizable reads and lease requests share.
 
+use std::cell::LazyCell;
+
 use super::Node;
 use crate::event::{Effects, Reply};
 use crate::leases::revoked_by;
@@ -45,8 +47,8 @@ impl Node {
         let leads = self.leads();
         let mut ready = self.reads.ready(self.state.applied_index());
         // While an entry waits for the disk, a renewal depends on it only if its lease is granted or revoked there.
-        if self.is_loading && self.reads.waits_for_apply() {
-            let revoked = revoked_by(self.committed.iter().map(|entry| &entry.data));
+        if self.loading_ms.is_some() && self.reads.waits_for_apply() {
+            let revoked = LazyCell::new(|| revoked_by(self.group.requests_after(self.state.applied_index())));
             ready
                 .extend(self.reads.take_renewals(|id| self.state.leases().get(id).is_some() && !revoked.contains(&id)));
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cetera_archive::Source;
 use cetera_net::clock;
+use cetera_node::Ticket;
 use cetera_node::shell::DiskSpace;
 use cetera_node::{Event, Published, Reply, Unarchived};
 use cetera_state::StateExport;
@@ -59,6 +60,15 @@ fn disk_share(free: u64, log: u64, reserve: u64) -> u64 {
     free.saturating_add(log).saturating_sub(reserve) / DISK_SHARE
 }
 
+impl NodeSource {
+    fn request_export(&self, event: fn(Ticket) -> Event) -> Option<StateExport> {
+        match self.node.request(event, self.timeout)? {
+            Reply::Exported(state) => Some(*state),
+            _ => None,
+        }
+    }
+}
+
 impl Source for NodeSource {
     fn published(&self) -> Arc<Published> {
         self.node.published()
@@ -73,10 +83,11 @@ impl Source for NodeSource {
     }
 
     fn export(&self) -> Option<StateExport> {
-        match self.node.request(Event::ExportLogged, self.timeout)? {
-            Reply::Exported(state) => Some(*state),
-            _ => None,
-        }
+        self.request_export(Event::Export)
+    }
+
+    fn export_logged(&self) -> Option<StateExport> {
+        self.request_export(Event::ExportLogged)
     }
 
     /// The archiver calls this every second, even during an outage, so the limit follows the free space.

@@ -11,7 +11,7 @@ use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Published;
 use cetera_node::event::{Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
-use cetera_node::job::{Job, Lane};
+use cetera_node::job::{Job, JobDone, Lane, Loader};
 use cetera_node::shell::Environment;
 use cetera_node::snapshot::SnapshotSend;
 use cetera_node::tally::Tally;
@@ -137,6 +137,17 @@ impl Environment for Process {
     }
 
     fn work(&mut self, job: Job) -> bool {
+        // Apply waits for this load, so it does not queue behind background reads. At most one runs at a time.
+        if let Job::Load(cold, Loader::Apply) = &job {
+            let (cold, handle) = (cold.clone(), self.handle.clone());
+            let load = move || {
+                cold.load();
+                handle.send(Event::Job(JobDone::Loaded(Loader::Apply)));
+            };
+            if std::thread::Builder::new().name("cetera-load".into()).spawn(load).is_ok() {
+                return true;
+            }
+        }
         match job.lane() {
             Lane::Work => self.jobs.send(ShellJob::Node(job)).is_ok(),
             Lane::Reads => self.reads.send(job).is_ok(),

@@ -45,8 +45,6 @@ struct Chunk {
     /// The first revision in the response.
     first: i64,
     count: u64,
-    /// Index of the first hit after the response.
-    end: usize,
     head: Head,
     events: Bytes,
 }
@@ -116,7 +114,7 @@ impl Encoder<'_> {
         if count > 0 {
             let revision = self.pass.through.filter(|_| body.end == hits.len()).unwrap_or(last);
             let head = Head::new(self.origin, revision);
-            body.chunks.push(Chunk { first, count, end: body.end, head, events: sink.retain(out.freeze()) });
+            body.chunks.push(Chunk { first, count, head, events: sink.retain(out.freeze()) });
         }
         Ok(encoded)
     }

@@ -25,6 +25,8 @@ pub(crate) struct DeferredFile {
     file: OnceLock<Arc<dyn File>>,
     /// The bytes below this offset are in the file. Changed only under the `tail` lock.
     written: AtomicU64,
+    /// The bytes below this offset may be written. The owner decides, so that the file is never ahead of its other data.
+    released: AtomicU64,
     /// The end of the appended bytes.
     end: AtomicU64,
     /// The bytes from `written` to `end`, as chunks with their offsets. Never locked during I/O.
@@ -32,12 +34,17 @@ pub(crate) struct DeferredFile {
     draining: Mutex<()>,
 }
 
-/// Writes the records that were flushed before it runs. Blocks on disk I/O.
-pub struct WriteJob(pub(super) Vec<Arc<DeferredFile>>);
+/// Writes the records that were flushed before it was created. Blocks on disk I/O.
+pub struct WriteJob(Vec<(Arc<DeferredFile>, u64)>);
 
 impl WriteJob {
+    pub(super) fn new(files: &[Arc<DeferredFile>]) -> WriteJob {
+        WriteJob(files.iter().map(|file| (file.clone(), file.end.load(Ordering::Acquire))).collect())
+    }
+
     pub fn run(self) -> Result<(), LogError> {
-        self.0.iter().try_for_each(|file| {
+        self.0.iter().try_for_each(|(file, end)| {
+            file.released.fetch_max(*end, Ordering::AcqRel);
             let name = file.path.file_name().unwrap_or_default().to_string_lossy();
             file.drain().map_err(LogError::io(&name, "write"))
         })
@@ -54,6 +61,7 @@ impl DeferredFile {
             length,
             file,
             written: end.into(),
+            released: end.into(),
             end: end.into(),
             tail: Mutex::default(),
             draining: ().into(),
@@ -69,10 +77,12 @@ impl DeferredFile {
         self.written.load(Ordering::Acquire)
     }
 
-    /// Writes the bytes appended so far. A failure loses nothing, and the call can be repeated.
+    /// Writes the released bytes. A failure loses nothing, and the call can be repeated.
     fn drain(&self) -> io::Result<()> {
         let _draining = lock(&self.draining);
-        let chunks: Vec<Bytes> = lock(&self.tail).iter().map(|(_, chunk)| chunk.clone()).collect();
+        let released = self.released.load(Ordering::Acquire);
+        let chunks: Vec<Bytes> =
+            lock(&self.tail).iter().take_while(|(at, _)| *at < released).map(|(_, chunk)| chunk.clone()).collect();
         if chunks.is_empty() {
             return Ok(());
         }
@@ -181,7 +191,9 @@ impl File for DeferredFile {
         }
     }
 
+    /// Also releases the bytes, so that the next sync covers them.
     fn write_out(&self, offset: u64, len: u64) {
+        self.released.fetch_max(offset + len, Ordering::AcqRel);
         if let Some((file, len)) = self.on_disk(offset, len) {
             file.write_out(offset, len);
         }

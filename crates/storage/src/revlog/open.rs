@@ -64,6 +64,7 @@ pub(crate) fn open(
         relocating: false,
         is_low_on_space: false,
         deferred: None,
+        burst_bytes: 0,
     })
 }
 
