@@ -66,7 +66,6 @@ use crate::history::Peers;
 use crate::job::Job;
 use crate::leader::Leader;
 use crate::leases::Leases;
-use crate::limits;
 use crate::log_writes::LogWrites;
 use crate::migration::Migration;
 use crate::nospace::SpaceMonitor;
@@ -106,7 +105,9 @@ pub struct Node {
     confirmations: Confirmations,
     /// When the job that writes the revision log was created, until it ends.
     writing_records_ms: Option<u64>,
-    /// That job, until the write-ahead log is durable through this index.
+    /// When the next such job is due.
+    records_due_ms: u64,
+    /// The job, until the write-ahead log is durable through this index.
     unlogged_records: Option<(u64, Job)>,
     /// Exports that wait for the log to reach their index.
     exports: VecDeque<(u64, Ticket, Reply)>,
@@ -212,6 +213,7 @@ impl Node {
             disks: Disks::default(),
             confirmations,
             writing_records_ms: None,
+            records_due_ms: 0,
             unlogged_records: None,
             exports: VecDeque::new(),
             committed: VecDeque::new(),
@@ -416,7 +418,7 @@ impl Node {
         self.settle_history()?;
         self.publish(effects)?;
         // Publishing has flushed this step's records.
-        self.write_records(limits::RECORDS_WRITE_BYTES.min(self.config.in_flight_bytes() as u64), effects);
+        self.write_records(effects);
         Ok(())
     }
 

@@ -115,6 +115,7 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     let member = serving(&data);
     let value = "v".repeat(100 << 10);
     assert!(put(&member, "key0", &value));
+    site::await_record(&data, "key0");
     let (log, away) = (data.join("member/log"), data.join("member/away"));
     std::fs::rename(&log, &away).expect("moved");
     let mut acknowledged = 1;
@@ -127,7 +128,7 @@ fn a_fatal_storage_error_exits_without_losing_acknowledged_writes() {
     // Who waited for the member in vain may have waited for long.
     let is_complaint = |line: &&str| !["\"level\":\"info\"", "took too long"].iter().any(|other| line.contains(other));
     let complaints: Vec<&str> = text.lines().filter(|line| !line.is_empty()).filter(is_complaint).collect();
-    assert!(complaints.len() == 1 && complaints[0].contains("revision log: create segment-"), "{complaints:#?}");
+    assert!(complaints.len() == 1 && complaints[0].contains("revision log: write segment-"), "{complaints:#?}");
     std::fs::rename(&away, &log).expect("moved back");
     let keys = serving(&data).ctl("get --prefix key --keys-only").split_whitespace().count();
     assert!(keys >= acknowledged, "{keys} of {acknowledged}");

@@ -30,7 +30,9 @@ impl Site {
     /// Holds a stopped member in `data`, with the key `a` and its log in `wal`.
     pub(super) fn new() -> Site {
         let site = Site(tempfile::tempdir().expect("a directory"));
-        site.start("data", Some("wal")).ctl("put a precious");
+        let member = site.start("data", Some("wal"));
+        member.ctl("put a precious");
+        await_record(&site.path("data"), "precious");
         site
     }
 
@@ -110,4 +112,14 @@ pub(super) fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         found.insert(path.clone(), target.or_else(|_| fs::read(&path)).unwrap_or_default());
     }
     found
+}
+
+/// Waits until `text` is in the revision log's files, which are written in the background.
+pub(super) fn await_record(data: &Path, text: &str) {
+    let mut grep = Command::new("grep");
+    grep.args(["-rqsF", text]).arg(data.join("member/log"));
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    while !grep.status().expect("grep runs").success() {
+        assert!(std::time::Instant::now() < deadline, "{text} does not reach the revision log");
+    }
 }

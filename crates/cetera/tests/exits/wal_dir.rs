@@ -152,7 +152,8 @@ fn a_stopped_member_is_salvaged_and_restored() {
     let member = site.start("data", None);
     member.ctl("user add reader:secret");
     let lease = member.ctl("lease grant 600").split(' ').nth(1).expect("an ID").to_owned();
-    member.ctl(&format!("put b 1 --lease={lease}"));
+    member.ctl(&format!("put b leased --lease={lease}"));
+    crate::site::await_record(&site.path("data"), "leased");
     assert!(site.sh("! $CETERA util snapshot salvage data saved.db").contains("stop it first"));
     drop(member);
 

@@ -5,6 +5,8 @@
 //! backlog has room. It therefore hands over, and never merely steps down: when all disks are slow, an election only
 //! adds an outage.
 
+use cetera_storage::revlog::WriteJob;
+
 use super::{Mode, Node};
 use crate::event::{Effects, Rejection, Reply, Ticket};
 use crate::job::Job;
@@ -29,17 +31,28 @@ impl Node {
         }
     }
 
-    /// Starts writing the revision log if at least `bytes_min` are only in memory.
-    pub(super) fn write_records(&mut self, bytes_min: u64, effects: &mut Effects) {
+    /// Starts writing the revision log once per tick, or sooner if much of it is only in memory.
+    pub(super) fn write_records(&mut self, effects: &mut Effects) {
+        let bytes_min = match self.now_ms >= self.records_due_ms {
+            true => 1,
+            false => limits::RECORDS_WRITE_BYTES.min(self.config.in_flight_bytes() as u64),
+        };
         let log = self.state.store_mut().log_mut();
         if self.writing_records_ms.is_none() && log.unwritten_bytes() >= bytes_min {
-            self.writing_records_ms = Some(self.now_ms);
+            (self.writing_records_ms, self.records_due_ms) = (Some(self.now_ms), self.now_ms + self.config.tick_ms);
             let job = Job::WriteRecords { log: self.checkpoints.log(), job: log.write_job() };
             self.unlogged_records = Some((self.state.applied_index(), job));
         }
         // A salvage takes the records in the files as proof that the log's entries are committed.
         let durable = self.group.durable_index();
         effects.jobs.extend(self.unlogged_records.take_if(|(index, _)| *index <= durable).map(|(_, job)| job));
+    }
+
+    /// Returns a job that writes the rest of the revision log after a stop, unless the write-ahead log lags behind it.
+    /// Only a salvage without the write-ahead log needs those records.
+    pub fn last_write(&mut self) -> Option<WriteJob> {
+        let is_logged = self.group.durable_index() >= self.state.applied_index();
+        is_logged.then(|| self.state.store_mut().log_mut().write_job())
     }
 
     /// Responds with `reply` once the log has all entries that are applied now.
@@ -63,7 +76,6 @@ impl Node {
     /// Measures this member's disk and acts on the result. Called on every tick, with the applied index at the last one.
     pub(super) fn watch_disks(&mut self, applied_before: u64, effects: &mut Effects) {
         let (now_ms, tick_ms, election_ms) = (self.now_ms, self.config.tick_ms, self.config.election_ms);
-        self.write_records(1, effects);
         if self.mode == Mode::Running {
             // The revision log may be on another disk, which matters only once it has filled the backlog.
             let records_ms = self.writing_records_ms.filter(|_| self.backlog_room() == 0).map_or(0, |at| now_ms - at);

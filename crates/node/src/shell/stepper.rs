@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use cetera_storage::revlog::WriteJob;
+
 use super::due::Due;
 use super::log_space::{proposed_bytes, write_bytes};
 use super::{Environment, SteppedBy};
@@ -48,6 +50,11 @@ impl Stepper {
 
     pub fn node(&self) -> &Node {
         &self.node
+    }
+
+    /// See [`Node::last_write`].
+    pub fn last_write(&mut self) -> Option<WriteJob> {
+        self.node.last_write()
     }
 
     /// Returns whether a delivering thread may run a turn. It may not while a step is unfinished.

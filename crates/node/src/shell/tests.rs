@@ -210,7 +210,8 @@ fn a_follower_acknowledges_after_the_sync_and_leaves_a_long_apply_to_the_node_th
         stepper.turn(SteppedBy::OtherThread, env).expect("a turn");
         env.left()
     };
-    assert_eq!(push_peer_messages(appended(&[put(1)], 4, 3), &mut stepper, &mut env)[..1], ["log"]);
+    // The message is a receipt for the new leader.
+    assert_eq!(push_peer_messages(appended(&[put(1)], 4, 3), &mut stepper, &mut env)[..2], ["messages", "log"]);
     let persisted = env.sync().expect("it was written");
     env.inbox.submit(persisted);
     stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn");

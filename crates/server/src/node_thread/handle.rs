@@ -348,6 +348,8 @@ impl NodeHandle {
             }
             match stepper.turns(process) {
                 Ok(_) if stopping => {
+                    // After a failure, the next start replays the records from the write-ahead log as usual.
+                    let _ = stepper.last_write().map(|job| job.run());
                     *guard = None;
                     return Ok(());
                 }

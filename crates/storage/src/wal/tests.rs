@@ -375,7 +375,7 @@ fn the_log_reports_its_size_limit_but_still_appends() {
         wal.append_synced(&batch([entry(index, 1, 500)])).unwrap();
         index += 1;
     }
-    assert!(wal.bytes() <= 8192 * 4 && index > 20);
+    assert!(wal.bytes() <= 8192 * 4 && wal.bytes() > 8192 * 3);
     for _ in 0..20 {
         wal.append_synced(&batch([entry(index, 1, 500)])).expect("another member may have proposed it");
         index += 1;
