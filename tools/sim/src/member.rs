@@ -196,7 +196,9 @@ impl SimMember {
     fn turns(&mut self) -> Result<(), Stopped> {
         loop {
             self.stepper.turns(&mut self.process).map_err(|fatal| Stopped(fatal.0))?;
-            self.process.sync_late();
+            if self.process.events.is_empty() {
+                self.process.sync_late();
+            }
             if let Some(stopped) = self.process.stopped.take() {
                 return Err(stopped);
             }

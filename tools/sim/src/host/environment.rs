@@ -7,6 +7,7 @@ use cetera_node::event::{Effects, Event, EventBatch, Reply, Ticket, WalWrite};
 use cetera_node::job::Job;
 use cetera_node::shell::Environment;
 use cetera_node::snapshot::SnapshotSend;
+use cetera_node::tally::Tally;
 use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_services::NodeAccess as _;
@@ -68,6 +69,15 @@ impl Environment for ShellEnv<'_> {
         self.process().access.set_disk_low(low);
     }
 
+    fn tally(&mut self, tally: &Tally, _took: Duration) {
+        if let Some(to) = tally.handover {
+            self.core
+                .trace
+                .say(self.core.now_us, &self.host.name(), || format!("hands over to {to:x}: its disk is slow"));
+            self.core.handovers += 1;
+        }
+    }
+
     fn stepped(&mut self, node: &Node, effects: &Effects) {
         if self.host.disk.has_stopped() {
             return;
@@ -78,10 +88,6 @@ impl Environment for ShellEnv<'_> {
             core.trace.say(core.now_us, &format!("m{index}"), || format!("installs a snapshot at {through}"));
             core.checks.mirror(index).snapshot(through);
             core.snapshots += 1;
-        }
-        if let Some(to) = effects.tally.handover {
-            core.trace.say(core.now_us, &format!("m{index}"), || format!("hands over to {to:x}: its disk is slow"));
-            core.handovers += 1;
         }
         core.checks.stepped(index, node);
         if let Some(published) = &effects.publish {
