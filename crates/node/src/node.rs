@@ -496,7 +496,11 @@ impl Node {
             self.reads.confirmed(&read.context, read.index);
         }
         self.committed_bytes += ready.committed.iter().map(|entry| entry.data.len()).sum::<usize>();
-        self.committed.extend(ready.committed);
+        if self.committed.is_empty() {
+            self.committed = ready.committed.into();
+        } else {
+            self.committed.extend(ready.committed);
+        }
         self.has_readies = true;
         Ok(())
     }

@@ -1,18 +1,22 @@
 //! Estimates the cost of an entry before it is applied: the keys that it deletes, because one small request can cover
 //! millions, and the records that it must read from disk.
 
-use bytes::Bytes;
 use cetera_mvcc::{Cold, Location};
 use cetera_proto::etcdserverpb::{Compare, DeleteRangeRequest, LeaseRevokeRequest, PutRequest};
 use cetera_proto::wire::raft_request::{DELETE_RANGE, LEASE_REVOKE, PUT, TXN};
 use prost::Message;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use crate::kv::reads_pairs;
 use crate::state::State;
-use crate::wire::{Field, next_field};
 
 /// `TxnRequest.compare`.
 const COMPARE: u32 = 1;
+/// `Compare.target`, and the lowest target that the index lacks.
+const COMPARE_TARGET: u32 = 2;
+const TARGET_VALUE: u64 = 3;
+/// `PutRequest.ignore_value` and `PutRequest.ignore_lease`.
+const PUT_IGNORES: [u32; 2] = [5, 6];
 /// `RequestOp.request_put`.
 const OP_PUT: u32 = 2;
 /// Records examined per entry, which bounds the memory of the result.
@@ -27,11 +31,12 @@ const OP_TXN: u32 = 4;
 impl State {
     /// Returns an upper bound on the keys that a log entry deletes if it is applied next, counting both branches of a
     /// transaction. Takes O(log n) per range, and returns 0 for a malformed entry.
-    pub fn deletions(&self, entry: &Bytes) -> u64 {
-        for (number, request) in messages(entry.clone()) {
+    pub fn deletions(&self, entry: &[u8]) -> u64 {
+        for (number, request) in messages(entry) {
             match number {
                 DELETE_RANGE => return self.deletions_of_range(request),
                 TXN => return self.deletions_of_txn(request),
+                PUT => return 0,
                 LEASE_REVOKE => {
                     let lease = LeaseRevokeRequest::decode(request).ok().and_then(|revoke| self.leases.get(revoke.id));
                     return lease.map_or(0, |lease| lease.key_count() as u64);
@@ -44,9 +49,9 @@ impl State {
 
     /// Returns the records that are not in memory and may decide the outcome of a log entry if it is applied next.
     /// Records that are needed only for its response are not included, because apply leaves those to the caller.
-    pub fn cold_records(&self, entry: &Bytes) -> Option<Cold> {
+    pub fn cold_records(&self, entry: &[u8]) -> Option<Cold> {
         let mut needed = Vec::new();
-        let (number, request) = messages(entry.clone()).find(|(number, _)| [PUT, TXN].contains(number))?;
+        let (number, request) = messages(entry).find(|(number, _)| [PUT, TXN].contains(number))?;
         let mut txns = Vec::new();
         if number == PUT {
             self.read_by_put(request, &mut needed)
@@ -64,6 +69,8 @@ impl State {
                         }
                     }
                 } else if number == COMPARE
+                    && fields(field)
+                        .any(|it| matches!(it, (COMPARE_TARGET, Field::Int(target)) if target >= TARGET_VALUE))
                     && let Some(compare) = Compare::decode(field).ok().filter(reads_pairs)
                 {
                     let room = COMPARED_RECORDS_MAX.saturating_sub(needed.len()).max(1);
@@ -71,16 +78,18 @@ impl State {
                 }
             }
         }
-        self.store.log().cold(needed)
+        if needed.is_empty() { None } else { self.store.log().cold(needed) }
     }
 
-    fn read_by_put(&self, request: Bytes, needed: &mut Vec<Location>) {
-        if let Some(put) = PutRequest::decode(request).ok().filter(|put| put.ignore_value || put.ignore_lease) {
+    fn read_by_put(&self, request: &[u8], needed: &mut Vec<Location>) {
+        if fields(request).any(|(number, _)| PUT_IGNORES.contains(&number))
+            && let Ok(put) = PutRequest::decode(request)
+        {
             needed.extend(self.store.locations(&put.key, &[]));
         }
     }
 
-    fn deletions_of_txn(&self, request: Bytes) -> u64 {
+    fn deletions_of_txn(&self, request: &[u8]) -> u64 {
         let mut deletions = 0;
         let mut txns = vec![request];
         while let Some(txn) = txns.pop() {
@@ -96,14 +105,40 @@ impl State {
         deletions
     }
 
-    fn deletions_of_range(&self, request: Bytes) -> u64 {
+    fn deletions_of_range(&self, request: &[u8]) -> u64 {
         DeleteRangeRequest::decode(request).map_or(0, |it| self.store.key_count(&it.key, &it.range_end))
     }
 }
 
-/// Iterates over the length-delimited fields of a message with their numbers, stopping at the first decoding error.
-fn messages(mut message: Bytes) -> impl Iterator<Item = (u32, Bytes)> {
-    std::iter::from_fn(move || next_field(&mut message).ok().flatten()).filter_map(|(number, field)| match field {
+enum Field<'a> {
+    Int(u64),
+    Message(&'a [u8]),
+    Other,
+}
+
+/// Iterates over the fields of a message with their numbers, stopping at the first decoding error. It runs for every
+/// entry, so it borrows instead of decoding.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Field<'_>)> {
+    std::iter::from_fn(move || {
+        if message.is_empty() {
+            return None;
+        }
+        let (number, wire_type) = decode_key(&mut message).ok()?;
+        let field = match wire_type {
+            WireType::Varint => Field::Int(decode_varint(&mut message).ok()?),
+            WireType::LengthDelimited => {
+                let len = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
+                Field::Message(message.split_off(..len)?)
+            }
+            other => skip_field(other, number, &mut message, DecodeContext::default()).ok().map(|()| Field::Other)?,
+        };
+        Some((number, field))
+    })
+}
+
+/// Iterates over the length-delimited fields.
+fn messages(message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    fields(message).filter_map(|(number, field)| match field {
         Field::Message(bytes) => Some((number, bytes)),
         Field::Int(_) | Field::Other => None,
     })

@@ -17,9 +17,6 @@ use crate::health::Trust;
 use crate::job::{Job, Loader};
 use crate::limits;
 
-/// Capacity of the queue of committed entries that is retained between steps.
-const KEPT_ENTRIES: usize = 64;
-
 impl Node {
     pub(super) fn apply_committed(&mut self, effects: &mut Effects) -> Result<(), Fatal> {
         if !std::mem::take(&mut self.has_readies) && self.committed.is_empty() {
@@ -31,7 +28,6 @@ impl Node {
             self.committed_bytes -= entry.data.len();
             self.apply_entry(entry, effects)?;
         }
-        self.committed.shrink_to(KEPT_ENTRIES);
         self.group.applied(self.state.applied_index());
         self.peers.decide_from_log(&self.state);
         self.annotate_entries();

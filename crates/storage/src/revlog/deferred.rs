@@ -90,7 +90,15 @@ impl DeferredFile {
             _ = self.file.set(create(self.vfs.as_ref(), &self.path, self.length)?);
         }
         let slices: Vec<&[u8]> = chunks.iter().map(AsRef::as_ref).collect();
-        self.file()?.write_at(&slices, self.written())?;
+        let (mut rest, mut at) = (&slices[..], self.written());
+        while !rest.is_empty() {
+            let (mut count, mut bytes) = (0, 0);
+            while count < rest.len() && bytes < WRITE_BYTES {
+                (count, bytes) = (count + 1, bytes + rest[count].len());
+            }
+            self.file()?.write_at(&rest[..count], at)?;
+            (rest, at) = (&rest[count..], at + bytes as u64);
+        }
         let mut tail = lock(&self.tail);
         tail.drain(..chunks.len());
         tail.shrink_to(chunks.len().min(KEPT_CHUNKS));
@@ -119,6 +127,10 @@ impl DeferredFile {
         (self.written().clamp(offset, end), parts.collect())
     }
 }
+
+/// Size at which a write takes no further chunk. The page cache allocates a larger write as one large folio, which costs
+/// more than the system calls that it saves.
+const WRITE_BYTES: usize = 16 << 10;
 
 /// Capacity of the chunk queue that is retained after a write.
 const KEPT_CHUNKS: usize = 256;
