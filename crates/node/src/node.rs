@@ -287,7 +287,7 @@ impl Node {
     }
 
     /// Reports the free space above the reserve on the disks of the write-ahead log and of the store. If the store's
-    /// is used up, the node reclaims space that it would otherwise leave.
+    /// is nearly used up, the node reclaims space that it would otherwise leave.
     pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
         self.retention.set_spare_bytes(wal_spare_bytes);
         self.state.store_mut().set_low_on_space(is_low);

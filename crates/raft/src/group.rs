@@ -240,11 +240,10 @@ impl Group {
         if self.election_waits_for_disks() {
             return;
         }
-        if !self.may_campaign() && self.would_campaign() {
+        if !self.may_campaign() && (self.would_campaign() || (self.leader_is_silent() && !self.barred)) {
             // This member may not campaign, but must still treat the leader as silent so that it grants votes to
-            // others.
-            let raft = &mut self.raw.raft;
-            raft.election_elapsed = raft.election_elapsed.max(self.config.election_ticks);
+            // others. The random part of its timeout starts afterward, because members often finish a sync together.
+            self.raw.raft.election_elapsed = self.config.election_ticks;
             return;
         }
         self.raw.tick();

@@ -66,7 +66,7 @@ impl Node {
                     && self.admits(from, stamp, true)
                     && self.peers.trusts_state_of(History::of(stamp))
                 {
-                    self.incoming.arrived(snapshot);
+                    self.snapshot_arrived(snapshot, effects);
                 }
             }
             Event::SnapshotSent { to, id, ok } => self.snapshot_sent(to, id, ok),

@@ -24,8 +24,10 @@ use cetera_state::auth::TokenEffect;
 
 use super::{Mode, Node, fatal};
 use crate::event::{Effects, Fatal, Rejection};
+use crate::health::Trust;
 use crate::history::History;
 use crate::job::{CatchUp, Job};
+use crate::snapshot::PreparedSnapshot;
 
 impl Node {
     /// Returns whether `message` announces a snapshot beyond this member's commit index.
@@ -33,6 +35,17 @@ impl Node {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         message.r#type() == raftpb::MessageType::MsgSnap
             && metadata.is_none_or(|metadata| metadata.index > self.group.committed())
+    }
+
+    /// Queues a received snapshot, unless it lacks a compaction that this member applied earlier. This member may then
+    /// have the only copy of restored data (see [`Node::may_repair`]), so it fences itself instead of catching up.
+    pub(super) fn snapshot_arrived(&mut self, snapshot: Box<PreparedSnapshot>, effects: &mut Effects) {
+        let catches_up = !snapshot.is_resync() && snapshot.index() >= self.state.applied_index();
+        if !catches_up || self.may_repair(snapshot.state().store().compacted(), self.state.store().compacted()) {
+            self.incoming.arrived(snapshot);
+        } else if !self.health.is_fenced() {
+            self.fence(Trust::Faulty, effects);
+        }
     }
 
     /// Installs the snapshot that the group has accepted.

@@ -36,7 +36,7 @@ impl Node {
         let is_behind = self.confirmations.is_behind(self.now_ms);
         if is_behind != self.confirmations.was_behind && self.leader() != 0 {
             let is_new_leader = self.now_ms < self.leader_since_ms + self.config.election_ms;
-            if !is_behind || !is_new_leader {
+            if !is_behind || (!is_new_leader && self.group.committed_in_term()) {
                 (self.confirmations.was_behind, effects.tally.behind) = (is_behind, Some(is_behind));
             }
         }

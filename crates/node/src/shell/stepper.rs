@@ -164,7 +164,8 @@ impl Stepper {
             let reserve = space.reserve(self.options.reserve_bytes);
             let low = space.is_low(reserve);
             self.is_measuring = false;
-            self.node.set_disk_space(space.wal_spare(reserve), low);
+            // Start reclaiming space well before writes are rejected, because a new segment takes much of it at once.
+            self.node.set_disk_space(space.wal_spare(reserve), space.is_low(reserve + self.options.reserve_bytes));
             if std::mem::replace(&mut self.disk_low, low) != low {
                 env.disk_low(low, reserve);
             }

@@ -23,8 +23,8 @@ impl Group {
 
     /// Makes the next ready sync the log even if nothing has changed, so that the caller can measure the disk.
     pub fn request_sync(&mut self) {
-        // A candidate ignores votes while its log has unsynced writes.
-        self.wants_sync = matches!(self.role(), Role::Follower | Role::Leader);
+        // During an election, it would delay campaigns and votes.
+        self.wants_sync = self.leader() != raft::INVALID_ID && !self.leader_is_silent();
     }
 
     /// Returns whether the entry at `index` may be applied before it is durable.
