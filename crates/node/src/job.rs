@@ -24,9 +24,9 @@ use cetera_storage::vfs::{File, Vfs};
 use cetera_storage::wal::WalReader;
 
 use crate::checkpoint_sink::Sink;
+use crate::disk_space::DiskSpace;
 use crate::evidence::{self, SaveState};
 use crate::replay::{decode, each_logged};
-use crate::shell::DiskSpace;
 use crate::snapshot::{PreparedSnapshot, SnapshotFiles};
 
 /// Revision log bytes that one scrub job reads. Reads for lagging members queue behind it.

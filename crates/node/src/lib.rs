@@ -16,6 +16,7 @@ mod checkpoints;
 mod clock;
 mod compaction;
 mod contacts;
+mod disk_space;
 mod disks;
 pub mod event;
 pub mod evidence;

@@ -26,7 +26,6 @@
 //! - The only lock held across an fsync is the write-ahead log's, and no thread takes it while stepping the node.
 //! - A step waits for the disk only to install another member's state, or to record the cluster's history once.
 
-mod disk;
 mod due;
 mod inbox;
 mod log;
@@ -39,11 +38,11 @@ use std::time::Duration;
 use cetera_proto::ceterapb::PeerMessage;
 use cetera_state::auth::TokenEffect;
 
-pub use self::disk::DiskSpace;
 pub use self::inbox::{Inbox, Next};
 pub use self::log::{Appended, DISK_FULL_RETRY, DiskSteps, LogWriter, Written, put_back};
 pub use self::log_space::{LogSpace, write_bytes};
 pub use self::stepper::{Options, Stepper};
+pub use crate::disk_space::DiskSpace;
 use crate::event::{Effects, Event, EventBatch, Keepalive, Reply, Ticket, WalWrite};
 use crate::job::Job;
 use crate::node::Node;

@@ -69,3 +69,15 @@ pub trait Io {
     /// Returns a number that is unique in the run.
     fn unique(&mut self) -> u64;
 }
+
+pub fn put(key: &str, value: bytes::Bytes, lease: i64) -> Request {
+    Request::Put(pb::PutRequest { key: key.to_owned().into(), value, lease, ..Default::default() })
+}
+
+pub fn grant(id: i64, ttl: i64) -> Request {
+    Request::LeaseGrant(pb::LeaseGrantRequest { id, ttl })
+}
+
+pub fn keep_alive(id: i64) -> Request {
+    Request::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id })
+}

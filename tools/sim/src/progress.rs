@@ -13,7 +13,7 @@ use cetera_check::history::{Outcome, Request, Response};
 use cetera_node::limits;
 
 use crate::client::{Client, ClientEvent, Conn, Io};
-use crate::scenario::{grant, keep_alive, put};
+use crate::client::{grant, keep_alive, put};
 use crate::world::World;
 
 /// A write succeeds within this many election timeouts, plus `WRITE_US` and the jobs of a snapshot. This allows for a

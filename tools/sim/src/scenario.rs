@@ -14,6 +14,7 @@ use cetera_proto::etcdserverpb as pb;
 use cetera_services::hub::HubOptions;
 
 use crate::client::{CallId, Client, ClientEvent, Conn, WatchKey};
+pub use crate::client::{grant, keep_alive, put};
 use crate::core::SimEvent;
 use crate::host::{Host, Role, STALLED_US, Slowdown};
 use crate::network::LinkFaults;
@@ -605,21 +606,9 @@ impl Options {
     }
 }
 
-pub fn put(key: &str, value: bytes::Bytes, lease: i64) -> Request {
-    Request::Put(pb::PutRequest { key: key.to_owned().into(), value, lease, ..Default::default() })
-}
-
 /// Returns a linearizable read of one key.
 pub fn get(key: &str) -> Request {
     Request::Range(pb::RangeRequest { key: key.to_owned().into(), ..Default::default() })
-}
-
-pub fn grant(id: i64, ttl: i64) -> Request {
-    Request::LeaseGrant(pb::LeaseGrantRequest { id, ttl })
-}
-
-pub fn keep_alive(id: i64) -> Request {
-    Request::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id })
 }
 
 pub fn compact(revision: i64) -> Request {

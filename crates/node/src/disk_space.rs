@@ -26,16 +26,16 @@ impl DiskSpace {
 
     /// Returns `reserve_bytes` plus space for the next checkpoint, without which no space can be reclaimed. Returns 0
     /// if the reserve is disabled.
-    pub(super) fn reserve(&self, reserve_bytes: u64) -> u64 {
+    pub(crate) fn reserve(&self, reserve_bytes: u64) -> u64 {
         if reserve_bytes > 0 { reserve_bytes + self.checkpoint } else { 0 }
     }
 
     /// Returns the free space of the write-ahead log's disk minus `reserve`.
-    pub(super) fn wal_spare(&self, reserve: u64) -> i64 {
+    pub(crate) fn wal_spare(&self, reserve: u64) -> i64 {
         self.wal_free.and_then(|free| i64::try_from(free).ok()).unwrap_or(i64::MAX).saturating_sub_unsigned(reserve)
     }
 
-    pub(super) fn is_low(&self, reserve: u64) -> bool {
+    pub(crate) fn is_low(&self, reserve: u64) -> bool {
         self.free.is_some_and(|free| free < reserve)
     }
 }
