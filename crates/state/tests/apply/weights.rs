@@ -41,7 +41,7 @@ fn the_estimate_equals_the_number_of_deleted_keys() {
             m.put_leased(key, "v", if key < "x" { 0 } else { 7 });
         }
         m.changes();
-        assert_eq!(m.state.deletions(&request.encode_to_vec().into()), deletes, "{request:?}");
+        assert_eq!(m.state.deletions(&request.encode_to_vec()), deletes, "{request:?}");
         // Some are refused, and delete nothing.
         let _ = m.apply(request.clone());
         let deleted = m.changes().iter().filter(|(.., is_deletion)| *is_deletion).count();
@@ -54,10 +54,10 @@ fn both_branches_are_counted_and_invalid_entries_count_as_zero() {
     let mut m = Machine::new();
     m.put("a", "v");
     let branches = TxnRequest { failure: vec![op_delete("a", "b")], ..then(vec![op_delete("", "\0")]) };
-    assert_eq!(m.state.deletions(&txn(branches).encode_to_vec().into()), 2);
+    assert_eq!(m.state.deletions(&txn(branches).encode_to_vec()), 2);
     let compaction = CompactionRequest { revision: 1, physical: false };
     let compaction = InternalRaftRequest { compaction: Some(compaction.into()), ..Default::default() };
-    assert_eq!(m.state.deletions(&compaction.encode_to_vec().into()), 0);
+    assert_eq!(m.state.deletions(&compaction.encode_to_vec()), 0);
     for invalid in [&b""[..], b"\x32", b"\x32\x05abc", b"\x2a\x02\x0a\x09"] {
         assert_eq!(m.state.deletions(&Bytes::from_static(invalid)), 0);
     }
