@@ -250,7 +250,9 @@ fn choose(
 ) -> Option<std::ops::Range<usize>> {
     let file: u64 = sealed.iter().flatten().map(|s| s.file).sum();
     let live: u64 = sealed.iter().flatten().map(|s| s.live).sum();
-    let too_large = file > live / share.1 * share.0 + segment_bytes;
+    // On a nearly full disk, even one segment that is mostly garbage is too much.
+    let slack = if share == SHORT_SHARE { segment_bytes / 2 } else { segment_bytes };
+    let too_large = file > live / share.1 * share.0 + slack;
     let too_many = sealed.len() as u64 > ALLOWED_FILES * file.div_ceil(segment_bytes) + SPARE_FILES;
     let only_dead = !too_large && !too_many;
     let worth = segment_bytes / FILE_WORTH_DIVISOR;
