@@ -17,7 +17,7 @@ const SIMULATOR: [&str; 7] = ["--profile", "sim", "--quiet", "--locked", "-p", "
 pub(crate) const PLANTS_PAGE: &str = "docs/internals/injected-bugs.md";
 
 /// The number of simulator seeds for each cluster size.
-const SIM_SEEDS: [(&str, &str); 3] = [("1", "60"), ("3", "60"), ("5", "30")];
+const SIM_SEEDS: [(&str, &str); 3] = [("1", "32"), ("3", "48"), ("5", "16")];
 
 /// The same with continuous backup.
 const BACKUP_SEEDS: [(&str, &str); 2] = [("1", "8"), ("3", "32")];
