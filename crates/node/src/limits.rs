@@ -150,7 +150,8 @@ pub const HANDOVER_FACTOR: u64 = 4;
 /// Election timeouts for which a member leads before it hands over, and between two attempts.
 pub const HANDOVER_ELECTIONS: u64 = 5;
 
-/// Election timeouts that one sync may take before the disk counts as stalled, which shortens that wait to as many.
+/// Election timeouts that one sync may take before the disk counts as stalled. A stalled leader waits this long
+/// instead of [`HANDOVER_ELECTIONS`].
 pub const STALL_ELECTIONS: u64 = 2;
 
 /// The most election timeouts that a candidate waits in addition for votes from slow disks.

@@ -13,7 +13,8 @@
 //! - applied <= committed <= last index. Each entry is applied once, in order.
 //! - The write-ahead log is the only file synced before a write is acknowledged, and the reply is sent only after a
 //!   quorum has synced the write. This member need not be in that quorum, so the state can be ahead of its log.
-//! - No checkpoint, revision log file, replacement state or archive upload is ahead of this member's durable log.
+//! - No checkpoint, revision log file, replacement state or archive upload is ahead of this member's durable log,
+//!   except for the records of an apply that writes more than 32 MiB.
 //! - A reply is returned together with the published state that contains its effect, and is delivered after it.
 //! - Background slices are bounded, and run after the batch's replies have been produced.
 
@@ -286,8 +287,8 @@ impl Node {
         }
     }
 
-    /// Reports the free space above the reserve on the disks of the write-ahead log and of the store. If the store's
-    /// is nearly used up, the node reclaims space that it would otherwise leave.
+    /// Reports the free space above the reserve on the write-ahead log's disk, and whether the store's disk is nearly
+    /// full. If it is, the node reclaims space that it would otherwise leave.
     pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
         self.retention.set_spare_bytes(wal_spare_bytes);
         self.state.store_mut().set_low_on_space(is_low);

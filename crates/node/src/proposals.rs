@@ -1,8 +1,8 @@
 //! Tracks writes and membership changes from their arrival until their result is known.
 //!
 //! The writes of one batch enter the log as one append. While there is no leader, leadership is being transferred or
-//! too much is in flight, proposals are held in order and proposed later. A waiter gets its result when the entry is applied on this member
-//! or, for a membership change, when that is also durable here. Otherwise it times out.
+//! too much is in flight, proposals are held in order and proposed later. A waiter gets its result when the entry is
+//! applied on this member or, for a membership change, when that is also durable here. Otherwise it times out.
 //!
 //! Invariant: a proposal leaves this member at most once. Held proposals have never been sent, and sent ones are never
 //! proposed again.

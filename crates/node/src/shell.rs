@@ -24,7 +24,8 @@
 //!   acknowledge the entries or count them toward a commit.
 //! - The state that contains a write is published before that write's reply or watch event is delivered.
 //! - The only lock held across an fsync is the write-ahead log's, and no thread takes it while stepping the node.
-//! - A step waits for the disk only to install another member's state, or to record the cluster's history once.
+//! - A step waits for the disk only to install another member's state, to record the cluster's history once, or in an
+//!   apply that writes more than 32 MiB.
 
 mod due;
 mod inbox;

@@ -10,7 +10,7 @@ pub use cetera_net::faults::VARIABLE;
 use cetera_net::faults::faults;
 use cetera_storage::vfs::{File, Lock, Vfs};
 
-/// How often a delay in progress checks whether it was changed.
+/// The interval at which a delayed operation rereads its delay, so that a test can end a hang.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 fn wait(delay_us: &AtomicI64) {

@@ -9,7 +9,8 @@
 //!   reads and buffered writes.
 //! - `cetera-beats` exists only during a long apply, and repeats the node's heartbeats.
 //!
-//! Invariant: a step does not wait for the disk, so heartbeats, renewals and reads continue while it hangs.
+//! Heartbeats, renewals and reads continue while the disk hangs. [`cetera_node::shell`] lists the few steps that wait
+//! for it.
 
 mod awake;
 mod handle;

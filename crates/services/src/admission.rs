@@ -1,4 +1,5 @@
-//! Admits or rejects an RPC before its request is decoded, and ends streams that require a leader when the member is stale.
+//! Admits or rejects an RPC before its request is decoded, and ends streams that require a leader when the member is
+//! stale.
 //!
 //! Every RPC passes through admission, whichever frontend it comes from, including in-process RPCs made on behalf of a
 //! client. Only the RPCs that the process makes for itself skip the checks.

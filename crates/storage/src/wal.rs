@@ -126,8 +126,8 @@ pub struct WalBatch {
 pub struct WalOptions {
     /// Length of a segment file, at most [`MAX_SEGMENT_BYTES`]. A larger batch gets a larger segment.
     pub segment_bytes: u64,
-    /// The size beyond which [`Wal::is_at_bound`] is true. Appends are limited only by the disk, because another member may
-    /// have proposed the entries, and a member that rejected them would stop responding. Checkpoint and release
+    /// The size beyond which [`Wal::is_at_bound`] is true. Appends are limited only by the disk, because another member
+    /// may have proposed the entries, and a member that rejected them would stop responding. Checkpoint and release
     /// segments well before this limit.
     pub max_bytes: u64,
     /// A random value that is included in the batch checksums of a new log ([`Wal::create`]). An existing log keeps its

@@ -144,7 +144,8 @@ impl Node {
         self.shed_log(unarchived.max_bytes, effects);
     }
 
-    /// Releases the entries that need not be retained, including those from before a restart if they exceed `max_bytes`.
+    /// Releases the entries that need not be retained, including those from before a restart if they exceed
+    /// `max_bytes`.
     fn shed_log(&mut self, max_bytes: u64, effects: &mut Effects) {
         // The log of a fenced member is evidence.
         if self.mode != Mode::Running || self.health.is_fenced() || self.quarantine.is_pending() {

@@ -1,7 +1,7 @@
 //! Limits the data that waits for this member's disk, measures the disk, and hands leadership to a member with a faster
 //! one.
 //!
-//! A slow leader still commits at the speed of its followers, but only while all of a quorum of them are up and its own
+//! A slow leader still commits at the speed of its followers, but only while they form a quorum and its own
 //! backlog has room. It therefore hands over, and never merely steps down: when all disks are slow, an election only
 //! adds an outage.
 
@@ -73,7 +73,8 @@ impl Node {
         self.dirty |= is_outdated && self.retention.unarchived.is_some();
     }
 
-    /// Measures this member's disk and acts on the result. Called on every tick, with the applied index at the last one.
+    /// Measures this member's disk and acts on the result. Called on every tick, with the applied index at the last
+    /// one.
     pub(super) fn watch_disks(&mut self, applied_before: u64, effects: &mut Effects) {
         let (now_ms, tick_ms, election_ms) = (self.now_ms, self.config.tick_ms, self.config.election_ms);
         if self.mode == Mode::Running {
@@ -107,7 +108,8 @@ impl Node {
         quorum_latency(others.chain([0]).collect(), voters.len()).unwrap_or(0).max(own_ms)
     }
 
-    /// Transfers leadership if this member's disk is slow, another voter's is much faster, and an election would be short.
+    /// Transfers leadership if this member's disk is slow, another voter's is much faster, and an election would be
+    /// short.
     fn hand_over(&mut self, applied_before: u64, effects: &mut Effects) {
         let (now_ms, election_ms) = (self.now_ms, self.config.election_ms);
         let own_ms = u64::from(self.disks.own().latency_ms);

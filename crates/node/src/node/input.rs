@@ -147,8 +147,8 @@ impl Node {
             // Ignore heartbeats from a removed leader. They carry nothing new and would only delay the election.
             Some(Body::Raft(message))
                 if message.r#type() == MessageType::MsgHeartbeat && was_removed(&self.state, from) => {}
-            // Drop the append as if it were lost. A slow or full disk can block writes for a long time while the leader keeps
-            // sending.
+            // Drop the append as if it were lost. A slow or full disk can block writes for a long time while the leader
+            // keeps sending.
             Some(Body::Raft(message))
                 if !message.entries.is_empty()
                     && message.r#type() == MessageType::MsgApp

@@ -72,7 +72,8 @@ impl Stepper {
         self.begun.is_none() && !self.due.has_slices()
     }
 
-    /// Runs a turn on the node thread, after finishing any step that another thread began. Returns when the next turn is due.
+    /// Runs a turn on the node thread, after finishing any step that another thread began. Returns when the next turn
+    /// is due.
     ///
     /// # Errors
     /// The member must stop.

@@ -69,7 +69,7 @@ impl Group {
     /// Tells a new leader which entries have arrived, until the first acknowledgement is durable. The leader would
     /// otherwise send only one append per heartbeat in the meantime.
     ///
-    /// A receipt is a heartbeat response with the last index and its term, which etcd and older releases ignore.
+    /// A receipt is a heartbeat response with the last index and its term. etcd and older releases ignore those fields.
     pub(super) fn send_receipt(&mut self) {
         let term = self.term();
         if self.first_ack.0 != term {

@@ -27,6 +27,7 @@ impl Cold {
 
     /// Loads the ranges, concurrently where the file system can. Blocks on disk I/O.
     pub fn load(&self) {
+        // Request the other ranges before waiting for the first.
         self.0.iter().skip(1).for_each(|(file, offset, len)| file.read_ahead(*offset, *len));
         self.0.iter().for_each(|(file, offset, len)| file.load(*offset, *len));
     }

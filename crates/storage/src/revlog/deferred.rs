@@ -1,7 +1,7 @@
 //! Keeps flushed records in memory until a background job writes them to their segment file.
 //!
 //! Even a write to the page cache can block: on a frozen file system, behind a journal commit, or when the kernel
-//! throttles dirty pages. With deferred writes, the log's writer makes no system call at all.
+//! throttles dirty pages. With deferred writes, the log's writer only copies memory.
 //!
 //! Invariant: every flushed byte is in the file or in memory, and bytes reach the file in order.
 
@@ -25,7 +25,8 @@ pub(crate) struct DeferredFile {
     file: OnceLock<Arc<dyn File>>,
     /// The bytes below this offset are in the file. Changed only under the `tail` lock.
     written: AtomicU64,
-    /// The bytes below this offset may be written. The owner decides, so that the file is never ahead of its other data.
+    /// The bytes below this offset may be written. The owner decides, so that the file is never ahead of its other
+    /// data.
     released: AtomicU64,
     /// The end of the appended bytes.
     end: AtomicU64,
@@ -128,8 +129,8 @@ impl DeferredFile {
     }
 }
 
-/// Size at which a write takes no further chunk. The page cache allocates a larger write as one large folio, which costs
-/// more than the system calls that it saves.
+/// Size at which a write takes no further chunk. The page cache allocates a larger write as one large folio, which
+/// costs more than the system calls that it saves.
 const WRITE_BYTES: usize = 16 << 10;
 
 /// Capacity of the chunk queue that is retained after a write.

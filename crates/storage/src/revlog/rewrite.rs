@@ -250,7 +250,7 @@ fn choose(
 ) -> Option<std::ops::Range<usize>> {
     let file: u64 = sealed.iter().flatten().map(|s| s.file).sum();
     let live: u64 = sealed.iter().flatten().map(|s| s.live).sum();
-    // On a nearly full disk, even one segment that is mostly garbage is too much.
+    // On a nearly full disk, rewrite even a single segment if it is mostly garbage.
     let slack = if share == SHORT_SHARE { segment_bytes / 2 } else { segment_bytes };
     let too_large = file > live / share.1 * share.0 + slack;
     let too_many = sealed.len() as u64 > ALLOWED_FILES * file.div_ceil(segment_bytes) + SPARE_FILES;

@@ -307,7 +307,8 @@ impl Segment {
         self.walk_with(from, to, true, f)
     }
 
-    /// Like [`Segment::walk`], but unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the disk.
+    /// Like [`Segment::walk`], but unless it `may_block`, fails with [`LogError::Cold`] instead of waiting for the
+    /// disk.
     pub(crate) fn walk_with(
         &self,
         from: u64,
