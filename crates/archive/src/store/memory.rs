@@ -26,6 +26,17 @@ pub struct Faults {
     pub fail_after: Option<u64>,
     /// The first call that `fail_after` fails still takes effect.
     pub last_takes_effect: bool,
+    /// Replacing or deleting an object fails with [`StoreErrorKind::Denied`].
+    pub write_once: bool,
+    /// A write fails if the objects would exceed this many bytes. As on a disk, replacing an object needs space for
+    /// both versions.
+    pub capacity: Option<u64>,
+    /// A conditional create replaces an existing object.
+    pub ignores_conditions: bool,
+    /// The chance that a listing silently omits each object.
+    pub unlisted_percent: u64,
+    /// Listings silently omit the objects whose paths contain this text.
+    pub unlisted: Option<&'static str>,
 }
 
 struct Inner {
@@ -64,6 +75,11 @@ impl MemoryStore {
     /// Returns the number of calls so far, including those that failed. An upload makes two: its start and its finish.
     pub fn calls(&self) -> u64 {
         self.lock().calls
+    }
+
+    /// Returns the total size of the objects. This is not a call, and faults do not affect it.
+    pub fn bytes(&self) -> u64 {
+        self.lock().bytes()
     }
 
     /// Returns all paths in order. This is not a call, and faults do not affect it.
@@ -128,7 +144,22 @@ impl Inner {
         }
     }
 
+    fn bytes(&self) -> u64 {
+        self.objects.values().map(|(data, _)| data.len() as u64).sum()
+    }
+
+    fn is_unlisted(&mut self, path: &str) -> bool {
+        let Faults { unlisted, unlisted_percent, .. } = self.faults;
+        unlisted.is_some_and(|text| path.contains(text)) || (unlisted_percent > 0 && self.rng.chance(unlisted_percent))
+    }
+
     fn insert(&mut self, path: &str, data: Bytes) -> Result<(), StoreErrorKind> {
+        if self.faults.write_once && self.objects.contains_key(path) {
+            return Err(StoreErrorKind::Denied);
+        }
+        if self.faults.capacity.is_some_and(|capacity| self.bytes() + data.len() as u64 > capacity) {
+            return Err(StoreErrorKind::Unavailable);
+        }
         self.objects.insert(path.to_owned(), (data, self.now_ms));
         Ok(())
     }
@@ -145,7 +176,9 @@ impl Store for MemoryStore {
                 bytes: data.len() as u64,
                 modified_ms: *modified_ms,
             };
-            Ok(objects.map(describe).collect())
+            let mut objects: Vec<_> = objects.map(describe).collect();
+            objects.retain(|object| !inner.is_unlisted(&object.path));
+            Ok(objects)
         })
     }
 
@@ -166,7 +199,7 @@ impl Store for MemoryStore {
     }
 
     fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
-        self.call("create", path, |inner| match inner.objects.contains_key(path) {
+        self.call("create", path, |inner| match inner.objects.contains_key(path) && !inner.faults.ignores_conditions {
             true => Err(StoreErrorKind::Exists),
             false => inner.insert(path, data),
         })
@@ -179,6 +212,9 @@ impl Store for MemoryStore {
 
     fn delete(&self, path: &str) -> Result<(), StoreError> {
         self.call("delete", path, |inner| {
+            if inner.faults.write_once {
+                return Err(StoreErrorKind::Denied);
+            }
             inner.objects.remove(path);
             Ok(())
         })
