@@ -61,6 +61,45 @@ test("an export of a past revision matches the command line and restores a delet
   expect(data(server.ctl("export", "/app/"))).toBe(data(expected));
 });
 
+test("the output of get restores keys, and an ambiguous or partial dump waits for an option", async () => {
+  await server.put("/dump/a", Buffer.from([0xff, 0]), LEASE);
+  await server.put("/dump/b", "");
+  const dump = (...flags: string[]) => server.ctl("get", "/dump/", "--prefix", "-w", "json", ...flags);
+  const state = () =>
+    server
+      .ctl("export", "/dump/")
+      .toString()
+      .replace(/"(create|mod)_revision":\d+/g, "");
+  const [expected, whole, partial, keysOnly] = [state(), dump(), dump("--limit=1"), dump("--keys-only")];
+  server.ctl("del", "/dump/", "--prefix");
+  await choose(keysOnly);
+  await shows("as with --keys-only");
+  await page.getByLabel("Allow a dump without values").check();
+  await button("Import 2 keys").waitFor();
+  await choose(partial);
+  await shows("as with --limit");
+  await expectAccessible(page);
+  await page.getByLabel("Allow a partial dump").check();
+  await button("Import 1 key").waitFor();
+  await choose(JSON.stringify(JSON.parse(whole.toString()), undefined, 2));
+  await shows("appears to have been rounded");
+  await page.getByLabel("Keys with a lease").selectOption("drop");
+  await button("Import 2 keys").waitFor();
+  expect(state()).toBe("");
+
+  await choose(whole);
+  await button("Import 2 keys").click();
+  await shows("Imported 2 keys.");
+  expect(state()).toBe(expected);
+
+  await choose(lines({ key: base64("/dump/c"), value: base64("text") }));
+  await shows("could be text or base64");
+  await page.getByLabel("Encoding").selectOption("base64");
+  await button("Import 1 key").click();
+  await shows("Imported 1 key.");
+  expect(await server.get("/dump/c")).toBe("text");
+});
+
 test("a bad line is reported by number before anything is written", async () => {
   await choose('\ufeff{"key":"/bad/a","value":""}\r\n\r\n{"key":"/bad/b","value":"\\ud800"}');
   await shows('Line 3: "value" contains a lone surrogate');

@@ -7,7 +7,7 @@ import { FormError } from "../ui/FormError";
 import { KeyText } from "../ui/KeyText";
 import { reason } from "../ui/notice";
 import { words } from "../words";
-import { FILE_BYTES_MAX, LineError } from "./format";
+import { FILE_BYTES_MAX, LineError, type Fault, type ReadOptions } from "./format";
 import {
   cancelImport,
   choose,
@@ -17,6 +17,7 @@ import {
   forgetFile,
   options,
   preview,
+  readWith,
   step,
   write,
   type Report,
@@ -96,7 +97,7 @@ function ImportDialog({ now }: { now: Step }) {
 /** Shows the file picker and the options. */
 function Source({ isLocked }: { isLocked: boolean }) {
   const text = words.value.importing;
-  const { overwrite, leases } = options.value;
+  const { overwrite, leases, encoding } = options.value;
   return (
     <>
       <label>
@@ -120,13 +121,25 @@ function Source({ isLocked }: { isLocked: boolean }) {
         {text.limit(size(FILE_BYTES_MAX))} <code>cetera ctl import FILE</code>
       </p>
       <label>
+        <span>{text.encoding}</span>
+        <select
+          value={encoding}
+          disabled={isLocked}
+          onChange={({ currentTarget }) => readWith({ encoding: currentTarget.value as ReadOptions["encoding"] })}
+        >
+          {Object.entries(text.encodings).map(([value, name]) => (
+            <option key={value} value={value}>
+              {name}
+            </option>
+          ))}
+        </select>
+      </label>
+      <label>
         <span>{text.leases}</span>
         <select
           value={leases}
           disabled={isLocked}
-          onChange={({ currentTarget }) =>
-            (options.value = { overwrite, leases: currentTarget.value === "drop" ? "drop" : "keep" })
-          }
+          onChange={({ currentTarget }) => readWith({ leases: currentTarget.value === "drop" ? "drop" : "keep" })}
         >
           <option value="keep">{text.keep}</option>
           <option value="drop">{text.drop}</option>
@@ -137,11 +150,39 @@ function Source({ isLocked }: { isLocked: boolean }) {
           type="checkbox"
           checked={overwrite}
           disabled={isLocked}
-          onChange={({ currentTarget }) => (options.value = { leases, overwrite: currentTarget.checked })}
+          onChange={({ currentTarget }) => (options.value = { ...options.value, overwrite: currentTarget.checked })}
         />
         {text.overwrite}
       </label>
+      <Override option="allowPartial" faults={["partial", "countOnly"]} isLocked={isLocked} />
+      <Override option="allowEmptyValues" faults={["keysOnly"]} isLocked={isLocked} />
     </>
+  );
+}
+
+/** Shows an option that accepts an incomplete dump, once a file needs it. */
+function Override({
+  option,
+  faults,
+  isLocked,
+}: {
+  option: "allowPartial" | "allowEmptyValues";
+  faults: Fault[];
+  isLocked: boolean;
+}) {
+  const error = step.value?.is === "choosing" ? step.value.error : undefined;
+  const isSet = options.value[option];
+  if (!isSet && !(error instanceof LineError && faults.includes(error.fault))) return null;
+  return (
+    <label class="check">
+      <input
+        type="checkbox"
+        checked={isSet}
+        disabled={isLocked}
+        onChange={({ currentTarget }) => readWith({ [option]: currentTarget.checked })}
+      />
+      {words.value.importing[option]}
+    </label>
   );
 }
 

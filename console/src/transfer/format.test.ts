@@ -1,6 +1,8 @@
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { encode } from "../bytes";
-import { LineError, readFile, writeLine } from "./format";
+import { LineError, READ_DEFAULTS, writeLine, type ReadOptions } from "./format";
+import { readFile } from "./read";
 
 const pair = (key: string, value: string, lease = "0") => ({ key, value, lease, created: 2, modified: 5, version: 3 });
 const REVISIONS = '"create_revision":2,"mod_revision":5,"version":3';
@@ -39,7 +41,7 @@ test.each([
   ['{"key":"b","value":"\xff"}', "utf8", ""],
   ['{"key":"b","value":"\\ud800"}', "surrogate", "value"],
   ['{"key":"\\udc00\\ud800","value":""}', "surrogate", "key"],
-  ['{"key":"b","value":"', "json", ""],
+  ['{"key":"b","value":"', "truncated", ""],
   ['["b","c"]', "json", ""],
   ["null", "json", ""],
   ['{"key":"b"}', "missing", "value"],
@@ -50,7 +52,6 @@ test.each([
   ['{"key":"b","value":"","lease":7}', "lease", ""],
   ['{"key":"b","value":"","leas":"7"}', "unknown", "leas"],
   ['{"key":"b","value":"\\":","v\\u0061lue":""}', "repeated", "value"],
-  [`{"key":"Yg==",${REVISIONS},"value":"MQ=="}`, "getOutput", ""],
   ['{"key":"b","value":"","lease":"10000000000000000"}', "lease", ""],
   ['{"key_base64":"YQ==","value":""}', "duplicate", "1"],
 ] as const)("%s is reported with its line number", (line, fault, detail) => {
@@ -59,4 +60,29 @@ test.each([
 
 test("a value that cannot fit in a request is rejected", () => {
   expect(() => readFile(`{"key":"a","value":"${"x".repeat(1536 << 10)}"}`)).toThrow(new LineError(1, "tooLarge", ""));
+});
+
+interface Vector {
+  name: string;
+  options?: Partial<ReadOptions>;
+  input: string;
+  pairs?: [string, string, string][];
+  line?: number;
+  fault?: string;
+}
+
+const vectors = new URL("../../../crates/ctl/tests/import-vectors.json", import.meta.url);
+
+test.each(JSON.parse(readFileSync(vectors, "utf8")) as Vector[])("shared vector: $name", (vector) => {
+  const read = () => readFile(encode(vector.input), { ...READ_DEFAULTS, ...vector.options });
+  if (vector.pairs) expect(read().map(({ key, value, lease }) => [key, value, lease])).toEqual(vector.pairs);
+  else expect(read).toThrow(`line ${vector.line}: ${vector.fault} `);
+});
+
+test("a truncated response is never accepted", () => {
+  const response = '{"header":{"revision":2},"kvs":[{"key":"YQ==","value":"MQ=="},{"key":"Yg=="}],"count":2}';
+  expect(readFile(response)).toHaveLength(2);
+  for (let length = 1; length < response.length; length++) {
+    expect(() => readFile(response.slice(0, length))).toThrow(new LineError(1, "truncated"));
+  }
 });

@@ -10,8 +10,9 @@ import { announceWrite } from "../api/server";
 import { isDiscarded } from "../api/session";
 import { fromArray, type Bytes } from "../bytes";
 import { inBatches } from "./batches";
-import { FILE_BYTES_MAX, readFile, type Entry } from "./format";
+import { FILE_BYTES_MAX, READ_DEFAULTS, type Entry, type ReadOptions } from "./format";
 import { plan, type Compared, type Options } from "./plan";
+import { readFile } from "./read";
 
 export class FileTooLarge extends Error {}
 /** A key or lease changed after the preview. */
@@ -36,7 +37,7 @@ export type Step =
   | { is: "previewing"; entries: Compared[] }
   | { is: "finished"; entries: Compared[]; report: Report };
 
-const DEFAULTS: Options = { overwrite: false, leases: "keep" };
+const DEFAULTS: Options = { ...READ_DEFAULTS, overwrite: false };
 
 /** `undefined` while the dialog is closed. */
 export const step = signal<Step | undefined>(undefined);
@@ -46,6 +47,7 @@ export const preview = computed(() =>
 );
 
 let running = new AbortController();
+let chosen: File | undefined;
 
 function restart(): AbortSignal {
   running.abort();
@@ -54,12 +56,14 @@ function restart(): AbortSignal {
 }
 
 export function openImport(): void {
+  chosen = undefined;
   options.value = DEFAULTS;
   step.value = { is: "choosing" };
 }
 
 export function forgetFile(): void {
   running.abort();
+  chosen = undefined;
   step.value = { is: "choosing" };
 }
 
@@ -70,10 +74,17 @@ export function cancelImport(): void {
 }
 
 export function choose(file: File): Promise<void> {
+  chosen = file;
   return compare(async () => {
     if (file.size > FILE_BYTES_MAX) throw new FileTooLarge();
-    return readFile(fromArray(new Uint8Array(await file.arrayBuffer())));
+    return readFile(fromArray(new Uint8Array(await file.arrayBuffer())), options.value);
   });
+}
+
+/** Changes how the file is read, and reads it again. */
+export function readWith(change: Partial<ReadOptions>): void {
+  options.value = { ...options.value, ...change };
+  if (chosen) void choose(chosen);
 }
 
 /** Compares the loaded entries with the cluster and shows the preview. */

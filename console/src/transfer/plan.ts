@@ -1,10 +1,9 @@
 /** Decides what an import does with each key, by the same rules as `cetera ctl import`. */
 import type { Put } from "../api/bulk";
-import type { Entry } from "./format";
+import type { Entry, ReadOptions } from "./format";
 
-export interface Options {
+export interface Options extends ReadOptions {
   overwrite: boolean;
-  leases: "keep" | "drop";
 }
 
 /** A file entry and the state of the cluster when it was compared. */
@@ -37,18 +36,18 @@ export function plan(entries: Compared[], options: Options): Plan {
   };
   const puts: Put[] = [];
   for (const entry of entries) {
-    const { key, value, current } = entry;
+    const { key, value, lease, current } = entry;
     const action = actionFor(entry, options);
     if (groups[action].count++ < EXAMPLES_MAX) groups[action].examples.push(key);
     if (action !== "create" && action !== "overwrite") continue;
-    puts.push({ key, value, lease: options.leases === "keep" ? entry.lease : "0", modified: current?.modified ?? 0 });
+    puts.push({ key, value, lease, modified: current?.modified ?? 0 });
   }
   return { groups, puts };
 }
 
-function actionFor({ current, isLeaseGone }: Compared, { overwrite, leases }: Options): Action {
+function actionFor({ current, isLeaseGone }: Compared, { overwrite }: Options): Action {
   if (current?.hasSameValue) return "unchanged";
   if (current && !overwrite) return "exists";
-  if (leases === "keep" && isLeaseGone) return "leaseGone";
+  if (isLeaseGone) return "leaseGone";
   return current ? "overwrite" : "create";
 }

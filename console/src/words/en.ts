@@ -149,7 +149,11 @@ export const en = {
 
   importing: {
     title: "Import keys",
-    file: "JSON Lines file",
+    file: "JSON or JSON Lines file",
+    encoding: "Encoding",
+    encodings: { auto: "Detect", text: "Text (export, etcdhelper)", base64: "Base64 (etcdctl get -w json)" },
+    allowPartial: "Allow a partial dump",
+    allowEmptyValues: "Allow a dump without values",
     limit: (most: string) => `The limit is ${most}. For a larger file, run:`,
     leases: "Keys with a lease",
     keep: "Keep lease; skip if expired",
@@ -183,9 +187,9 @@ export const en = {
     line: (line: number, fault: string) => `Line ${line}: ${fault}`,
     faults: {
       utf8: () => "the text is not valid UTF-8.",
-      json: () => "expected one JSON object.",
+      json: () => "expected a valid JSON object or an array of objects.",
       emptyKey: () => "the key is empty.",
-      lease: () => '"lease" must be a 64-bit ID in a hexadecimal string.',
+      lease: () => '"lease" must be a 64-bit ID: a hexadecimal string in an export, or decimal in a dump.',
       missing: (field: string) => `"${field}" or "${field}_base64" is required.`,
       both: (field: string) => `"${field}" and "${field}_base64" cannot both be set.`,
       notString: (field: string) => `"${field}" must be a string.`,
@@ -193,7 +197,19 @@ export const en = {
       base64: (field: string) => `"${field}" is not valid base64.`,
       unknown: (field: string) => `unknown field "${field}".`,
       repeated: (field: string) => `"${field}" is repeated.`,
-      getOutput: () => 'this looks like output from etcdctl get. Rename its fields to "key_base64" and "value_base64".',
+      truncated: () => "the file is truncated, or an object is not closed.",
+      pairs: () => '"kvs" must be an array of pairs.',
+      ambiguous: () => "the keys and values could be text or base64. Select one under Encoding.",
+      mixed: (line: string) =>
+        `this pair is not base64, but one on line ${line} appears to be. Split the file, or select an Encoding.`,
+      keysOnly: () =>
+        'no key in this dump has a value, as with --keys-only. To import empty values, select "Allow a dump without values".',
+      partial: () =>
+        'the response omits keys, as with --limit. To import those in the file, select "Allow a partial dump".',
+      countOnly: () =>
+        'the response counts keys but lists none, as with --count-only. To skip it, select "Allow a partial dump".',
+      roundedLease: () =>
+        'the lease ID appears to have been rounded, as jq 1.6 does. Import the original dump, or select "Drop lease".',
       tooLarge: () => "the key and value exceed 1.5 MiB. Use the command above with --max-request-bytes.",
       duplicate: (line: string) => `the key already appears on line ${line}.`,
     },

@@ -1,7 +1,11 @@
-//! Implements `import`, which validates the output of `export` and then loads it into a cluster.
+//! Implements `import`, which validates an export or a JSON dump and then loads it into a cluster.
 
+mod encoding;
 mod input;
 mod load;
+mod losses;
+mod record;
+mod scan;
 mod summary;
 
 use super::KEY_VALUE;
@@ -10,9 +14,10 @@ use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::Session;
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
 use crate::transfer::client::Bounded;
-use crate::transfer::{is_json, line, open_seekable};
+use crate::transfer::{is_json, open_seekable};
 use input::Input;
 use load::Loader;
+use record::Encoding;
 use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
@@ -20,15 +25,17 @@ use std::path::Path;
 
 pub(super) const COMMAND: Command = Command {
     usage: "import [options] <file>",
-    short: "Loads keys from the output of export",
-    long: "Loads keys from a file, or from stdin if the file is \"-\". Each line is a JSON object with \"key\" and
-\"value\" (\"key_base64\" and \"value_base64\" for binary data). All lines are validated before anything is written.
+    short: "Loads keys from an export or a JSON dump",
+    long: "Loads keys from a file, or from stdin if the file is \"-\". The input is the output of \"export\",
+\"etcdctl get -w json\" or \"etcdhelper dump\", or JSON objects with \"key\" and \"value\" (\"key_base64\" and
+\"value_base64\" for binary data). The whole input is validated before anything is written.
 
 A key that exists with another value is skipped unless --overwrite is set, and a key that has the same value is
 never rewritten. No key is deleted. The import is not atomic, but it is safe to run again after an interruption.
 If the server accepts requests above the default 1.5 MiB, set --max-request-bytes to import larger values.",
     example: "  etcdctl import app.jsonl --dry-run
   etcdctl import app.jsonl --overwrite
+  etcdctl get /app/ --prefix -w json | etcdctl import - --endpoints other:2379
   etcdctl export /app/ --snapshot backup.db | etcdctl import -",
     group: KEY_VALUE,
     flags: &[
@@ -39,6 +46,9 @@ If the server accepts requests above the default 1.5 MiB, set --max-request-byte
             "keep",
             "keep: attach each key to its lease, and skip it if the lease is gone; drop: import keys without leases",
         ),
+        Flag::text("encoding", "auto", "Encoding of keys and values outside a get response: auto, text or base64"),
+        Flag::bool("allow-partial", "Import a get response that omits keys, as with --limit"),
+        Flag::bool("allow-empty-values", "Import a dump in which no key has a value, as with --keys-only"),
     ],
     run: Some(run),
     ..Command::EMPTY
@@ -46,12 +56,17 @@ If the server accepts requests above the default 1.5 MiB, set --max-request-byte
 
 /// etcd's default `--max-request-bytes`.
 const REQUEST_BYTES_DEFAULT: usize = 1536 << 10;
+const RAISE_LIMIT: &str = "if the server accepts larger requests, pass its limit with --max-request-bytes";
 
 #[derive(Clone, Copy)]
 struct Options {
     dry_run: bool,
     overwrite: bool,
     keep_leases: bool,
+    /// `None` to detect it.
+    encoding: Option<Encoding>,
+    allow_partial: bool,
+    allow_empty_values: bool,
     request_bytes_max: usize,
 }
 
@@ -65,22 +80,34 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         "drop" => false,
         other => return Err(Exit::bad_args(format!("--leases must be keep or drop, not {other:?}"))),
     };
+    let encoding = match flags.text("encoding") {
+        "auto" => None,
+        "text" => Some(Encoding::Text),
+        "base64" => Some(Encoding::Base64),
+        other => return Err(Exit::bad_args(format!("--encoding must be auto, text or base64, not {other:?}"))),
+    };
     let session = Session::open(invocation)?;
     let is_json = is_json(Some(session.format))?;
     // A cluster without authentication accepts any password, so the first key would be lost silently.
-    if session.config.user.as_ref().is_some_and(|(_, password)| line::parse(password.as_bytes()).is_ok()) {
+    if session.config.user.as_ref().is_some_and(|(_, password)| scan::is_input(password.as_bytes())) {
         return Err(Exit::bad_args("the password prompt read the first line of the input; set ETCDCTL_PASSWORD"));
     }
     let options = Options {
         dry_run: flags.bool("dry-run"),
         overwrite: flags.bool("overwrite"),
         keep_leases,
+        encoding,
+        allow_partial: flags.bool("allow-partial"),
+        allow_empty_values: flags.bool("allow-empty-values"),
         request_bytes_max: session.config.max_send_bytes.unwrap_or(REQUEST_BYTES_DEFAULT),
     };
     let path = Path::new(OsStr::from_bytes(file));
     let name = if file == b"-" { "standard input".to_owned() } else { path.display().to_string() };
     let mut input = Input::new(open_seekable(path).map_err(Exit::error)?, name.clone(), options);
     let total = input.validate().map_err(|error| Exit::new(INVALID_INPUT, format!("{error}\nNothing was written.")))?;
+    if let Some(warning) = input.warning {
+        let _ = writeln!(io::stderr(), "Warning: {name} {warning}");
+    }
     if total == 0 {
         let _ = writeln!(io::stderr(), "Warning: {name} has no keys; check that the export succeeded");
     }

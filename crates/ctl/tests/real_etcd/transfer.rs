@@ -146,6 +146,43 @@ fn keeps_leases(at: &str) {
     assert!(ok(at, &["export", "c/dead"]).ends_with("\"version\":1}\n"));
 }
 
+/// Restores keys from the output of `get -w json`, and writes nothing from a dump that is ambiguous or incomplete.
+async fn imports_get_output(at: &str) {
+    let client = Client::new(at).expect("a client");
+    // Of two consecutive IDs, at most one looks rounded.
+    let grant = || ok(at, &["lease", "grant", "600"]).split(' ').nth(1).expect("an ID").to_owned();
+    let (lease, other) = (grant(), grant());
+    client.put(b"f/binary".to_vec(), b"\xff\0".to_vec()).await.expect("a put");
+    ok(at, &["put", "f/empty", "", "--lease", &other]);
+    ok(at, &["put", "f/leased", "8080", "--lease", &lease]);
+    let dump = |args: &[&str]| ok(at, &[&["get", "f/", "--prefix", "-w", "json"], args].concat());
+    let (before, whole) = (pairs(&client, "f/").await, dump(&[]));
+    let (keys_only, first_page) = (dump(&["--keys-only"]), dump(&["--limit=2"]));
+    let pages = first_page.clone() + &ok(at, &["get", "f/f", "f0", "-w", "json"]);
+    let parsed: Value = serde_json::from_str(&whole).expect("JSON");
+    let each =
+        |form: fn(&Value) -> String| parsed["kvs"].as_array().expect("pairs").iter().map(form).collect::<String>();
+    let sorted = each(|pair| format!("{pair}\n"));
+    let bare = each(|pair| json!({"key": pair["key"], "value": pair["value"]}).to_string());
+    for input in [&whole, &dump(&["--hex"]), &format!("{parsed:#}"), &sorted, &pages] {
+        ok(at, &["del", "f/", "--prefix"]);
+        let (code, _, err) = import(at, &[], input);
+        assert_eq!((code, pairs(&client, "f/").await), (0, before.clone()), "{err}");
+        assert!(ok(at, &["export", "f/leased"]).contains(&lease));
+    }
+    for (input, option, count) in
+        [(keys_only, "--allow-empty-values", 3), (first_page, "--allow-partial", 2), (bare, "--encoding base64", 3)]
+    {
+        ok(at, &["del", "f/", "--prefix"]);
+        let start = revision(&client).await;
+        let (code, _, err) = import(at, &[], &input);
+        assert!(code == 3 && err.contains(option) && revision(&client).await == start, "{err}");
+        let args: Vec<_> = option.split(' ').chain(["--leases=drop"]).collect();
+        assert_eq!(counts(at, &args, &input), [count, 0, 0, 0]);
+    }
+    assert_eq!(pairs(&client, "f/").await, before);
+}
+
 /// Runs two imports of the same keys at once. Each key must be written exactly once.
 fn never_overwrites_a_concurrent_write(at: &str) {
     let [first, second] = std::thread::scope(|scope| {
@@ -177,6 +214,7 @@ async fn transfers(at: &str) {
     recovers_a_prefix(at).await;
     keeps_existing_keys(at).await;
     keeps_leases(at);
+    imports_get_output(at).await;
     never_overwrites_a_concurrent_write(at);
     exports_one_revision(at);
 }

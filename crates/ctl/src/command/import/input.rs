@@ -1,18 +1,15 @@
 //! Reads and validates the input of `import` in bounded memory.
 
-use super::Options;
-use crate::transfer::line::{self, Pair};
+use super::encoding::Evidence;
+use super::losses::Losses;
+use super::record::{Encoding, Pair, Place, Record};
+use super::scan::{Item, Scanner};
+use super::{Options, RAISE_LIMIT};
 use crate::transfer::{Ticker, quoted};
 use std::collections::HashMap;
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{BufRead, BufReader, Read, Seek};
 
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-/// JSON needs at most this many bytes for one byte of data, as in `\u0000`.
-const ESCAPE_BYTES: usize = 6;
-/// The room in a line for field names, revisions and white space.
-const LINE_OVERHEAD_BYTES: usize = 4 << 10;
 /// The bytes that the encoding and the server's header add to a put.
 const PUT_OVERHEAD_BYTES: usize = 24;
 /// The bytes that a transaction with a comparison adds to a put, excluding the key.
@@ -20,15 +17,13 @@ const COMPARE_OVERHEAD_BYTES: usize = 24;
 /// The most keys in one search for duplicates. Their table takes about 50 MB, and more keys cost further passes.
 const FINGERPRINTS_MAX: u64 = 1_500_000;
 
-const RAISE_LIMIT: &str = "if the server accepts larger requests, pass its limit with --max-request-bytes";
-
 pub(super) struct Input {
-    reader: BufReader<File>,
+    scanner: Scanner,
     name: String,
     options: Options,
-    buffer: Vec<u8>,
-    /// The number of the last line read.
-    pub(super) line: u64,
+    encoding: Encoding,
+    /// A remark on the detected encoding, which continues a sentence that starts with the input's name.
+    pub(super) warning: Option<&'static str>,
 }
 
 /// Estimates the size of a request that writes only `pair`.
@@ -39,23 +34,37 @@ pub(super) fn request_bytes(pair: &Pair, overwrite: bool) -> usize {
 
 impl Input {
     pub(super) fn new(file: File, name: String, options: Options) -> Input {
-        Input { reader: BufReader::new(file), name, options, buffer: Vec::new(), line: 0 }
+        let encoding = options.encoding.unwrap_or(Encoding::Text);
+        Input { scanner: Scanner::new(file, options.request_bytes_max), name, options, encoding, warning: None }
     }
 
-    /// Checks every line, rewinds the input, and returns the number of keys.
+    /// Returns the line on which the last pair starts.
+    pub(super) fn line(&self) -> u64 {
+        self.scanner.line
+    }
+
+    /// Checks every pair, rewinds the input, and returns the number of keys.
     pub(super) fn validate(&mut self) -> Result<u64, String> {
         self.validate_with(FINGERPRINTS_MAX)
     }
 
     fn validate_with(&mut self, fingerprints_max: u64) -> Result<u64, String> {
         let (mut count, mut is_ascending, mut previous, mut ticker) = (0_u64, true, None, Ticker::new());
+        if self.options.encoding.is_none() {
+            self.detect_encoding(&mut ticker)?;
+        }
+        let mut losses = Losses::new(self.options);
         self.rewind()?;
-        while let Some(Pair { key, .. }) = self.next_pair()? {
+        while let Some(item) = self.next_item()? {
+            losses.add(&item, self.line()).map_err(|(line, problem)| self.at(line, &problem))?;
+            let Item::Pair(record) = item else { continue };
+            let Pair { key, .. } = self.decode(*record)?;
             count += 1;
             is_ascending &= previous.is_none_or(|previous| previous < key);
             previous = Some(key);
             ticker.tick(|| format!("Validated {count} keys"));
         }
+        losses.finish().map_err(|(line, problem)| self.at(line, &problem))?;
         // The keys of an unedited export are in ascending order, which rules out duplicates.
         let parts = if is_ascending { 0 } else { count.div_ceil(fingerprints_max) };
         let hashers = [RandomState::new(), RandomState::new()];
@@ -65,41 +74,53 @@ impl Input {
             while let Some(Pair { key, .. }) = self.next_pair()? {
                 let fingerprint = hashers.each_ref().map(|hasher| hasher.hash_one(&key));
                 if fingerprint[0] % parts == part
-                    && let Some(first) = lines.insert(fingerprint, self.line)
+                    && let Some(first) = lines.insert(fingerprint, self.line())
                 {
-                    return Err(self.at_line(&format!("duplicate key {}, which is also on line {first}", quoted(&key))));
+                    let problem = format!("duplicate key {}, which is also on line {first}", quoted(&key));
+                    return Err(self.at(self.line(), &problem));
                 }
-                ticker.tick(|| format!("Checking for duplicates: pass {} of {parts}, line {}", part + 1, self.line));
+                ticker.tick(|| format!("Checking for duplicates: pass {} of {parts}, line {}", part + 1, self.line()));
             }
         }
         self.rewind()?;
         Ok(count)
     }
 
-    /// Returns the pair on the next line that is not blank.
-    pub(super) fn next_pair(&mut self) -> Result<Option<Pair>, String> {
-        let limit = self.options.request_bytes_max;
-        let line_bytes_max = limit.saturating_mul(ESCAPE_BYTES).saturating_add(LINE_OVERHEAD_BYTES);
-        loop {
-            self.buffer.clear();
-            let read = self.reader.by_ref().take(line_bytes_max as u64).read_until(b'\n', &mut self.buffer);
-            let bytes = read.map_err(|error| format!("cannot read {}: {error}", self.name))?;
-            if bytes == 0 {
-                return Ok(None);
+    fn detect_encoding(&mut self, ticker: &mut Ticker) -> Result<(), String> {
+        let mut evidence = Evidence::default();
+        self.rewind()?;
+        while let Some(item) = self.next_item()? {
+            if let Item::Pair(record) = item {
+                evidence.add(&record, self.line());
             }
-            self.line += 1;
-            // Concatenated files may have a mark on any line.
-            let text = self.buffer.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.buffer).trim_ascii_end();
-            let parsed = match line::other_format(text) {
-                Some(problem) => Err(problem.to_owned()),
-                None if bytes == line_bytes_max => {
-                    Err(format!("the line is too long for the request limit of {limit} bytes; {RAISE_LIMIT}"))
-                }
-                None if text.is_empty() => continue,
-                None => line::parse(text).and_then(|pair| self.check_size(pair)),
-            };
-            return parsed.map(Some).map_err(|problem| self.at_line(&problem));
+            ticker.tick(|| format!("Detecting the encoding: read {} keys", self.scanner.pairs));
         }
+        self.encoding = evidence.encoding().map_err(|(line, problem)| self.at(line, &problem))?;
+        self.warning = evidence.warning();
+        Ok(())
+    }
+
+    pub(super) fn next_pair(&mut self) -> Result<Option<Pair>, String> {
+        while let Some(item) = self.next_item()? {
+            if let Item::Pair(record) = item {
+                return self.decode(*record).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_item(&mut self) -> Result<Option<Item>, String> {
+        self.scanner.next().map_err(|problem| self.at(self.line(), &problem))
+    }
+
+    fn decode(&self, record: Record) -> Result<Pair, String> {
+        let place = record.place;
+        let pair = record.decode(self.encoding, self.options.keep_leases).and_then(|pair| self.check_size(pair));
+        pair.map_err(|problem| match place {
+            Place::Top => self.at(self.line(), &problem),
+            // A whole array may be on one line.
+            _ => self.at(self.line(), &format!("pair {}: {problem}", self.scanner.pairs)),
+        })
     }
 
     fn check_size(&self, pair: Pair) -> Result<Pair, String> {
@@ -115,27 +136,101 @@ impl Input {
     }
 
     fn rewind(&mut self) -> Result<(), String> {
-        self.line = 0;
-        self.reader.rewind().map_err(|error| format!("cannot read {}: {error}", self.name))
+        self.scanner.rewind().map_err(|error| format!("cannot read {}: {error}", self.name))
     }
 
-    fn at_line(&self, problem: &str) -> String {
-        format!("{}, line {}: {problem}", self.name, self.line)
+    fn at(&self, line: u64, problem: &str) -> String {
+        format!("{}, line {line}: {problem}", self.name)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::transfer::line;
+    use bytes::Bytes;
+    use cetera_proto::mvccpb::KeyValue;
+    use serde_json::{Value, json};
     use std::io::Write;
 
     const GOOD: &str = r#"{"key":"a","value":"1"}"#;
 
     fn input(bytes: &[u8]) -> Input {
+        input_with(bytes, &Value::Null)
+    }
+
+    fn input_with(bytes: &[u8], options: &Value) -> Input {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).unwrap();
-        let options = Options { dry_run: false, overwrite: false, keep_leases: true, request_bytes_max: 1000 };
+        let options = Options {
+            dry_run: false,
+            overwrite: false,
+            keep_leases: options["leases"] != "drop",
+            encoding: options["encoding"]
+                .as_str()
+                .map(|name| if name == "text" { Encoding::Text } else { Encoding::Base64 }),
+            allow_partial: options["allowPartial"] == true,
+            allow_empty_values: options["allowEmptyValues"] == true,
+            request_bytes_max: 1000,
+        };
         Input::new(file, "f".into(), options)
+    }
+
+    fn read(mut input: Input) -> Result<Vec<Pair>, String> {
+        input.validate()?;
+        std::iter::from_fn(|| input.next_pair().transpose()).collect()
+    }
+
+    /// The console's tests read the same file. Its expected keys and values have one character per byte.
+    #[test]
+    fn shared_vectors() {
+        let vectors: Vec<Value> = serde_json::from_str(include_str!("../../../tests/import-vectors.json")).unwrap();
+        let text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
+        for vector in vectors {
+            let name = &vector["name"];
+            match read(input_with(vector["input"].as_str().unwrap().as_bytes(), &vector["options"])) {
+                Ok(pairs) => {
+                    let pairs =
+                        pairs.iter().map(|pair| json!([text(&pair.key), text(&pair.value), pair.lease.to_string()]));
+                    assert_eq!(pairs.collect::<Value>(), vector["pairs"], "{name}");
+                }
+                Err(error) => assert!(
+                    error.starts_with(&format!("f, line {}: ", vector["line"]))
+                        && error.contains(vector["message"].as_str().unwrap()),
+                    "{name}: {error}"
+                ),
+            }
+        }
+    }
+
+    #[test]
+    fn every_byte_and_lease_round_trips() {
+        for (byte, lease) in (0..=255).zip([0, 1, -1, i64::MAX, i64::MIN].into_iter().cycle()) {
+            let (key, value) = (Bytes::from(vec![byte]), Bytes::from(char::from(byte).to_string()));
+            let line = line::format(&KeyValue { key: key.clone(), value: value.clone(), lease, ..Default::default() });
+            assert_eq!(read(input(line.as_bytes())), Ok(vec![Pair { key, value, lease }]));
+        }
+    }
+
+    #[test]
+    fn the_size_limit_applies_to_each_pair_of_a_response() {
+        let pairs: Vec<_> = (0..3000).map(|n| json!({"key": format!("{n:04}"), "value": "MQ=="})).collect();
+        assert_eq!(input(json!({"kvs": pairs}).to_string().as_bytes()).validate(), Ok(3000));
+        let large = "A".repeat(30_000);
+        for response in [json!({"kvs": [{"key": "YQ==", "value": large}]}), json!({"header": large})] {
+            let error = input(response.to_string().as_bytes()).validate().unwrap_err();
+            assert!(error.contains("the object is too long"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_truncated_response_is_never_accepted() {
+        let response = br#"{"header":{"revision":2},"kvs":[{"key":"YQ==","value":"MQ=="},{"key":"Yg=="}],"count":2}"#;
+        assert_eq!(input(response).validate(), Ok(2));
+        for length in 1..response.len() {
+            let error = input(&response[..length]).validate().unwrap_err();
+            assert!(error.contains("truncated"), "{length}: {error}");
+        }
     }
 
     #[test]
@@ -145,7 +240,7 @@ mod tests {
         assert_eq!(input.validate(), Ok(2));
         assert_eq!(input.next_pair(), Ok(Some(Pair { key: "a".into(), value: "1".into(), lease: 0 })));
         assert_eq!(input.next_pair(), Ok(Some(Pair { key: "0".into(), value: "".into(), lease: 0 })));
-        assert_eq!((input.next_pair(), input.line), (Ok(None), 4));
+        assert_eq!((input.next_pair(), input.line()), (Ok(None), 4));
     }
 
     #[test]
@@ -154,10 +249,9 @@ mod tests {
         for (line, cause) in [
             (r#"{"key":"b" "value":"1"}"#, "invalid JSON at column 12"),
             (r#"{"key":"b","value":"1"#, "the file is truncated"),
-            (r#"{"key":"b","value":"1"},"#, "one object and nothing else"),
+            (r#"{"key":"b","value":"1"},"#, "column 24: expected an object"),
             (r#"{"key":"b","value":"\ud800"}"#, "invalid JSON"),
-            (&format!("{GOOD}\r{GOOD}"), "not CR"),
-            ("{", "spans several lines"),
+            ("{\"key\":\"b\"\n{", "invalid JSON at line 4, column 1"),
             ("b=1", "expected an object"),
             (r#"{"value":"1"}"#, "the key is missing"),
             (r#"{"key":"","value":"1"}"#, "the key is empty"),
@@ -171,18 +265,16 @@ mod tests {
             (r#"{"key":"b","value":"1","lease":12}"#, "hexadecimal string"),
             (r#"{"key":"b","value":"1","lease":"xyz"}"#, "hexadecimal string"),
             (r#"{"key_base64":"YQ==","value":"2"}"#, r#"duplicate key "a", which is also on line 1"#),
-            (&format!("[{}]", sized(20_000)), "not a JSON array"),
-            (r#"{"header":{"revision":2},"kvs":[]}"#, "etcdctl get -w json"),
-            (r#"{"key":"Yg==","create_revision":2,"mod_revision":2,"version":1,"value":"MQ=="}"#, "holds base64"),
             ("{\0\"\0k\0", "UTF-16"),
             (&sized(960), "fits with --overwrite"),
             (&sized(1000), "--max-request-bytes"),
-            (&sized(20_000), "the line is too long"),
+            (&sized(20_000), "the object is too long"),
         ] {
             let error = input(format!("{GOOD}\n\n{line}\n").as_bytes()).validate().unwrap_err();
             assert!(error.starts_with("f, line 3: ") && error.contains(cause), "{line}: {error}");
         }
-        for (bytes, cause) in [(&b"\xff\xfe{\0"[..], "UTF-16"), (b"\x1f\x8b\x08", "compressed"), (b"{\"\xe9", "UTF-8")]
+        for (bytes, cause) in
+            [(&b"\xff\xfe{\0"[..], "UTF-16"), (b"\x1f\x8b\x08", "compressed"), (b"{\"\xe9\"", "UTF-8")]
         {
             let error = input(bytes).validate().unwrap_err();
             assert!(error.starts_with("f, line 1: ") && error.contains(cause), "{error}");

@@ -6,10 +6,10 @@
 
 use super::Options;
 use super::input::{Input, request_bytes};
+use super::record::Pair;
 use super::summary::{Outcome, Summary};
 use crate::connect::rpc;
 use crate::transfer::client::{Bounded, describe, is_too_large};
-use crate::transfer::line::Pair;
 use crate::transfer::{Ticker, quoted};
 use cetera_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use cetera_proto::etcdserverpb::request_op::Request;
@@ -84,11 +84,8 @@ impl Loader {
         let (mut bytes, limit) = (0, BATCH_BYTES_MAX.min(self.options.request_bytes_max));
         for count in 0..self.batch_keys {
             if count == queue.len() {
-                let Some(mut pair) = input.next_pair()? else { return Ok(count) };
-                if !self.options.keep_leases {
-                    pair.lease = 0;
-                }
-                queue.push(Item { pair, line: input.line, unconfirmed: None });
+                let Some(pair) = input.next_pair()? else { return Ok(count) };
+                queue.push(Item { pair, line: input.line(), unconfirmed: None });
             }
             bytes += request_bytes(&queue[count].pair, self.options.overwrite);
             if bytes > limit && count > 0 {
