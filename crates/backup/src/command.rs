@@ -1,5 +1,6 @@
-//! Implements `cetera backup`, which lists, verifies and restores an archive and never writes to it.
+//! Implements `cetera backup`, which lists, verifies and restores an archive, and tests its store.
 
+mod check;
 mod keygen;
 mod list;
 mod output;
@@ -21,10 +22,10 @@ const BACKUP: Command = Command {
     long: "List, verify and restore the archive that a cluster writes with --backup-url.
 
 URL is file:///DIRECTORY or s3://BUCKET/PREFIX?endpoint=URL&region=REGION. S3 credentials come from
-the AWS_* environment variables. The commands never write to the archive, and are safe to run while
+the AWS_* environment variables. The commands never change the archive, and are safe to run while
 the cluster is running. They exit with 0 on success, and with 1 on a problem or an error.",
     persistent: &session::FLAGS,
-    children: &[list::COMMAND, verify::COMMAND, restore::COMMAND, keygen::COMMAND],
+    children: &[list::COMMAND, verify::COMMAND, restore::COMMAND, check::COMMAND, keygen::COMMAND],
     ..Command::new("backup", "List, verify and restore continuous backups", no_command)
 };
 
@@ -36,5 +37,5 @@ pub fn main(args: Vec<OsString>) -> i32 {
 }
 
 fn no_command(invocation: &Invocation) -> Result<(), Exit> {
-    cetera_args::misused(invocation, "expected one of the commands list, verify, restore and keygen")
+    cetera_args::misused(invocation, "expected one of the commands list, verify, restore, check and keygen")
 }

@@ -26,6 +26,16 @@ pub(crate) struct Bucket {
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
     pub(crate) instance_credentials: bool,
+    /// `None` leaves the choice to the store's responses.
+    pub(crate) addressing: Option<Addressing>,
+}
+
+/// Where requests carry the bucket's name.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Addressing {
+    Path,
+    /// In the host name.
+    Virtual,
 }
 
 impl Location {
@@ -105,10 +115,13 @@ fn parse_s3(rest: &str) -> Result<(String, Bucket), String> {
             }
             "region" if is_name(&value) => bucket.region.replace(value.into_owned()).is_some(),
             "region" => return Err("the region is not a valid name".to_owned()),
+            "addressing" if value == "path" => bucket.addressing.replace(Addressing::Path).is_some(),
+            "addressing" if value == "virtual" => bucket.addressing.replace(Addressing::Virtual).is_some(),
+            "addressing" => return Err("addressing must be path or virtual".to_owned()),
             "credentials" if value == "instance" => std::mem::replace(&mut bucket.instance_credentials, true),
             _ => {
                 return Err(format!(
-                    "the only parameters are endpoint, region and credentials=instance; {USE_VARIABLES}"
+                    "the only parameters are endpoint, region, addressing and credentials=instance; {USE_VARIABLES}"
                 ));
             }
         };
@@ -174,6 +187,7 @@ mod tests {
             ("s3://bucket?secret=HIDDEN", "only parameters"),
             ("s3://bucket?HIDDEN", "only parameters"),
             ("s3://bucket?credentials=HIDDEN", "only parameters"),
+            ("s3://bucket?addressing=HIDDEN", "path or virtual"),
             ("s3://bucket?region=HIDDEN/", "region"),
             ("s3://bucket?region=a&region=HIDDEN", "repeated"),
             ("s3://bucket?endpoint=HIDDEN:9000", "http:// or https://"),

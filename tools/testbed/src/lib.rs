@@ -7,6 +7,7 @@ pub mod etcd;
 pub mod grpc;
 pub mod heap;
 pub mod process;
+pub mod s3;
 pub mod seaweedfs;
 pub mod shell;
 pub mod terminal;

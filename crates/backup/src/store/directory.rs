@@ -1,128 +1,155 @@
-//! Adds what `object_store` omits for a directory: private permissions, durable deletes, and cleanup after a crash.
+//! Stores objects as files. Every system call runs on another thread, so that a hung file system causes a timeout.
 
-use std::fs::{self, DirBuilder, File, Permissions};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+mod listing;
+mod root;
+mod staging;
 
-use cetera_archive::layout;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::failure::Failure;
+use bytes::Bytes;
+use cetera_archive::store::{Object, StoreErrorKind};
 
-/// A staging file is stale if it was not written for this long, which is far beyond every timeout and any plausible
-/// skew of a file server's clock.
-const STALE_AFTER: Duration = Duration::from_secs(6 * 3600);
-/// A sweep reads every directory of the archive, so it runs rarely.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
+use self::{listing::Listing, root::Root, staging::Staged};
+use super::{Access, Backend, Download, Mode, Parts, failure::Failure, runtime::Runtime};
+use super::{time_to_send, timeout_to_complete};
 
+/// Large enough to outweigh the thread switches that each read and write costs.
+const READ_BYTES: u64 = 256 << 10;
+const PART_BYTES: usize = 1 << 20;
+
+#[derive(Clone)]
 pub(super) struct Directory {
-    root: PathBuf,
-    create: bool,
-    swept: Mutex<Option<Instant>>,
+    root: Arc<Root>,
+    runtime: Arc<Runtime>,
+    timeout: Duration,
 }
 
 impl Directory {
-    pub(super) fn new(root: PathBuf, create: bool) -> Self {
-        Self { root, create, swept: Mutex::new(None) }
+    pub(super) fn new(root: PathBuf, access: Access, runtime: Arc<Runtime>, timeout: Duration) -> Self {
+        Self { root: Arc::new(Root::new(root, access == Access::Write)), runtime, timeout }
     }
 
-    /// Keeps a missing directory from looking like an empty archive to a reader, and creates it for a writer.
-    pub(super) fn check_root(&self) -> Result<(), Failure> {
-        let root = self.root.display();
-        match fs::metadata(&self.root) {
-            Ok(metadata) if metadata.is_dir() => Ok(()),
-            Ok(_) => Err(Failure::unavailable(format!("{root} is not a directory"))),
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(Failure::from(error).context(root)),
-            Err(_) if self.create => create_private(&self.root),
-            Err(_) => Err(Failure::unavailable(format!("the directory {root} does not exist"))),
+    /// Checks the root, and runs `step` with the file name of `path`.
+    fn run<T: Send + 'static>(
+        &self,
+        path: &str,
+        timeout: Duration,
+        step: impl FnOnce(Arc<Root>, PathBuf) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (root, file) = (self.root.clone(), self.root.path.join(path));
+        self.runtime.run_blocking(timeout, move || root.check().and_then(|()| step(root, file)))
+    }
+}
+
+impl Backend for Directory {
+    fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, Failure> {
+        let (mut listing, slice) = (Listing::new(self.root.clone(), dir, after), self.timeout / 4);
+        while !listing.is_complete() {
+            listing = self.run(dir, self.timeout, move |_, _| listing.advance(slice).map(|()| listing))?;
         }
+        Ok(listing.objects)
     }
 
-    /// Creates the object's directories. They hide the staging file, which has the default mode, from other users.
-    pub(super) fn before_write(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
-        self.root.join(path).parent().map_or(Ok(()), create_private)?;
-        let mut swept = self.swept.lock().unwrap_or_else(PoisonError::into_inner);
-        if swept.is_none_or(|swept| swept.elapsed() > SWEEP_INTERVAL) {
-            *swept = Some(Instant::now());
-            let this = self.clone();
-            tokio::task::spawn_blocking(move || this.sweep());
-        }
-        Ok(())
-    }
-
-    pub(super) fn after_write(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
-        // Some network file systems have no modes.
-        let _ = fs::set_permissions(self.root.join(path), Permissions::from_mode(0o600));
-        Ok(())
-    }
-
-    /// Removes the staging file, which `object_store` leaves if it cannot complete an upload, as on a full disk.
-    pub(super) fn after_failed_upload(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
-        Ok(fs::remove_file(self.root.join(format!("{path}#1")))?)
-    }
-
-    /// Syncs the deletion, because retention relies on the order of its deletes.
-    pub(super) fn after_delete(self: &Arc<Self>, path: &str) -> Result<(), Failure> {
-        let file = self.root.join(path);
-        match sync_parent(&file) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
-            _ => self.remove_empty_parents(&file),
-        }
-        Ok(())
-    }
-
-    /// Keeps the top-level directories. A concurrent write would recreate them with the default mode.
-    fn remove_empty_parents(&self, file: &Path) {
-        let is_nested = |dir: &&Path| dir.strip_prefix(&self.root).is_ok_and(|dir| dir.components().count() > 1);
-        let _ = file.ancestors().skip(1).take_while(is_nested).try_for_each(fs::remove_dir);
-    }
-
-    /// Removes stale staging files from the archive's own directories. The next sweep retries whatever fails.
-    fn sweep(&self) {
-        let is_own = |name: &str| name == layout::TIMELINES || (name.len() == 8 && is_number(name));
-        let top = entries(&self.root).filter(|entry| entry.file_name().to_str().is_some_and(is_own));
-        let mut dirs: Vec<_> = top.map(|entry| entry.path()).collect();
-        while let Some(dir) = dirs.pop() {
-            for entry in entries(&dir) {
-                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                    dirs.push(entry.path());
-                } else if is_stale(&entry) && fs::remove_file(entry.path()).is_ok() {
-                    self.remove_empty_parents(&entry.path());
-                }
+    fn read(&self, path: &str) -> Result<Box<dyn Download>, Failure> {
+        let (file, remaining) = self.run(path, self.timeout, |root, path| {
+            let file = root.unless_missing(&path, File::open(&path))?;
+            let file = file.ok_or_else(|| Failure::new(StoreErrorKind::NotFound, "it does not exist"))?;
+            match file.metadata()? {
+                metadata if metadata.is_dir() => Err(Failure::unavailable("it is a directory")),
+                metadata => Ok((Some(file), metadata.len())),
             }
+        })?;
+        Ok(Box::new(FileDownload { directory: self.clone(), file, remaining }))
+    }
+
+    fn write(&self, path: &str, data: Bytes, mode: Mode) -> Result<(), Failure> {
+        self.run(path, self.timeout + time_to_send(data.len()), move |root, path| {
+            Staged::create(root, path)?.append(&data)?.publish(mode)
+        })
+    }
+
+    fn part_bytes(&self) -> usize {
+        PART_BYTES
+    }
+
+    fn start_upload(&self, path: &str) -> Result<Box<dyn Parts>, Failure> {
+        let staged = Some(self.run(path, self.timeout, Staged::create)?);
+        Ok(Box::new(FileUpload { directory: self.clone(), staged, bytes: 0 }))
+    }
+
+    /// Needs no free space. It syncs the deletion, because retention relies on the order of its deletes.
+    fn delete(&self, path: &str) -> Result<(), Failure> {
+        self.run(path, self.timeout, |root, path| {
+            root.unless_missing(&path, fs::remove_file(&path))?;
+            root.unless_missing(&path, root::sync_parent(&path))?;
+            root.remove_empty_parents(&path);
+            Ok(())
+        })
+    }
+}
+
+struct FileDownload {
+    directory: Directory,
+    /// `None` after a failure.
+    file: Option<File>,
+    remaining: u64,
+}
+
+impl Download for FileDownload {
+    fn next(&mut self) -> Result<Bytes, Failure> {
+        let len = self.remaining.min(READ_BYTES);
+        if len == 0 {
+            return Ok(Bytes::new());
         }
+        let mut file = self.file.take().ok_or_else(|| Failure::unavailable("an earlier read failed"))?;
+        let (data, file) = self.directory.runtime.run_blocking(self.directory.timeout, move || {
+            let mut data = vec![0; len as usize];
+            file.read_exact(&mut data)?;
+            Ok((data, file))
+        })?;
+        (self.file, self.remaining) = (Some(file), self.remaining - len);
+        Ok(data.into())
     }
 }
 
-/// Creates a directory and its missing parents durably, with mode 0700.
-fn create_private(dir: &Path) -> Result<(), Failure> {
-    if dir.is_dir() {
-        return Ok(());
+struct FileUpload {
+    directory: Directory,
+    /// `None` after a failure, which removes the staging file.
+    staged: Option<Staged>,
+    bytes: u64,
+}
+
+impl FileUpload {
+    fn run<T: Send + 'static>(
+        &mut self,
+        timeout: Duration,
+        step: impl FnOnce(Staged) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let staged = self.staged.take().ok_or_else(|| Failure::unavailable("an earlier write failed"))?;
+        self.directory.runtime.run_blocking(timeout, move || step(staged))
     }
-    let missing: Vec<_> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    created
-        .and_then(|()| missing.into_iter().try_for_each(sync_parent))
-        .map_err(|error| Failure::from(error).context(format_args!("cannot create the directory {}", dir.display())))
 }
 
-fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
-}
+impl Parts for FileUpload {
+    fn send(&mut self, part: Bytes) -> Result<(), Failure> {
+        self.bytes += part.len() as u64;
+        let timeout = self.directory.timeout + time_to_send(part.len());
+        self.staged = Some(self.run(timeout, move |staged| staged.append(&part))?);
+        Ok(())
+    }
 
-fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> {
-    fs::read_dir(dir).into_iter().flatten().map_while(Result::ok)
-}
+    fn complete(&mut self) -> Result<(), Failure> {
+        self.run(timeout_to_complete(self.directory.timeout, self.bytes), |staged| staged.publish(Mode::Replace))
+    }
 
-/// `object_store` stages an object as `NAME#NUMBER`.
-fn is_stale(entry: &fs::DirEntry) -> bool {
-    let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
-    entry.file_name().to_str().and_then(|name| name.split_once('#')).is_some_and(|(_, suffix)| is_number(suffix))
-        && age().is_some_and(|age| age > STALE_AFTER)
-}
-
-fn is_number(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+    fn discard(&mut self, timeout: Duration) -> Result<(), Failure> {
+        self.run(timeout, |staged| {
+            drop(staged);
+            Ok(())
+        })
+    }
 }

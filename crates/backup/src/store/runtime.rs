@@ -50,11 +50,11 @@ impl Runtime {
         self.spawn(request).wait(timeout)
     }
 
-    pub(super) fn run_blocking(
+    pub(super) fn run_blocking<T: Send + 'static>(
         &self,
         timeout: Duration,
-        step: impl FnOnce() -> Result<(), Failure> + Send + 'static,
-    ) -> Result<(), Failure> {
+        step: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
         let (sender, result) = mpsc::sync_channel(1);
         Task { result, task: self.handle.spawn_blocking(move || drop(sender.send(step()))) }.wait(timeout)
     }

@@ -2,8 +2,10 @@
 
 mod contract;
 mod directory;
-mod mock;
+pub(super) mod mock;
+mod providers;
 mod s3;
+mod tls;
 
 use super::*;
 

@@ -24,4 +24,5 @@ mod outage;
 mod recovery;
 mod shutdown;
 mod store_faults;
+mod stores;
 mod undo;

@@ -22,6 +22,7 @@ fn is_harmless(parameter: &str) -> bool {
     match parameter.split_once('=') {
         Some(("endpoint", value)) => has_only(&value.replace("%3A", ":").replace("%2F", "/"), ":/.-_[]"),
         Some(("region", value)) => has_only(value, "-_"),
+        Some(("addressing", value)) => matches!(value, "path" | "virtual"),
         Some(("credentials", value)) => value == "instance",
         _ => false,
     }
@@ -42,7 +43,7 @@ mod tests {
             "",
             "/mnt/backup",
             "file:///mnt/etcd@prod/a:b",
-            "s3://bucket/prefix?endpoint=http://127.0.0.1:9000&region=eu-west-1",
+            "s3://bucket/prefix?endpoint=http://127.0.0.1:9000&region=eu-west-1&addressing=path",
             "s3://bucket?endpoint=http%3A%2F%2F[::1]%3A9000&credentials=instance",
         ] {
             assert_eq!(shown(url), url);
@@ -58,6 +59,7 @@ mod tests {
             "bucket/prefix&key=secret",
             "bucket?region=a&X-Amz-Signature=secret",
             "bucket?credentials=secret",
+            "bucket?addressing=secret",
             "bucket?endpoint=http://id:secret@host",
             "bucket?endpoint=http://id:secret%40host",
             "bucket?endpoint=http://host?token=secret",

@@ -127,7 +127,7 @@ fn uploads(store: &dyn Store, part_bytes: usize) {
 }
 
 fn pages(store: &dyn Store, add_empty: &(dyn Fn(&str) + Sync)) {
-    let expected: Vec<_> = (0..PAGE_OBJECTS + 10).map(|number| format!("pages/{number:04}")).collect();
+    let expected: Vec<_> = (0..1010).map(|number| format!("pages/{number:04}")).collect();
     scope(|scope| {
         for share in expected.chunks(300) {
             scope.spawn(|| share.iter().for_each(|path| add_empty(path)));

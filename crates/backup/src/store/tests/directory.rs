@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::time::{Instant, SystemTime};
 
@@ -44,13 +44,62 @@ fn a_writer_creates_a_private_directory_once_it_can() {
 }
 
 #[test]
+fn only_a_directory_that_is_opened_to_its_group_is_shared() {
+    let (private, shared) = ([0o700, 0o700, 0o600], [0o770, 0o770, 0o660]);
+    for (root, expected) in [(0o2770, shared), (0o770, shared), (0o2775, shared), (0o2750, private), (0o777, private)] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(&dir, fs::Permissions::from_mode(root)).unwrap();
+        open(dir.path(), Access::Write).create("a/b/file", Bytes::new()).unwrap();
+        let mode = |path| fs::metadata(dir.path().join(path)).unwrap().permissions().mode() & 0o777;
+        assert_eq!(["a", "a/b", "a/b/file"].map(mode), expected, "{root:o}");
+    }
+}
+
+#[test]
+fn a_file_that_is_out_of_reach_is_not_taken_for_missing() {
+    // A link to itself makes `stat` fail, even for root.
+    for (target, cause) in [("link", "symbolic links"), ("unmounted", "is broken")] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path(), Access::Write);
+        store.put("a/file", Bytes::new()).unwrap();
+        symlink(target, dir.path().join("a/link")).unwrap();
+        for dir in ["a", "a/link", "a/link/b"] {
+            assert_fails(store.list(dir, None), Unavailable, cause);
+        }
+        assert_fails(store.read("a/link"), Unavailable, cause);
+        assert_fails(store.read("a/link/file"), Unavailable, cause);
+        assert_fails(store.delete("a/link/file"), Unavailable, cause);
+        assert_fails(store.read("a"), Unavailable, "it is a directory");
+        assert_fails(store.read("a/../a/file"), Unavailable, "invalid object name");
+    }
+}
+
+#[test]
+fn concurrent_deletes_fail_neither_listings_nor_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = &open(dir.path(), Access::Write);
+    store.put("a/kept", Bytes::new()).unwrap();
+    std::thread::scope(|scope| {
+        let churn = move |path| {
+            for _ in 0..20 {
+                store.put(path, Bytes::new()).and_then(|()| store.delete(path)).unwrap();
+            }
+        };
+        let writers = ["a/b/1", "a/b/2"].map(|path| scope.spawn(move || churn(path)));
+        while !writers.iter().all(|writer| writer.is_finished()) {
+            assert_eq!(paths(store, "a", None).last().unwrap(), "a/kept");
+        }
+    });
+}
+
+#[test]
 fn deletes_and_abandoned_uploads_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), Access::Write);
     let is_empty = |path| fs::read_dir(dir.path().join(path)).unwrap().count() == 0;
     store.put("a/b/c/file", Bytes::new()).unwrap();
     store.delete("a/b/c/file").unwrap();
-    assert!(is_empty("a"));
+    assert!(is_empty(""));
 
     let start = || {
         let mut upload = store.upload("a/b/file").unwrap();
@@ -58,7 +107,7 @@ fn deletes_and_abandoned_uploads_leave_nothing() {
         upload
     };
     drop(start());
-    assert!(is_empty("a"));
+    assert!(is_empty(""));
 
     let blocked = start();
     fs::create_dir(dir.path().join("a/b/file")).unwrap();
@@ -94,15 +143,7 @@ fn a_hung_file_system_times_out() {
     let dir = tempfile::tempdir().unwrap();
     // Opening a FIFO blocks until it has a writer.
     assert!(std::process::Command::new("mkfifo").arg(dir.path().join("hung")).status().unwrap().success());
-    let store = Client { timeout: Duration::from_millis(200), ..open(dir.path(), Access::Read) };
+    let store =
+        client(&format!("file://{}", dir.path().display()), Access::Read, &[], Duration::from_millis(200)).unwrap();
     assert_fails(store.read("hung"), Unavailable, "cannot read hung: timed out");
-}
-
-#[test]
-fn a_full_disk_is_named() {
-    let failure = Failure::from(object_store::Error::Generic {
-        store: "LocalFileSystem",
-        source: Box::new(std::io::Error::from(std::io::ErrorKind::StorageFull)),
-    });
-    assert_eq!(failure.of("write", "a\nb").message, r"cannot write a\nb: the disk is full");
 }

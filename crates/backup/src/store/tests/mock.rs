@@ -5,15 +5,15 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
-pub(super) struct Mock {
-    pub(super) url: String,
+pub(in crate::store) struct Mock {
+    pub(in crate::store) url: String,
     requests: Arc<Mutex<Vec<String>>>,
 }
 
 impl Mock {
     /// `respond` maps the head of a request to the raw response. The connection then stays open until the client closes
     /// it, so an incomplete response stalls.
-    pub(super) fn start(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> Self {
+    pub(in crate::store) fn start(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mock = Self { url: format!("http://{}", listener.local_addr().unwrap()), requests: Arc::default() };
         let requests = mock.requests.clone();
@@ -30,16 +30,16 @@ impl Mock {
         mock
     }
 
-    pub(super) fn requests(&self) -> Vec<String> {
+    pub(in crate::store) fn requests(&self) -> Vec<String> {
         self.requests.lock().unwrap().clone()
     }
 }
 
-pub(super) fn response(status: u16, body: &str) -> String {
+pub(in crate::store) fn response(status: u16, body: &str) -> String {
     format!("HTTP/1.1 {status} X\r\nConnection: close\r\nETag: \"1\"\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
-pub(super) fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+pub(in crate::store) fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
     head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
 

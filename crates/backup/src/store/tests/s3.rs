@@ -14,7 +14,11 @@ const TEMPORARY_KEYS: &str =
 const UPLOAD_ID: &str = "<Result><UploadId>7</UploadId></Result>";
 
 fn open(endpoint: &str) -> Client {
-    client(&format!("s3://bucket/prefix?endpoint={endpoint}"), Access::Write, &KEYS, TIMEOUT).unwrap()
+    open_with(endpoint, TIMEOUT)
+}
+
+fn open_with(endpoint: &str, timeout: Duration) -> Client {
+    client(&format!("s3://bucket/prefix?endpoint={endpoint}"), Access::Write, &KEYS, timeout).unwrap()
 }
 
 #[test]
@@ -31,6 +35,10 @@ fn errors_name_the_cause_and_never_echo_the_response() {
         (301, "PermanentRedirect", Unavailable, "another region"),
         (400, "Strange\x1b[0m", Unavailable, "(HTTP 400)"),
         (400, "InvalidArgument", Unavailable, "(HTTP 400 InvalidArgument)"),
+        (400, "KMS.DisabledException", Unavailable, "key policy (HTTP 400 KMS.DisabledException)"),
+        (403, "InvalidObjectState", Unavailable, "archival storage class"),
+        (307, "TemporaryRedirect", Unavailable, "redirects elsewhere"),
+        (403, "NoSuchKey", Denied, "permission denied"),
         (507, "XMinioStorageFull", Unavailable, "the store is full"),
     ] {
         let mock = Mock::start(move |head| response(status, &format!("<Error><Code>{code}</Code>{head}</Error>")));
@@ -52,6 +60,63 @@ fn a_conflict_does_not_mean_that_the_object_exists() {
 }
 
 #[test]
+fn a_listing_that_may_hide_objects_fails() {
+    let entry = |key: &str| {
+        format!("<Contents><Key>{key}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>")
+    };
+    let page = |content: &str| format!("<ListBucketResult>{content}</ListBucketResult>");
+    let list = |body: String| open(&Mock::start(move |_| response(200, &body)).url).list("a", None);
+    for (body, cause) in [
+        (page("<IsTruncated>true</IsTruncated>"), "no continuation token"),
+        (page("<IsTruncated>true</IsTruncated><NextContinuationToken/>"), "no continuation token"),
+        (page(&entry("prefix/a/1").repeat(1000)), "no continuation token"),
+        (page("<NextContinuationToken>again</NextContinuationToken>"), "do not end"),
+        (page("<KeyCount>1</KeyCount>"), "omits some"),
+        (page("<CommonPrefixes><Prefix>prefix/a/b/</Prefix></CommonPrefixes>"), "omits some"),
+        (page(&entry("prefix%2Fa%2F1")), "outside the prefix"),
+        (format!("<ListBucketResult>{}", entry("prefix/a/1")), "unexpected response"),
+        ("<html><body>Sign in</body></html>".to_owned(), "unexpected response"),
+        ("<Error><Code>InternalError</Code></Error>".to_owned(), "unexpected response"),
+        (String::new(), "unexpected response"),
+    ] {
+        assert_fails(list(body), Unavailable, cause);
+    }
+    let [object] = &list(page(&(entry("prefix/a/") + &entry("prefix/a/b&amp;c")))).unwrap()[..] else { panic!() };
+    assert_eq!(object.path, "a/b&c");
+}
+
+#[test]
+fn an_error_after_a_status_of_success_fails_the_upload() {
+    for (body, cause) in [("<Error><Code>InternalError</Code></Error>", "200 InternalError"), (" ", "unexpected")] {
+        let mock = Mock::start(move |head| response(200, if head.contains("?uploads") { UPLOAD_ID } else { body }));
+        let mut parts = open(&mock.url).backend.start_upload("a").unwrap();
+        parts.send("part".into()).unwrap();
+        assert_fails(parts.complete().map_err(|failure| failure.of("write", "a")), Unavailable, cause);
+    }
+}
+
+#[test]
+fn a_web_identity_token_goes_to_the_private_store() {
+    let keys = "<AccessKeyId>TEMPORARY</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
+                <Expiration>2999-01-01T00:00:00Z</Expiration>";
+    let result = "AssumeRoleWithWebIdentityResult";
+    let body = format!("<Response><{result}><Credentials>{keys}</Credentials></{result}></Response>");
+    let mock = Mock::start(move |_| response(200, &body));
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, "secret").unwrap();
+    let variables = [
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", token.path().to_str().unwrap()),
+        ("AWS_ROLE_ARN", "role"),
+        ("AWS_ENDPOINT_URL", &mock.url),
+        ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &mock.url),
+    ];
+    let store = client("s3://bucket", Access::Write, &variables, TIMEOUT).unwrap();
+    store.delete("a").and_then(|()| store.delete("b")).unwrap();
+    let [exchange, _, delete] = &mock.requests()[..] else { panic!("{:?}", mock.requests()) };
+    assert!(exchange.contains("WebIdentityToken=secret") && delete.contains("Credential=TEMPORARY/"));
+}
+
+#[test]
 fn connection_failures_are_named() {
     // The local port of a connection is reserved, but has no listener.
     let mock = Mock::start(|_| response(400, ""));
@@ -64,7 +129,7 @@ fn connection_failures_are_named() {
 #[test]
 fn stalled_requests_time_out() {
     let mock = Mock::start(|_| String::new());
-    let store = Client { timeout: Duration::from_millis(50), ..open(&mock.url) };
+    let store = open_with(&mock.url, Duration::from_millis(50));
     assert_fails(store.list("a", None), Unavailable, "timed out");
     assert_fails(store.read("a"), Unavailable, "timed out");
     assert_fails(store.put("a", "data".into()), Unavailable, "timed out");
@@ -80,7 +145,7 @@ fn a_stalled_download_resumes_while_it_makes_progress() {
             (Some("bytes=3-"), Some("\"1\"")) => rest.to_owned(),
             _ => response(200, "abcdef").replace("def", ""),
         });
-        std::thread::spawn(move || read(&Client { timeout: Duration::from_secs(1), ..open(&mock.url) }, "a"))
+        std::thread::spawn(move || read(&open_with(&mock.url, Duration::from_secs(1)), "a"))
     };
     let rest = "HTTP/1.1 206 X\r\nContent-Range: bytes 3-5/6\r\nContent-Length: 3\r\n\r\ndef";
     let downloads =

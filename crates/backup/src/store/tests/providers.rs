@@ -1,0 +1,115 @@
+//! Tests the ways in which S3 providers and bucket settings differ, against a double.
+
+use std::io::Write;
+
+use StoreErrorKind::{Denied, Exists, Unavailable};
+use cetera_testbed::s3::{ACCESS_DENIED, Behavior, Conditions, GCS_RETENTION, R2_LOCK, S3Double};
+
+use super::*;
+
+fn start(behavior: Behavior) -> (S3Double, Client) {
+    let server = S3Double::start(behavior).unwrap();
+    let store = open(&server.url());
+    (server, store)
+}
+
+fn open(url: &str) -> Client {
+    client(url, Access::Write, &S3Double::CREDENTIALS, TIMEOUT).unwrap()
+}
+
+/// Uploads one small part, which takes the same requests as many large ones.
+fn upload_part(store: &Client, path: &str) -> Result<(), StoreError> {
+    let mut parts = store.backend.start_upload(path).unwrap();
+    parts.send("part".into()).and_then(|()| parts.complete()).map_err(|failure| failure.of("write", path))
+}
+
+#[test]
+fn uploads_carry_the_checksum_that_object_lock_requires() {
+    let (_server, store) = start(Behavior { object_lock: true, ..Behavior::default() });
+    store.create("a/1", "data".into()).unwrap();
+    store.put("a/2", Bytes::new()).unwrap();
+    let mut upload = store.upload("a/3").unwrap();
+    upload.write_all(b"small").unwrap();
+    upload.finish().unwrap();
+    upload_part(&store, "a/4").unwrap();
+    assert_eq!(paths(&store, "a", None), ["a/1", "a/2", "a/3", "a/4"]);
+}
+
+#[test]
+fn a_write_once_bucket_takes_new_objects_and_refuses_changes() {
+    let refusals = [GCS_RETENTION, R2_LOCK, ACCESS_DENIED, (400, "InvalidRequest"), (405, "Unheard"), (409, "")];
+    let conditions = [Conditions::Supported, Conditions::Rejected, Conditions::Required];
+    for (refusal, conditions) in refusals.into_iter().flat_map(|refusal| conditions.map(|it| (refusal, it))) {
+        let (_server, store) = start(Behavior { write_once: Some(refusal), conditions, ..Behavior::default() });
+        for path in ["first", "second"] {
+            store.put(path, "part".into()).unwrap();
+            let error = store.put(path, "new".into()).unwrap_err();
+            assert!(matches!(error.kind, Exists | Denied), "{refusal:?} {conditions:?}: {error:?}");
+            assert_fails(store.create(path, "new".into()), Exists, "cannot create");
+            assert_fails(store.delete(path), Denied, &format!("HTTP {}", refusal.0));
+        }
+        upload_part(&store, "parts").unwrap();
+        assert_eq!(["first", "parts"].map(|path| read(&store, path).unwrap()), [b"part"; 2]);
+    }
+}
+
+#[test]
+fn writes_are_conditional_while_a_policy_requires_it() {
+    let (server, store) = start(Behavior { conditions: Conditions::Required, ..Behavior::default() });
+    upload_part(&store, "a").unwrap();
+    server.take_requests();
+    store.put("b", "old".into()).unwrap();
+    assert_eq!(server.take_requests(), ["PUT /backups/prod/b"]);
+    assert_fails(store.put("b", "new".into()), Denied, "cannot write b");
+    server.set(Behavior::default());
+    store.put("b", "new".into()).unwrap();
+    assert_eq!(read(&store, "b").unwrap(), b"new");
+}
+
+#[test]
+fn a_store_that_rejects_conditions_gets_unconditional_writes() {
+    let (_server, store) = start(Behavior { conditions: Conditions::Rejected, ..Behavior::default() });
+    for data in ["first", "second"] {
+        store.create("a", data.into()).unwrap();
+        assert_eq!(read(&store, "a").unwrap(), data.as_bytes());
+    }
+}
+
+#[test]
+fn a_broken_bucket_is_not_taken_for_a_write_once_bucket() {
+    let (server, store) = start(Behavior::default());
+    store.put("old", Bytes::new()).unwrap();
+    for (refusal, path) in [((400, "KMS.DisabledException"), "old"), ((400, "InvalidRequest"), "ol")] {
+        server.set(Behavior { broken: Some(refusal), ..Behavior::default() });
+        assert_fails(store.put(path, Bytes::new()), Unavailable, refusal.1);
+        assert_fails(store.create(path, Bytes::new()), Unavailable, refusal.1);
+    }
+}
+
+#[test]
+fn the_addressing_style_follows_the_store() {
+    for virtual_hosts_only in [true, false] {
+        let server = S3Double::start(Behavior { virtual_hosts_only, ..Behavior::default() }).unwrap();
+        let at = |host: &str, query: &str| open(&(server.url().replace("127.0.0.1", host) + query));
+        let style = if virtual_hosts_only { "&addressing=virtual" } else { "&addressing=path" };
+        at("s3.localhost", "").put("a/1", Bytes::new()).unwrap();
+        at("backups.s3.localhost", "").put("a/2", Bytes::new()).unwrap();
+        server.take_requests();
+        at("s3.localhost", style).put("a/3", Bytes::new()).unwrap();
+        at("backups.s3.localhost", style).put("a/4", Bytes::new()).unwrap();
+        assert_eq!(server.take_requests().len(), 2);
+        assert_eq!(server.keys(), ["prod/a/1", "prod/a/2", "prod/a/3", "prod/a/4"]);
+        assert_eq!(paths(&at("s3.localhost", ""), "a", Some("a/3")), ["a/4"]);
+        if virtual_hosts_only {
+            assert_fails(at("127.0.0.1", "").list("a", None), Unavailable, "addressing=virtual");
+        }
+    }
+}
+
+#[test]
+fn each_page_of_a_listing_has_its_own_timeout() {
+    let server = S3Double::start(Behavior { marker_pages: 25, ..Behavior::default() }).unwrap();
+    let store = client(&server.url(), Access::Write, &S3Double::CREDENTIALS, 20 * S3Double::MARKER_DELAY).unwrap();
+    open(&server.url()).put("a/1", Bytes::new()).unwrap();
+    assert_eq!(paths(&store, "a", None), ["a/1"]);
+}
