@@ -206,11 +206,6 @@ impl Checks {
         self.lineages[self.lineage_of[member]].committed
     }
 
-    /// Returns the state hash at an index of the first history, if a member had it with this compaction finished.
-    pub(crate) fn state_sum(&self, index: u64, finished: i64) -> Option<u64> {
-        self.lineages[0].states.get(&(index, finished)).map(|seen| seen.sum)
-    }
-
     fn lineage(&mut self, member: usize) -> &mut Lineage {
         &mut self.lineages[self.lineage_of[member]]
     }
@@ -405,7 +400,9 @@ impl Checks {
             let Some(Entry { term, .. }) = node.log_entry(index) else { continue };
             let departed = &self.lineages[self.lineage_of[member]].departed;
             let holds = |voter: &&u64| {
-                let position = self.ids.iter().position(|id| id == *voter);
+                // A cluster on another network may have the same IDs.
+                let machines = (0..self.ids.len()).filter(|at| self.ids[*at] == **voter);
+                let position = machines.min_by_key(|at| self.lineage_of[*at] != self.lineage_of[member]);
                 position.is_some_and(|at| self.corrupted[at] || self.mirrors[at].may_hold(index, term))
                     || departed.get(voter).is_some_and(|mirror| mirror.may_hold(index, term))
             };

@@ -5,6 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb;
 
@@ -118,6 +119,10 @@ pub(crate) enum SimEvent {
     },
     /// The faults of the backup's store change.
     StoreChanges,
+    /// A machine's wall clock is corrected.
+    ClockCorrected {
+        host: usize,
+    },
     /// Returns control to the code that drives the run.
     Poll,
 }
@@ -165,6 +170,8 @@ pub(crate) struct Core {
     pub(crate) checks: Checks,
     /// The member ID of each machine, or 0.
     pub(crate) ids: Vec<u64>,
+    /// The network of each machine. Machines on different networks cannot communicate, and may have the same IDs.
+    pub(crate) sites: Vec<u8>,
     /// Whether faults may still occur, including implicit ones such as a power loss during a start.
     pub(crate) faults_on: bool,
     /// Whether state reports between members are dropped, so that members cannot notice a divergence.
@@ -200,6 +207,7 @@ impl Core {
             rng,
             trace,
             ids,
+            sites: vec![0; machines],
             faults_on: true,
             drops_reports: false,
             starts: 0,
@@ -236,8 +244,20 @@ impl Core {
         Some(next.event)
     }
 
+    /// Returns the machine at which `from` reaches a member.
+    pub(crate) fn machine_of(&self, id: u64, from: usize) -> Option<usize> {
+        (0..self.ids.len()).find(|at| self.ids[*at] == id && self.sites[*at] == self.sites[from])
+    }
+
+    /// Adds a member's state to the record that restores are compared with.
+    pub(crate) fn record(&mut self, host: usize, node: &Node, published: &Published) {
+        if let Some(Backup { truth, clocks, .. }) = &mut self.backup {
+            truth.record((host, self.checks.history_of(host)), node, published, clocks.true_ms(self.now_us));
+        }
+    }
+
     pub(crate) fn send_peer(&mut self, from: usize, message: PeerMessage) {
-        let Some(to) = self.ids.iter().position(|id| *id == message.to) else { return };
+        let Some(to) = self.machine_of(message.to, from) else { return };
         if message.from != self.ids[from] {
             // The real receiver would close the connection and drop all other messages on it.
             self.checks.violated(format!(
@@ -274,7 +294,8 @@ impl Core {
     }
 
     pub(crate) fn reset_peer(&mut self, at: usize, gone: usize) {
-        if self.ids[at] != 0 && self.ids[gone] != 0 && self.network.link(gone, at).blocked == 0 {
+        let are_peers = self.ids[at] != 0 && self.ids[gone] != 0 && self.sites[at] == self.sites[gone];
+        if are_peers && self.network.link(gone, at).blocked == 0 {
             let (_, high) = self.options.delay_us;
             let after_us = self.rng.skewed(20, high + RESET_US_MAX);
             self.after(after_us, SimEvent::PeerGone { at, gone: self.ids[gone] });

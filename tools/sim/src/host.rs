@@ -52,8 +52,6 @@ const RESET_US_MAX: u64 = 200_000;
 const REFUSED_PER_MILLE: u64 = 200;
 /// The shortest delay before a client's connection is refused. A shorter one would only add retries.
 const REFUSED_US_MIN: u64 = 20_000;
-/// The wall clock time at the start of a run.
-const WALL_MS: u64 = 1_700_000_000_000;
 
 /// A machine's role in the cluster.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -221,9 +219,14 @@ impl Host {
     /// Creates the data directory of an initial member as if etcd had started its log.
     pub(crate) fn convert_from_etcd(&mut self, core: &mut Core) {
         let vfs: Arc<dyn Vfs> = Arc::new(self.disk.clone());
-        let start = start_of(&core.options, self.role, core.ids[self.index], core.rng.bits(), 0);
+        let start = self.with_flags(start_of(&core.options, self.role, core.ids[self.index], core.rng.bits(), 0));
         let opened = recovery::open(&vfs, Path::new(DATA_DIR), start).expect("the disk is empty");
         recovery::write_etcd_history(&vfs, opened.data_dir.member_dir()).expect("the disk has no faults yet");
+    }
+
+    fn with_flags(&self, start: Start) -> Start {
+        let Some(Flags { initial_members, cluster_id }) = self.flags.clone() else { return start };
+        Start { initial_members, cluster_id, force_new_cluster: self.force_new_cluster, ..start }
     }
 
     /// Returns the `--max-learners` of the running member.
@@ -259,11 +262,12 @@ impl Host {
                 "starts with --max-learners {max_learners} --election-timeout {election_ms}, backlog {backlog_bytes}"
             )
         });
-        let mut wanted = start_of(&options, self.role, core.ids[self.index], nonce, self.now_ms(core));
-        if let Some(Flags { initial_members, cluster_id }) = self.flags.clone() {
-            wanted = Start { initial_members, cluster_id, force_new_cluster: self.force_new_cluster, ..wanted };
+        let mut wanted = self.with_flags(start_of(&options, self.role, core.ids[self.index], nonce, self.now_ms(core)));
+        if let Some(backup) = &mut core.backup {
+            wanted.unarchived =
+                backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
+            core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
         }
-        wanted.unarchived = core.backup.as_ref().map(|backup| Unarchived { after: 0, max_bytes: backup.log_bytes });
         let opened = recovery::open(&vfs, Path::new(DATA_DIR), wanted);
         let outcome = opened.as_ref().map(|opened| opened.report.clone()).map_err(ToString::to_string);
         core.trace.note(
@@ -291,6 +295,7 @@ impl Host {
         };
         self.force_new_cluster = false;
         core.checks.started(self.index, &opened.node, checkpoint, &logged);
+        core.record(self.index, &opened.node, &opened.node.published());
         self.process =
             Some(Box::new(Process::new(opened, vfs, (self.index, self.starts), self.now(core), &options, core)));
         self.wake_node(core);

@@ -1,19 +1,16 @@
-//! Checks the backup archive at the end of a run, with the real restore and verification.
+//! Checks the backup archive at the end of a run with random faults, with the real restore and verification.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::sync::Arc;
 
 use cetera_archive::catalog::{Catalog, Window};
-use cetera_archive::restore::{Archive, Reader, Target, restore, verify};
+use cetera_archive::restore::{Target, verify};
 use cetera_check::history::{History, WatchPayload};
 use cetera_proto::mvccpb::{Event, KeyValue, event::EventType};
 use cetera_state::StateExport;
-use cetera_storage::revlog::RevLogOptions;
-use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 use prost::Message as _;
 
-use crate::backup::{Backup, keys};
+use crate::backup::truth::Fingerprint;
+use crate::backup::{Backup, Restorer};
 use crate::world::World;
 
 /// The number of random revisions that are restored from each window.
@@ -27,7 +24,8 @@ impl World {
     /// Returns whether the cluster has settled, and the archive's last window and head reach its state.
     pub(crate) fn is_archived(&mut self) -> bool {
         let is_settled = self.is_settled();
-        let Some(catalog) = self.core.backup.as_ref().filter(|_| is_settled).and_then(Backup::catalog) else {
+        let Some(catalog) = self.core.backup.as_ref().filter(|_| is_settled).and_then(|backup| backup.catalog(1))
+        else {
             return false;
         };
         let head = catalog.head.as_ref().filter(|head| head.restorable).map(|head| head.mark.index);
@@ -50,50 +48,29 @@ impl World {
     /// Restores from an archive that has caught up.
     pub(crate) fn check_restores(&mut self) -> Result<(), String> {
         let backup = self.core.backup.as_mut().expect("the run has a backup");
-        let (store, vfs, scratch) = (backup.store.fork(), Arc::new(MemoryVfs::new()), Path::new("/scratch"));
-        vfs.create_dir_all(scratch).expect("the disk has no faults");
-        let log = RevLogOptions { segment_bytes: 256 << 10 };
-        let reader = Reader { store: &store, cipher: None, vfs, scratch, log, observer: &() };
-        let archive = Archive::load(&store).map_err(|error| error.to_string())?;
+        let restorer = Restorer::new(&backup.store).map_err(|error| error.to_string())?;
+        let archive = &restorer.archive;
         let [catalog] = &archive.catalogs[..] else {
             return Err(format!("one history has {} timelines", archive.catalogs.len()));
         };
         let windows = catalog.windows();
         backup.count("gaps", windows.len() as u64 - 1);
-        let verified = verify(&reader, &archive, catalog).map_err(|error| error.to_string())?;
+        let verified = verify(&restorer.reader(), archive, catalog).map_err(|error| error.to_string())?;
         let mismatches: Vec<_> = verified.problems.iter().filter(|problem| !problem.starts_with("gap: ")).collect();
         if !mismatches.is_empty() {
             return Err(format!("verification finds {mismatches:?}"));
         }
         backup.count("hashes", verified.counts.hashes);
 
-        let restored = |target| match restore(&reader, &archive, None, target) {
+        let restored = |target| match restorer.restore(None, target) {
             Ok(restored) => Ok(restored.state),
             Err(error) => Err(format!("cannot restore {target}: {error}")),
         };
         let watched = watched(&self.core.connections.history);
         for target in choose_targets(backup, catalog) {
             let state = restored(target)?;
-            let revision = state.view.revision();
-            let recorded = backup.revisions.get(&revision).ok_or(format!("no member published revision {revision}"))?;
-            let behind_ms = backup.skew_ms.iter().map(|skew_ms| skew_ms.min(&0).unsigned_abs()).max().unwrap_or(0);
-            let is_wrong = match target {
-                Target::Time(time_ms) => recorded.time_ms > time_ms + behind_ms,
-                target => target != Target::Revision(revision),
-            };
-            if is_wrong || keys(&state.view) != recorded.keys {
-                return Err(format!("{target} restores revision {revision}, which does not match {recorded:?}"));
-            }
+            backup.check_restored(catalog.number, target, &Fingerprint::of(&state))?;
             compare_values(&state, &watched)?;
-            if self
-                .core
-                .checks
-                .state_sum(state.applied_index, state.hash.finished)
-                .is_some_and(|it| it != state.hash.sum)
-            {
-                return Err(format!("revision {revision} has a different state hash than the cluster had"));
-            }
-            backup.count("restores", 1);
         }
 
         let latest = restored(Target::Latest)?;
@@ -114,7 +91,8 @@ impl World {
 fn choose_targets(backup: &mut Backup, catalog: &Catalog) -> Vec<Target> {
     let mut targets = Vec::new();
     for Window { from, to } in catalog.windows() {
-        let recorded: Vec<i64> = backup.revisions.range(from.revision..=to.revision).map(|(it, _)| *it).collect();
+        let revisions = backup.truth.histories[&0].since(from.revision).map(|point| point.state.revision);
+        let recorded: Vec<i64> = revisions.take_while(|revision| *revision <= to.revision).collect();
         if let (Some(first), Some(last)) = (recorded.first(), recorded.last()) {
             let random = (0..RESTORES).map(|_| backup.rng.pick(&recorded));
             targets.extend(random.chain([*first, *last]).collect::<BTreeSet<_>>().into_iter().map(Target::Revision));

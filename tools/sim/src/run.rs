@@ -44,7 +44,7 @@ const FOLLOW_UP_JOBS: u64 = 16;
 /// Events in flight reach their watchers within this time.
 const DRAIN_US: u64 = 1_500_000;
 /// The archive catches up within this time after its store heals, including the archiver's backoff.
-const ARCHIVE_US: u64 = 120_000_000;
+pub(crate) const ARCHIVE_US: u64 = 120_000_000;
 /// A run that exceeds this duration has failed.
 const RUN_US_MAX: u64 = 1_200_000_000;
 
@@ -337,7 +337,7 @@ fn heal_backup(world: &mut World) -> Result<(), String> {
     };
     let log_bytes = world.backup().log_bytes;
     shrinks(world, log_bytes)?;
-    world.backup().heal();
+    world.backup().set_healed(true);
     catch_up(world)?;
     shrinks(world, 0).map_err(|what| format!("after the archive caught up, {what}"))
 }

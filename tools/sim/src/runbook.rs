@@ -3,11 +3,13 @@
 //! A valid procedure ([`procedures`]) must end with the model's keys, leases and users on every member, and without a
 //! repair. A mistake ([`mistakes`]) splits the machines into sides with different histories: a side with a quorum must
 //! keep serving, the others must report the conflict, and no side may lose data. The operator then recovers and
-//! continues.
+//! continues. With a backup, there are more actions ([`archive`], [`migration`]), and restores are checked after each.
 
+mod archive;
 mod data;
 mod machines;
 mod members;
+mod migration;
 mod mistakes;
 mod model;
 mod procedures;
@@ -60,6 +62,20 @@ const MENU: [(&str, u64, Action); 15] = [
     ("mistake-force", 2, Runbook::force_beside_others),
     ("mistake-roll-back", 4, Runbook::roll_back_some),
 ];
+
+/// The further actions of a run with a backup.
+const BACKUP_MENU: [(&str, u64, Action); 8] = [
+    ("restore-archive", 5, Runbook::restore_archive),
+    ("force-stale", 5, Runbook::force_stale),
+    ("cold-restore", 5, Runbook::cold_restore),
+    ("pass-days", 4, Runbook::pass_days),
+    ("fill-store", 3, Runbook::fill_store),
+    ("second-foreign", 3, Runbook::second_foreign),
+    ("second-restored", 4, Runbook::second_restored),
+    ("second-clone", 6, Runbook::second_clone),
+];
+/// The share of runs with a backup that begin with a migration.
+const MIGRATES_PER_MILLE: u64 = 250;
 
 /// The members of one history, and the data that they must hold.
 #[derive(Clone, Debug, Default)]
@@ -120,12 +136,20 @@ impl Runbook {
 
     /// Runs the seed's actions until one fails.
     pub(crate) fn run_actions(&mut self) -> Step {
+        let has_backup = self.plan.backup;
+        let migrates = has_backup && self.rng.chance(MIGRATES_PER_MILLE);
+        if migrates {
+            self.backup().runs_etcd = true;
+        }
         self.act("bootstrap", Self::bootstrap)?;
-        if cfg!(feature = "plants") && self.plan.seed.is_multiple_of(SEEDS_PER_DAMAGED_UPGRADE) {
+        if migrates {
+            self.act("migrate", Self::migrate)?;
+        }
+        if cfg!(feature = "plants") && !has_backup && self.plan.seed.is_multiple_of(SEEDS_PER_DAMAGED_UPGRADE) {
             self.act("upgrade-damaged", Self::upgrade_damaged)?;
         }
-        let menu: Vec<_> =
-            MENU.iter().flat_map(|&(name, weight, action)| (0..weight).map(move |_| (name, action))).collect();
+        let menu = MENU.iter().chain(BACKUP_MENU.iter().filter(|_| has_backup));
+        let menu: Vec<_> = menu.flat_map(|&(name, weight, action)| (0..weight).map(move |_| (name, action))).collect();
         for _ in 0..self.rng.within(ACTIONS.0, ACTIONS.1) {
             let (name, action) = self.rng.pick(&menu);
             self.act(name, action)?;
@@ -141,7 +165,12 @@ impl Runbook {
 
     /// Writes some data, and sometimes adds a fault that a healthy cluster must survive.
     fn interlude(&mut self) -> Step {
-        self.write_some()?;
+        if self.plan.backup {
+            self.write_slowly()?;
+            self.audit()?;
+        } else {
+            self.write_some()?;
+        }
         let machine = self.any_member();
         match self.rng.below(12) {
             0 | 1 => self.restart(&[machine]),
@@ -167,6 +196,10 @@ impl Runbook {
         self.script.wait_us(COMPARISON_US + if waits_for_alert { limits::UNVERIFIED_MS * 1_000 } else { 0 });
         self.verify()?;
         self.verify_no_alerts()?;
+        if self.plan.backup {
+            self.await_archive(&self.cluster.machines.clone())?;
+            self.audit()?;
+        }
         self.restart(&self.cluster.machines.clone());
         Ok(())
     }

@@ -56,7 +56,7 @@ impl World {
         let mut core = Core::new(options, ids, rng, Trace::new(plan.trace));
         core.connections.history.first_revision = 1;
         if plan.backup {
-            core.backup = Some(Backup::new(plan.seed, core.ids.len()));
+            core.backup = Some(Backup::new(plan, core.ids.len()));
             core.after(0, SimEvent::StoreChanges);
         }
         let mut hosts = Vec::new();
@@ -147,15 +147,26 @@ impl World {
             SimEvent::FaultBegins { fault } => self.fault_begins(fault),
             SimEvent::FaultEnds { fault } => self.fault_ends(fault),
             SimEvent::StoreChanges => self.store_changes(),
+            SimEvent::ClockCorrected { host } => {
+                let now_us = self.core.now_us;
+                self.core.trace.say(now_us, "FAULT", || format!("the wall clock of m{host} is corrected"));
+                self.backup().correct_clock(host, now_us);
+            }
         }
         false
     }
 
     fn store_changes(&mut self) {
-        let core = &mut self.core;
-        if let Some((name, lasts_us)) = core.backup.as_mut().and_then(|backup| backup.change_faults(core.now_us)) {
-            core.trace.say(core.now_us, "FAULT", || name.to_owned());
-            core.after(lasts_us, SimEvent::StoreChanges);
+        // Only a leader's clock reaches the archive at once, so leaders count several times.
+        let weight = |host: &Host| usize::from(host.is_alive()) + 3 * usize::from(host.leads());
+        let machines: Vec<usize> = self.hosts.iter().flat_map(|host| vec![host.index; weight(host)]).collect();
+        let now_us = self.core.now_us;
+        let (name, lasts_us) = self.backup().change_faults(now_us);
+        self.core.trace.say(now_us, "FAULT", || name.to_owned());
+        self.core.after(lasts_us, SimEvent::StoreChanges);
+        if let Some((host, by_ms, lasts_us)) = self.backup().disturb_clock(&machines, now_us) {
+            self.core.trace.say(now_us, "FAULT", || format!("the wall clock of m{host} jumps by {by_ms} ms"));
+            self.core.after(lasts_us, SimEvent::ClockCorrected { host });
         }
     }
 

@@ -26,6 +26,8 @@ pub(crate) enum Wait {
         verb: &'static str,
         path: String,
         ok: bool,
+        /// Whether the object has changed, which a failed call may also have caused.
+        changed: bool,
     },
     /// The worker needs the node's reply to a linearizable read, or to an export.
     Read,
@@ -143,42 +145,50 @@ impl Source for Member {
 /// The shared store, reached over a network.
 pub(crate) struct Remote(pub(crate) MemoryStore);
 
-fn call<T>(verb: &'static str, path: &str, effect: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+fn call<T>(
+    store: &MemoryStore,
+    verb: &'static str,
+    path: &str,
+    effect: impl FnOnce() -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
     let gone = || StoreError { kind: StoreErrorKind::Unavailable, message: "the process is gone".to_owned() };
     wait(Wait::Request).ok_or_else(gone)?;
+    let before = store.get(path);
     let result = effect();
-    wait(Wait::Response { verb, path: path.to_owned(), ok: result.is_ok() }).ok_or_else(gone)?;
+    let changed = store.get(path) != before;
+    wait(Wait::Response { verb, path: path.to_owned(), ok: result.is_ok(), changed }).ok_or_else(gone)?;
     result
 }
 
 impl Store for Remote {
     fn list(&self, dir: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
-        call("list", dir, || self.0.list(dir, after))
+        call(&self.0, "list", dir, || self.0.list(dir, after))
     }
 
     fn read(&self, path: &str) -> Result<Box<dyn Read + Send>, StoreError> {
-        call("read", path, || self.0.read(path))
+        call(&self.0, "read", path, || self.0.read(path))
     }
 
     fn put(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
-        call("put", path, || self.0.put(path, data))
+        call(&self.0, "put", path, || self.0.put(path, data))
     }
 
     fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
-        call("create", path, || self.0.create(path, data))
+        call(&self.0, "create", path, || self.0.create(path, data))
     }
 
     fn upload(&self, path: &str) -> Result<Box<dyn Upload>, StoreError> {
-        let upload = call("upload", path, || self.0.upload(path))?;
-        Ok(Box::new(RemoteUpload { path: path.to_owned(), upload }))
+        let upload = call(&self.0, "upload", path, || self.0.upload(path))?;
+        Ok(Box::new(RemoteUpload { store: self.0.clone(), path: path.to_owned(), upload }))
     }
 
     fn delete(&self, path: &str) -> Result<(), StoreError> {
-        call("delete", path, || self.0.delete(path))
+        call(&self.0, "delete", path, || self.0.delete(path))
     }
 }
 
 struct RemoteUpload {
+    store: MemoryStore,
     path: String,
     upload: Box<dyn Upload>,
 }
@@ -195,7 +205,7 @@ impl Write for RemoteUpload {
 
 impl Upload for RemoteUpload {
     fn finish(self: Box<Self>) -> Result<(), StoreError> {
-        let Self { path, upload } = *self;
-        call("finish", &path, || upload.finish())
+        let Self { store, path, upload } = *self;
+        call(&store, "finish", &path, || upload.finish())
     }
 }

@@ -16,7 +16,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 sim [--seed N | --first A --count N] [--members 1..5]
   --runbooks         random sequences of operator actions instead of faults; the seed selects the members
-  --backup           members archive to a faulty object store, and each run restores from it
+  --backup           members archive to a faulty object store, and each run restores from it; also with --runbooks
   --trace            print the trace of each run
   --twice            run every seed twice and check that the runs are identical
   --without KINDS    omit these fault kinds (comma-separated)
@@ -74,13 +74,13 @@ impl Args {
         if this.members.is_some_and(|members| !(1..=5).contains(&members)) {
             return Err("--members must be between 1 and 5".to_owned());
         }
-        let shapes_faults =
-            !this.without.is_empty() || this.clients.is_some() || this.users || this.backup || this.shrink;
+        let shapes_faults = !this.without.is_empty() || this.clients.is_some() || this.users || this.shrink;
         if this.runbooks
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
-                "--runbooks takes only --seed, --first, --count, --trace, --twice, --plant and --threads".to_owned()
+                "--runbooks takes only --backup, --seed, --first, --count, --trace, --twice, --plant and --threads"
+                    .to_owned(),
             );
         }
         Ok(this)
@@ -157,6 +157,10 @@ fn seeds(args: &Args) -> Result<bool, String> {
         runbook_summary(&total, begun.elapsed());
     } else {
         summary(&total, members, begun.elapsed());
+    }
+    if !total.backup.is_empty() {
+        let counts: Vec<String> = total.backup.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+        say(&format!("  backup: {}", counts.join(", ")));
     }
     Ok(match args.bug {
         None => total.violations.is_empty(),
@@ -274,10 +278,6 @@ fn summary(total: &Total, members: usize, took: Duration) {
         total.compared,
         total.recovered_elections as f64 / 1e3
     ));
-    if !total.backup.is_empty() {
-        let counts: Vec<String> = total.backup.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
-        say(&format!("  backup: {}", counts.join(", ")));
-    }
 }
 
 fn runbook_summary(total: &Total, took: Duration) {

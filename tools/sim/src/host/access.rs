@@ -11,7 +11,7 @@ use cetera_node::event::{Event, Ticket};
 use cetera_services::status::Error;
 use cetera_services::{Logins, NodeAccess, ResponseSizes, Work, WorkKind};
 
-use super::WALL_MS;
+use crate::backup::clocks::WALL_MS;
 
 /// The frontends' handle to the node.
 #[derive(Clone)]

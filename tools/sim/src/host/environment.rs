@@ -16,7 +16,6 @@ use cetera_services::transport::Mail;
 use cetera_state::auth::TokenEffect;
 
 use super::Host;
-use super::archiver::store_ms;
 use super::process::Process;
 use crate::core::Core;
 use crate::task::{BACKUP_SLOTS, OPERATOR_SLOTS, outcome};
@@ -92,9 +91,7 @@ impl Environment for ShellEnv<'_> {
         core.checks.stepped(index, node);
         if let Some(published) = &effects.publish {
             core.checks.check_published(index, node, published);
-            if let Some(backup) = core.backup.as_mut().filter(|_| !published.fenced) {
-                backup.record(&published.view, store_ms(core.now_us));
-            }
+            core.record(index, node, published);
         }
     }
 
@@ -131,8 +128,8 @@ impl Environment for ShellEnv<'_> {
         let core = &mut *self.core;
         core.trace.note(core.now_us, Kind::Publish, index as u64, published.applied_index, published.term);
         if (before.leader, before.term) != (published.leader, published.term) {
+            let leader = core.machine_of(published.leader, index).filter(|_| published.leader != 0);
             core.trace.say(core.now_us, &format!("m{index}"), || {
-                let leader = core.ids.iter().position(|id| *id != 0 && *id == published.leader);
                 format!("term {}, leader {}", published.term, leader.map_or("none".to_owned(), |m| format!("m{m}")))
             });
         }

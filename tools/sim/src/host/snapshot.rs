@@ -89,7 +89,7 @@ impl Host {
             core.unique += 1;
             let transfer = core.unique;
             let (to, id) = (send.to(), send.id());
-            let Some(at) = core.ids.iter().position(|assigned| *assigned == to) else {
+            let Some(at) = core.machine_of(to, self.index) else {
                 self.send(Event::SnapshotSent { to, id, ok: false }, core);
                 continue;
             };

@@ -14,7 +14,8 @@ use cetera_state::member::Member;
 use cetera_storage::vfs::{Vfs, memory::MemoryVfs};
 
 use super::model::Model;
-use super::{Cluster, MACHINES, Runbook, Snapshot, Step};
+use super::{Cluster, MACHINES, POLL_US, Runbook, Snapshot, Step};
+use crate::backup::truth::Position;
 use crate::checks::Mirror;
 use crate::host::{DATA_DIR, Flags, Host, Role, start_of};
 use crate::scenario::ScriptError;
@@ -23,12 +24,15 @@ use crate::world::operator::peer_urls;
 
 /// The default `--initial-cluster-token`.
 pub(super) const TOKEN: &str = "etcd-cluster";
+/// The time that a server allows for its final upload.
+const FLUSH_US: u64 = 2_000_000;
 
 /// A copy of a member's disk.
 pub(super) struct Backup {
     pub(super) machine: usize,
     disk: MemoryVfs,
     mirror: Mirror,
+    position: Position,
 }
 
 /// The arguments that all members of a restored cluster share.
@@ -101,8 +105,16 @@ impl Runbook {
         free
     }
 
-    /// Kills the processes or cuts their power.
+    /// Kills the processes or cuts their power. With a backup, they sometimes make a final upload first.
     pub(super) fn stop(&mut self, machines: &[usize]) {
+        if self.plan.backup && self.rng.chance(300) {
+            let World { core, hosts, .. } = &mut self.script.world;
+            machines.iter().for_each(|machine| hosts[*machine].begin_flush(core));
+            let end_us = self.script.now_us() + FLUSH_US;
+            while self.script.now_us() < end_us && machines.iter().any(|machine| self.host(*machine).is_flushing()) {
+                self.script.wait_us(POLL_US);
+            }
+        }
         for &machine in machines {
             if self.rng.chance(500) {
                 self.script.kill(machine);
@@ -171,36 +183,57 @@ impl Runbook {
             "{machines:?} of {initial_members}: revision {revision}+{bump}, compacted {compacted}, auth {auth_enabled}"
         );
         self.note("restore", detail);
-        for &machine in machines {
-            let id = initial_member_id(&restore.flags, machine);
-            self.install(machine, id, restore.flags.clone(), restore.history);
-            let Flags { initial_members, cluster_id } = restore.flags.clone();
-            let start = start_of(&self.script.world.core.options, Role::Joiner, id, self.rng.bits(), 0);
-            let written = restore.write(&self.host(machine).disk, &Start { initial_members, cluster_id, ..start });
-            written.map_err(|error| ScriptError(format!("the restore on m{machine} failed: {error}")))?;
-        }
-        Ok(())
+        machines.iter().try_for_each(|&machine| self.restore_as(restore, machine, machine))
+    }
+
+    /// Restores the member that has the URL of machine `name`.
+    pub(super) fn restore_as(&mut self, restore: &Restore, machine: usize, name: usize) -> Step {
+        let id = initial_member_id(&restore.flags, name);
+        self.install(machine, id, restore.flags.clone(), restore.history);
+        let Flags { initial_members, cluster_id } = restore.flags.clone();
+        let start = start_of(&self.script.world.core.options, Role::Joiner, id, self.rng.bits(), 0);
+        let written = restore.write(&self.host(machine).disk, &Start { initial_members, cluster_id, ..start });
+        written.map_err(|error| ScriptError(format!("the restore on m{machine} failed: {error}")))
     }
 
     /// Copies the disks of these machines, as a block device snapshot does.
     pub(super) fn back_up(&mut self, machines: &[usize]) -> Vec<Backup> {
-        let World { core, hosts, .. } = &mut self.script.world;
         let copy = |&machine: &usize| Backup {
             machine,
-            disk: hosts[machine].disk.crash(self.rng.bits()),
-            mirror: core.checks.mirror(machine).clone(),
+            disk: self.script.world.hosts[machine].disk.crash(self.rng.bits()),
+            mirror: self.script.world.core.checks.mirror(machine).clone(),
+            position: self.position(machine),
         };
         machines.iter().map(copy).collect()
     }
 
+    /// Returns the last applied entry that is certainly on a machine's disk, if the run has a backup.
+    fn position(&self, machine: usize) -> Position {
+        let core = &self.script.world.core;
+        let applied = core.backup.as_ref().and_then(|backup| backup.truth.positions.get(&machine).copied());
+        applied.map_or_else(Position::default, |it| Position {
+            index: it.index.min(core.checks.durable_index(machine)),
+            ..it
+        })
+    }
+
+    /// Moves a stopped member to a history that continues from its data directory.
+    fn branch(&mut self, machine: usize, history: usize, mirror: Mirror, from: Position) {
+        let (id, is_forced) = (self.script.id(machine), self.host(machine).force_new_cluster);
+        let core = &mut self.script.world.core;
+        core.checks.enter(machine, id, history, mirror);
+        if let Some(backup) = &mut core.backup {
+            backup.truth.branch(history, from, is_forced, backup.clocks.true_ms(core.now_us));
+        }
+    }
+
     /// Stops the members and puts the copies back. They continue in `history`.
     pub(super) fn roll_back(&mut self, backups: Vec<Backup>, history: usize) {
-        for Backup { machine, disk, mirror } in backups {
+        for Backup { machine, disk, mirror, position } in backups {
             self.note("roll-back", machine);
             self.stop(&[machine]);
             self.host(machine).disk = disk;
-            let id = self.script.id(machine);
-            self.script.world.core.checks.enter(machine, id, history, mirror);
+            self.branch(machine, history, mirror, position);
         }
     }
 
@@ -208,11 +241,10 @@ impl Runbook {
     pub(super) fn force(&mut self, machine: usize) {
         self.note("force", machine);
         self.stop(&[machine]);
-        let id = self.script.id(machine);
         let checks = &mut self.script.world.core.checks;
         let (history, mirror) = (checks.begin_history(checks.last_index(machine)), checks.mirror(machine).clone());
-        checks.enter(machine, id, history, mirror);
         self.host(machine).force_new_cluster = true;
+        self.branch(machine, history, mirror, self.position(machine));
         self.start(&[machine]);
     }
 

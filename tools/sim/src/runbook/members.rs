@@ -32,7 +32,7 @@ impl Runbook {
     }
 
     /// Submits a task to the leader until a member of the cluster shows the result.
-    fn change(&mut self, task: Task, is_done: impl Fn(&Published) -> bool) -> Step {
+    pub(super) fn change(&mut self, task: Task, is_done: impl Fn(&Published) -> bool) -> Step {
         self.note(task.name(), format_args!("{task:x?}"));
         let mut last = None;
         for _ in 0..TRIES {

@@ -9,7 +9,7 @@ const OLD_COPY: &str = "old copy of the data directory";
 
 impl Runbook {
     /// Turns a single member into a cluster, waits until all members hold everything, and returns the size.
-    fn prepare_mistake(&mut self) -> Step<usize> {
+    pub(super) fn prepare_mistake(&mut self) -> Step<usize> {
         if self.cluster.machines.len() == 1 {
             let size = self.rng.pick(&[3, 3, 5]);
             if self.rng.chance(500) { self.resize_to(size)? } else { self.restore_cluster(size)? }

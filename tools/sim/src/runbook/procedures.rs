@@ -6,6 +6,7 @@ use super::machines::{TOKEN, bootstrap_flags, initial_member_id};
 use super::{COMPARISON_US, Cluster, MACHINES, NO_CHECKPOINTS, Runbook, SIZES, Step};
 use crate::plan::Plan;
 use crate::run::inject_bug;
+use crate::world::World;
 
 impl Runbook {
     pub(super) fn bootstrap(&mut self) -> Step {
@@ -14,6 +15,10 @@ impl Runbook {
         let history = self.script.world.core.checks.begin_history(machines.len() as u64);
         for &machine in &machines {
             self.install(machine, initial_member_id(&flags, machine), flags.clone(), history);
+            let World { core, hosts, .. } = &mut self.script.world;
+            if core.backup.as_ref().is_some_and(|backup| backup.runs_etcd) {
+                hosts[machine].convert_from_etcd(core);
+            }
         }
         self.start(&machines);
         self.cluster = Cluster { machines, ..Cluster::default() };
@@ -32,10 +37,15 @@ impl Runbook {
         if self.rng.chance(850) { TOKEN } else { "restored" }
     }
 
+    pub(super) fn restore_cluster(&mut self, size: usize) -> Step {
+        let snapshot = self.choose_snapshot()?;
+        self.restore_snapshot(snapshot, size)
+    }
+
     /// Discards the cluster and restores a snapshot on `size` machines. Sometimes a minority starts only after the
     /// others have accepted writes.
-    pub(super) fn restore_cluster(&mut self, size: usize) -> Step {
-        let (snapshot, token) = (self.choose_snapshot()?, self.any_token());
+    pub(super) fn restore_snapshot(&mut self, snapshot: usize, size: usize) -> Step {
+        let token = self.any_token();
         self.release(&self.cluster.machines.clone());
         let mut machines = if self.rng.chance(700) { (0..MACHINES).collect() } else { self.free_machines() };
         machines.truncate(size);

@@ -332,6 +332,9 @@ impl World {
                 let by_us = rng.skewed(10_000, JUMP_US_MAX);
                 hosts[member].clock.jump(core.now_us, by_us);
                 core.jumped_us[member] += by_us;
+                if let Some(backup) = &mut core.backup {
+                    backup.clocks.jump(member, (by_us / 1_000) as i64, core.now_us);
+                }
                 Some((Undo::Nothing, format!("m{member} by {by_us} us")))
             }
             SlowDisk | StalledDisk => {
