@@ -18,6 +18,8 @@ pub type Refusal = (u16, &'static str);
 pub const GCS_RETENTION: Refusal = (403, "RetentionPolicyNotMet");
 /// How Cloudflare R2 refuses to replace or delete an object under a bucket lock.
 pub const R2_LOCK: Refusal = (409, "ObjectLockedByBucketPolicy");
+/// How Backblaze B2 refuses a conditional write.
+pub const NOT_IMPLEMENTED: Refusal = (501, "NotImplemented");
 pub const ACCESS_DENIED: Refusal = (403, "AccessDenied");
 
 #[derive(Clone, Debug, Default)]
@@ -40,8 +42,7 @@ pub struct Behavior {
 pub enum Conditions {
     #[default]
     Supported,
-    /// As on Backblaze B2.
-    Rejected,
+    Rejected(Refusal),
     /// As under a bucket policy with `s3:if-none-match`.
     Required,
 }
@@ -202,7 +203,7 @@ impl State {
 
     fn admit(&self, key: &str, is_conditional: bool) -> Result<(), Refusal> {
         match (self.behavior.conditions, is_conditional, self.objects.contains_key(key), self.behavior.write_once) {
-            (Conditions::Rejected, true, ..) => Err((501, "NotImplemented")),
+            (Conditions::Rejected(refusal), true, ..) => Err(refusal),
             (Conditions::Required, false, ..) => Err(ACCESS_DENIED),
             (_, _, true, Some(refusal)) => Err(refusal),
             (_, true, true, None) => Err((412, "PreconditionFailed")),

@@ -1,6 +1,6 @@
 //! Tests servers and `cetera backup check` against stores with restrictions.
 
-use cetera_testbed::s3::{Behavior, Conditions, R2_LOCK, S3Double};
+use cetera_testbed::s3::{Behavior, Conditions, NOT_IMPLEMENTED, R2_LOCK, S3Double};
 
 use crate::archive::{Archive, FAST, await_archived};
 
@@ -21,7 +21,7 @@ fn warnings(archive: &Archive) -> Vec<String> {
 
 #[test]
 fn a_locked_bucket_without_conditions_or_path_style_gets_a_backup() {
-    let conditions = Conditions::Rejected;
+    let conditions = Conditions::Rejected(NOT_IMPLEMENTED);
     let (server, mut archive) =
         bucket(Behavior { object_lock: true, conditions, virtual_hosts_only: true, ..Behavior::default() });
     archive.url = archive.url.replace("127.0.0.1", "s3.localhost");

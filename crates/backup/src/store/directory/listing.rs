@@ -50,17 +50,17 @@ impl Listing {
 
     fn visit(&mut self, file: PathBuf, is_file: bool) -> Result<(), Failure> {
         let path = file.strip_prefix(&self.root.path).unwrap_or(&file).to_string_lossy().into_owned();
-        if is_file && (is_staging(&file) || Some(&path) <= self.after.as_ref()) {
+        if is_staging(&file) || (is_file && Some(&path) <= self.after.as_ref()) {
             return Ok(());
         }
         let metadata = self.root.unless_missing(&file, fs::metadata(&file));
         match metadata.map_err(|failure| failure.context(&path))? {
             Some(metadata) if metadata.is_dir() => self.pending.push(file),
-            Some(metadata) if !is_staging(&file) => {
+            Some(metadata) => {
                 let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
                 self.objects.push(Object { path, bytes: metadata.len(), modified_ms: modified.as_millis() as u64 });
             }
-            _ => {}
+            None => {}
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Manages the directories of an archive and their permissions.
 
 use std::fs::{self, DirBuilder, File, Permissions};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
@@ -73,13 +74,28 @@ impl Root {
 pub(super) fn create_dirs(dir: &Path, group: Option<u32>) -> io::Result<()> {
     let missing: Vec<_> = dir.ancestors().take_while(|dir| !dir.exists()).collect();
     for dir in missing.into_iter().rev() {
-        match DirBuilder::new().mode(0o700).create(dir) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            created => share(&created.and_then(|()| File::open(dir))?, group, SETGID | 0o770)?,
+        match if group.is_some() { create_shared(dir, group) } else { DirBuilder::new().mode(0o700).create(dir) } {
+            Err(error) if matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::DirectoryNotEmpty) => {}
+            created => created?,
         }
         sync_parent(dir)?;
     }
     Ok(())
+}
+
+/// Sets the mode before the directory appears, because a private one would fail the listings of the other members.
+fn create_shared(dir: &Path, group: Option<u32>) -> io::Result<()> {
+    let staging = staging_name(dir);
+    DirBuilder::new().mode(0o700).create(&staging)?;
+    let shared = File::open(&staging).and_then(|opened| share(&opened, group, SETGID | 0o770));
+    shared.and_then(|()| fs::rename(&staging, dir)).inspect_err(|_| drop(fs::remove_dir(&staging)))
+}
+
+/// Returns `NAME#NUMBER`. The number is random, so that a writer whose file was swept cannot publish that of another.
+pub(super) fn staging_name(target: &Path) -> PathBuf {
+    let mut path = target.as_os_str().to_owned();
+    path.push(format!("#{}", RandomState::new().hash_one(0)));
+    path.into()
 }
 
 /// Opens a new file or directory to `group`, whatever the umask. It stays private if it cannot belong to that group.

@@ -1,7 +1,6 @@
 //! Writes an object to a staging file, `NAME#NUMBER`, and removes the staging files that a crash leaves behind.
 
 use std::fs::{self, File};
-use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -11,7 +10,7 @@ use std::time::{Duration, Instant};
 use cetera_archive::layout;
 use cetera_archive::store::StoreErrorKind;
 
-use super::root::{Root, create_dirs, share, sync_parent};
+use super::root::{Root, create_dirs, share, staging_name, sync_parent};
 use crate::store::{Mode, failure::Failure};
 
 /// A staging file is stale if it was not written for this long, which is far beyond every timeout and any plausible
@@ -38,10 +37,7 @@ struct Name {
 impl Staged {
     pub(super) fn create(root: Arc<Root>, target: PathBuf) -> Result<Self, Failure> {
         sweep_if_due(&root);
-        // The number is random, so that a writer whose file was swept cannot publish the file of another.
-        let mut path = target.clone().into_os_string();
-        path.push(format!("#{}", RandomState::new().hash_one(0)));
-        let name = Name { root, path: path.into() };
+        let name = Name { root, path: staging_name(&target) };
         let create = || {
             let group = name.root.group()?;
             create_dirs(name.path.parent().unwrap_or(&name.root.path), group)?;

@@ -25,6 +25,8 @@ pub(super) struct Bucket {
     prefix: String,
     /// Whether the last write needed `If-None-Match`, which a bucket policy can require.
     needs_condition: AtomicBool,
+    /// Whether the store has refused `If-None-Match` with a code that does not say so.
+    rejects_condition: AtomicBool,
 }
 
 impl Bucket {
@@ -38,7 +40,8 @@ impl Bucket {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         let probe = listing(&format!("{prefix}{}/", layout::TIMELINES)).query("max-keys", "1");
         let connection = Arc::new(Connection::new(bucket, variables, probe)?);
-        Ok(Self { runtime, timeout, connection, prefix, needs_condition: AtomicBool::new(false) })
+        let (needs_condition, rejects_condition) = Default::default();
+        Ok(Self { runtime, timeout, connection, prefix, needs_condition, rejects_condition })
     }
 
     pub(super) fn key(&self, path: &str) -> String {
@@ -79,6 +82,12 @@ impl Bucket {
         if conditional && (is(&result, Refusal::Unsupported) || (mode == Mode::Replace && exists(&result))) {
             result = attempt(false);
             self.needs_condition.fetch_and(result.is_err(), Relaxed);
+        } else if conditional && is(&result, Refusal::Other) {
+            // The refusal may have another cause, so the first test of the condition must not replace anything.
+            if self.rejects_condition.load(Relaxed) || self.contains(key) == Some(false) {
+                result = attempt(false);
+                self.rejects_condition.fetch_or(result.is_ok(), Relaxed);
+            }
         } else if !conditional && is(&result, Refusal::Policy) {
             let second = attempt(true);
             self.needs_condition.store(second.is_ok(), Relaxed);
@@ -90,16 +99,18 @@ impl Bucket {
         // Stores refuse to replace a locked object with many different codes, some before they evaluate the condition.
         result.map_err(|failure| match (failure.refusal, mode) {
             (Some(Refusal::Locked), _) => failure.with_kind(Exists),
-            (Some(Refusal::Other), _) | (Some(Refusal::Policy), Mode::Create) if self.contains(key) => {
+            (Some(Refusal::Other), _) | (Some(Refusal::Policy), Mode::Create) if self.contains(key) == Some(true) => {
                 failure.with_kind(Exists)
             }
             _ => failure,
         })
     }
 
-    fn contains(&self, key: &str) -> bool {
-        let page = self.page(listing(key).query("max-keys", "1"));
-        page.is_ok_and(|page| page.contents.iter().any(|entry| entry.key == key))
+    /// Returns `None` if the store does not say.
+    fn contains(&self, key: &str) -> Option<bool> {
+        let page = self.page(listing(key).query("max-keys", "1")).ok()?;
+        let is_listed = page.contents.iter().any(|entry| entry.key == key);
+        (!page.contents.is_empty() || page.next_continuation_token.is_none()).then_some(is_listed)
     }
 }
 

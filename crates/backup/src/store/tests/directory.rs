@@ -77,6 +77,7 @@ fn a_file_that_is_out_of_reach_is_not_taken_for_missing() {
 #[test]
 fn concurrent_deletes_fail_neither_listings_nor_writes() {
     let dir = tempfile::tempdir().unwrap();
+    fs::set_permissions(&dir, fs::Permissions::from_mode(0o2770)).unwrap();
     let store = &open(dir.path(), Access::Write);
     store.put("a/kept", Bytes::new()).unwrap();
     std::thread::scope(|scope| {

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use StoreErrorKind::{Denied, Exists, Unavailable};
-use cetera_testbed::s3::{ACCESS_DENIED, Behavior, Conditions, GCS_RETENTION, R2_LOCK, S3Double};
+use cetera_testbed::s3::{ACCESS_DENIED, Behavior, Conditions, GCS_RETENTION, NOT_IMPLEMENTED, R2_LOCK, S3Double};
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn uploads_carry_the_checksum_that_object_lock_requires() {
 #[test]
 fn a_write_once_bucket_takes_new_objects_and_refuses_changes() {
     let refusals = [GCS_RETENTION, R2_LOCK, ACCESS_DENIED, (400, "InvalidRequest"), (405, "Unheard"), (409, "")];
-    let conditions = [Conditions::Supported, Conditions::Rejected, Conditions::Required];
+    let conditions = [Conditions::Supported, Conditions::Rejected(NOT_IMPLEMENTED), Conditions::Required];
     for (refusal, conditions) in refusals.into_iter().flat_map(|refusal| conditions.map(|it| (refusal, it))) {
         let (_server, store) = start(Behavior { write_once: Some(refusal), conditions, ..Behavior::default() });
         for path in ["first", "second"] {
@@ -68,11 +68,21 @@ fn writes_are_conditional_while_a_policy_requires_it() {
 
 #[test]
 fn a_store_that_rejects_conditions_gets_unconditional_writes() {
-    let (_server, store) = start(Behavior { conditions: Conditions::Rejected, ..Behavior::default() });
-    for data in ["first", "second"] {
-        store.create("a", data.into()).unwrap();
-        assert_eq!(read(&store, "a").unwrap(), data.as_bytes());
+    for refusal in [NOT_IMPLEMENTED, (400, "NotImplemented"), (400, "InvalidArgument")] {
+        let (_server, store) = start(Behavior { conditions: Conditions::Rejected(refusal), ..Behavior::default() });
+        for data in ["first", "second"] {
+            store.create("a", data.into()).unwrap();
+            assert_eq!(read(&store, "a").unwrap(), data.as_bytes());
+        }
     }
+}
+
+#[test]
+fn an_unexplained_refusal_does_not_make_a_create_replace_an_object() {
+    let conditions = Conditions::Rejected((400, "InvalidArgument"));
+    let (_server, store) = start(Behavior { conditions, ..Behavior::default() });
+    store.put("a", "first".into()).unwrap();
+    assert_fails(store.create("a", "second".into()), Exists, "InvalidArgument");
 }
 
 #[test]
