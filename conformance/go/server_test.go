@@ -53,17 +53,22 @@ func freeAddress(t *testing.T) string {
 	t.Helper()
 	for range 1000 {
 		address := fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(12000))
-		listener, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		listener.Close()
-		if _, taken := dealt.LoadOrStore(address, true); !taken {
+		// Probing an allocated port could make its owner fail to listen.
+		if _, taken := dealt.LoadOrStore(address, true); !taken && isFree(address) {
 			return address
 		}
 	}
 	t.Fatal("no port is free")
 	return ""
+}
+
+// isFree reports whether address can be bound.
+func isFree(address string) bool {
+	// A process that is forked during the probe would keep the port until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	listener, err := net.Listen("tcp", address)
+	return err == nil && listener.Close() == nil
 }
 
 // place configures a server on a fresh data directory without starting it. It is stopped when the test ends.
