@@ -1,7 +1,7 @@
 /** Reads the backup status from the member's Prometheus metrics. */
 import { signal } from "@preact/signals";
 
-const CAUSES = ["foreign", "denied", "unavailable", "other"] as const;
+const CAUSES = ["foreign", "unencrypted", "denied", "unavailable", "other"] as const;
 export type Cause = (typeof CAUSES)[number];
 
 /** A restorable point. Times are Unix seconds, and unknown values are 0. */

@@ -343,6 +343,7 @@ export const en = {
       unavailable: "The backup store is unavailable. Check the store and the network.",
       denied: "The backup store denied access. Check the credentials and their permissions.",
       foreign: "The archive belongs to another cluster. Set --backup-url to a different location.",
+      unencrypted: "The archive is encrypted, but this member has no key. Set --backup-key-file.",
       other: "A backup operation failed.",
     },
     seeLog: (isArchiving: boolean): string =>

@@ -334,6 +334,7 @@ export const zh: Words = {
       unavailable: "备份存储不可用，请检查存储和网络。",
       denied: "备份存储拒绝访问，请检查凭据及其权限。",
       foreign: "该归档属于另一个集群，请将 --backup-url 设为其他位置。",
+      unencrypted: "归档已加密，但当前成员没有密钥，请设置 --backup-key-file。",
       other: "备份操作失败。",
     },
     seeLog: (isArchiving) => (isArchiving ? "详情见当前成员的日志。" : "详情见当前成员和领导者的日志。"),

@@ -7,13 +7,18 @@
 //! Invariants:
 //!
 //! - Only committed entries and states are uploaded, so a deposed leader's uploads agree with its successor's.
-//! - A leader joins a timeline only if its log continues that timeline.
+//! - A member writes to a timeline, or reports its head, only with proof that its log continues that timeline.
+//! - A member without a key writes nothing to an encrypted archive, unless its options allow that.
 //! - The head is written after the objects that it describes, and its mark is a state that the leader observed.
 //! - [`Archiver::sample`] and [`Archiver::status`] never wait for the store.
 
+mod clock;
+mod end;
 mod flush;
 mod follow;
+mod head;
 mod marks;
+mod proof;
 mod resume;
 mod review;
 mod shared;
@@ -43,6 +48,8 @@ pub struct Options {
     pub base_interval_ms: u64,
     /// How long every point stays restorable. 0 keeps everything.
     pub retention_ms: u64,
+    /// Whether a member without a cipher may write to an encrypted archive.
+    pub allows_plaintext: bool,
     /// A random number, from which the IDs of timelines and bases are derived.
     pub seed: u64,
     /// A base is replaced when the stored log after it outgrows both the base and this size.
@@ -58,6 +65,7 @@ impl Default for Options {
             interval_ms: 5_000,
             base_interval_ms: 24 * HOUR_MS,
             retention_ms: 168 * HOUR_MS,
+            allows_plaintext: false,
             seed: 0,
             base_log_bytes_min: 256 << 20,
             chunk_bytes: chunk::CHUNK_BYTES,
@@ -94,7 +102,8 @@ impl Archiver {
         cipher: Option<Arc<dyn Cipher>>,
         options: Options,
     ) -> Self {
-        let shared = Mutex::new(Shared::new(options.seed ^ source.published().member_id, source.now_ms()));
+        let clock = clock::Clock::new(source.now_ms(), source.elapsed_ms());
+        let shared = Mutex::new(Shared::new(options.seed ^ source.published().member_id, clock));
         let (stopped, stream, upkeep) = Default::default();
         Self { source, store, cipher, options, stopped, shared, stream, upkeep }
     }
@@ -183,7 +192,7 @@ impl Archiver {
     /// Locks the shared state and brings its clock up to date.
     fn shared(&self) -> MutexGuard<'_, Shared> {
         let mut shared = lock(&self.shared);
-        shared.clock.set(self.source.now_ms());
+        shared.clock.set(self.source.now_ms(), self.source.elapsed_ms());
         shared
     }
 

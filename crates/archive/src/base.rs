@@ -7,7 +7,7 @@ use cetera_state::{EtcdFlags, StateExport};
 
 use crate::catalog::Base;
 use crate::layout::{self, BaseName};
-use crate::records::{self, File, Hex, Manifest, Mark};
+use crate::records::{self, Epoch, File, Hex, Manifest, Mark};
 use crate::store::{StoreError, Upload};
 use crate::{Cipher, Error, Store, codec, snapshot};
 
@@ -26,7 +26,7 @@ pub struct Label {
 /// Uploads `state` to the timeline with this number and ID.
 ///
 /// `progress` is called regularly, and cancels the upload by returning an error. A failed upload may leave files without
-/// a manifest, which retention deletes.
+/// a manifest; see [`discard`].
 pub fn write(
     store: &dyn Store,
     cipher: Option<&dyn Cipher>,
@@ -49,7 +49,7 @@ pub fn write(
         timeline_id,
         mark: Mark { index: state.applied_index, revision: state.view.revision(), time_ms },
         term: state.applied_term,
-        epoch: state.epochs.current().map(Into::into),
+        epoch: Epoch::at(&state.epochs, state.applied_index),
         feature_level,
         hash: state.hash.into(),
         outline: Hex(state.outline),
@@ -61,6 +61,16 @@ pub fn write(
     };
     store.put(&name.path(timeline, layout::MANIFEST), records::encode(&manifest))?;
     Ok(Base { name, manifest })
+}
+
+/// Deletes the files of a failed upload, unless it completed after all, so that retries cannot fill the store. The
+/// member still has the state. If this fails, retention deletes the files later.
+pub fn discard(store: &dyn Store, timeline: u32, name: BaseName) -> Result<(), Error> {
+    if records::read::<Manifest>(store, &name.path(timeline, layout::MANIFEST))?.is_none() {
+        let files = store.list(name.path(timeline, "").trim_end_matches('/'), None)?;
+        files.iter().try_for_each(|file| store.delete(&file.path))?;
+    }
+    Ok(())
 }
 
 fn write_tables(state: &StateExport, out: &mut dyn Write) -> io::Result<u64> {

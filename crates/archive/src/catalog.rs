@@ -1,15 +1,36 @@
 //! Lists an archive and derives its restorable windows. The store's listing is the only catalog.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, FORMAT, Head, Manifest, Mark, Timeline};
 use crate::store::Object;
 use crate::{Error, Store};
 
+/// A listing may be incomplete, so this many numbers before the last timeline are read even if they are not listed.
+const UNLISTED_MAX: u32 = 32;
+
+/// Returns the numbers that may have a timeline record, in ascending order. The last one has a record.
+pub fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
+    let listed = store.list(layout::TIMELINES, None)?;
+    let mut numbers: BTreeSet<u32> = listed.iter().filter_map(|object| layout::parse_timeline(&object.path)).collect();
+    let mut last = numbers.last().copied().unwrap_or(0);
+    while let Some(next) = last.checked_add(1) {
+        match records::read::<Timeline>(store, &layout::timeline(next)) {
+            Ok(None) => break,
+            Ok(Some(_)) | Err(Error::Corrupt { .. }) => last = next,
+            Err(error) => return Err(error),
+        }
+    }
+    numbers.extend(last.saturating_sub(UNLISTED_MAX).max(1)..=last);
+    Ok(numbers.into_iter().collect())
+}
+
 /// Returns the timelines in ascending order of number.
 pub fn timelines(store: &dyn Store) -> Result<Vec<(u32, Timeline)>, Error> {
     let mut found = Vec::new();
-    for Object { path, .. } in store.list(layout::TIMELINES, None)? {
-        let Some(number) = layout::parse_timeline(&path) else { continue };
+    for number in numbers(store)? {
+        let path = layout::timeline(number);
         let Some(timeline) = records::read::<Timeline>(store, &path)? else { continue };
         if timeline.format != FORMAT {
             return Err(Error::other(format!("{path} has format {}, which needs a newer release", timeline.format)));
@@ -31,12 +52,16 @@ pub struct Catalog {
     pub number: u32,
     pub timeline: Timeline,
     pub head: Option<Head>,
+    /// The numbered heads, oldest first.
+    pub heads: Vec<Object>,
     /// The complete bases, in ascending order of index.
     pub bases: Vec<Base>,
     /// All files of bases, including those that have no valid manifest.
     pub base_files: Vec<(BaseName, Object)>,
     /// The chunks and their sizes, in ascending order of first index. They may overlap.
     pub chunks: Vec<(ChunkName, u64)>,
+    /// When each chunk was written, by the store's clock.
+    pub stored_ms: BTreeMap<ChunkName, u64>,
     /// When the newest object was written, by the store's clock. The head advances it in an idle cluster.
     pub modified_ms: u64,
     /// Records that were ignored because they are damaged or foreign.
@@ -56,14 +81,19 @@ impl Catalog {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
         let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
         // Read the head first, so that the listing includes everything that it describes.
-        let path = layout::head(number);
+        let mut path = layout::head(number);
         let mut head = tolerate(records::read::<Head>(store, &path), &mut problems)?;
-        problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
         // Read the manifests after listing the log. Retention deletes them first, so it cannot cause a false gap.
-        let (mut chunks, mut modified_ms) = (Vec::new(), 0);
+        let (mut chunks, mut stored_ms, mut heads, mut modified_ms) = (Vec::new(), BTreeMap::new(), Vec::new(), 0);
         for object in store.list(&layout::root(number), None)? {
             modified_ms = modified_ms.max(object.modified_ms);
-            chunks.extend(ChunkName::parse(number, &object.path).map(|name| (name, object.bytes)));
+            if let Some(name) = ChunkName::parse(number, &object.path) {
+                chunks.push((name, object.bytes));
+                stored_ms.insert(name, object.modified_ms);
+            } else if layout::is_numbered_head(number, &object.path) {
+                heads.push(object);
+                continue;
+            }
             let Some((name, file)) = BaseName::parse(number, &object.path) else { continue };
             if file == layout::MANIFEST
                 && let Some(manifest) = tolerate(records::read::<Manifest>(store, &object.path), &mut problems)?
@@ -75,6 +105,12 @@ impl Catalog {
             }
             base_files.push((name, object));
         }
+        // Numbered heads are listed before the log.
+        if let Some(newest) = heads.last() {
+            path.clone_from(&newest.path);
+            head = tolerate(records::read::<Head>(store, &path), &mut problems)?.or(head);
+        }
+        problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
         bases.retain(|Base { name, manifest }| {
             let lost = [&manifest.snapshot, &manifest.tables].into_iter().find_map(|file| {
                 let path = name.path(number, &file.name);
@@ -83,7 +119,7 @@ impl Catalog {
             problems.extend(lost.as_ref().map(|path| Error::corrupt(path, "it is missing or has the wrong size")));
             lost.is_none()
         });
-        Ok(Self { number, timeline, head, bases, base_files, chunks, modified_ms, problems })
+        Ok(Self { number, timeline, head, heads, bases, base_files, chunks, stored_ms, modified_ms, problems })
     }
 
     /// Returns the restorable windows in ascending order. There is a gap between each one and the next.
@@ -97,7 +133,7 @@ impl Catalog {
             let window = windows.last_mut().expect("a window contains the base");
             while let Some(chunk) = chunks.next_if(|chunk| chunk.first <= window.to.index + 1) {
                 if chunk.last > window.to.index {
-                    window.extend(Mark { index: chunk.last, revision: chunk.revision, time_ms: chunk.time_ms });
+                    window.extend(chunk.end());
                 }
             }
             window.extend(base);
@@ -108,12 +144,15 @@ impl Catalog {
         windows
     }
 
+    /// Returns the base marks, the ends of the chunks and the head, in that order.
+    pub fn marks(&self) -> impl Iterator<Item = Mark> {
+        let bases = self.bases.iter().map(|base| base.manifest.mark);
+        bases.chain(self.chunks.iter().map(|(name, _)| name.end())).chain(self.head.as_ref().map(|head| head.mark))
+    }
+
     /// Returns the latest point that the cluster is known to have reached, whether or not it can be restored.
     pub fn reach(&self) -> Option<Mark> {
-        let chunks =
-            self.chunks.iter().map(|(it, _)| Mark { index: it.last, revision: it.revision, time_ms: it.time_ms });
-        let marks = chunks.chain(self.bases.iter().map(|base| base.manifest.mark));
-        marks.chain(self.head.as_ref().map(|head| head.mark)).reduce(latest)
+        self.marks().reduce(latest)
     }
 }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, read_error};
 use crate::layout::ChunkName;
 use crate::records::{Epoch, Hash, Hex, Mark};
+use crate::store::{StoreError, StoreErrorKind};
 use crate::{Cipher, Error, Store};
 
 const MAGIC: &[u8] = b"cetera-log 1\n";
@@ -23,13 +24,17 @@ pub const CHUNK_BYTES: usize = 16 << 20;
 /// No valid chunk or entry is this large, even with the largest usable `--max-request-bytes`.
 const BYTES_MAX: u64 = 1 << 31;
 
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Header {
     pub timeline_id: Hex,
     pub first: u64,
     pub last: u64,
     /// Marks within the chunk, in ascending order of index.
     pub marks: Vec<Mark>,
+    /// The indexes of the marks that may be much later than the entries before them, because the member was not
+    /// running or has thinned its marks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coarse: Vec<u64>,
     /// The state after entry `last`, if the member had observed it.
     pub hash: Option<Hash>,
     pub epoch: Option<Epoch>,
@@ -82,6 +87,14 @@ impl Chunk {
             return Err(Error::corrupt(&chunk.path, "its name does not match the entries in it"));
         }
         Ok(chunk)
+    }
+
+    /// Like [`Chunk::read`], but returns `None` if the chunk is missing or damaged.
+    pub fn find(store: &dyn Store, timeline: (u32, Hex), name: ChunkName) -> Result<Option<Self>, Error> {
+        match Self::read(store, timeline, name) {
+            Err(Error::Corrupt { .. } | Error::Store(StoreError { kind: StoreErrorKind::NotFound, .. })) => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     pub fn parse(path: String, data: Bytes) -> Result<Self, Error> {

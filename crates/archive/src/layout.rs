@@ -3,6 +3,7 @@
 //! ```text
 //! timelines/00000001.json                       a Timeline, claimed by conditional create
 //! 00000001/head.json                            a Head, the only object that is ever replaced
+//! 00000001/heads/INDEX-TERM-COUNT.json          the Heads, if the store does not allow that
 //! 00000001/bases/INDEX-ID/snapshot.db.zst       etcd's snapshot file
 //! 00000001/bases/INDEX-ID/tables.zst            the state that etcd's format omits
 //! 00000001/bases/INDEX-ID/manifest.json         a Manifest, written last and deleted first
@@ -10,6 +11,8 @@
 //! ```
 //!
 //! Indexes have 20 digits, so that paths sort by index. Encrypted files of a base end in `.age`.
+
+use crate::records::Mark;
 
 pub const TIMELINES: &str = "timelines";
 pub const MANIFEST: &str = "manifest.json";
@@ -30,6 +33,21 @@ pub fn root(timeline: u32) -> String {
 
 pub fn head(timeline: u32) -> String {
     format!("{timeline:08}/head.json")
+}
+
+pub fn heads(timeline: u32) -> String {
+    format!("{timeline:08}/heads")
+}
+
+/// Names the head at `index` that the leader of `term` writes after `count` others. Later heads sort last.
+pub fn numbered_head(timeline: u32, index: u64, term: u64, count: u64) -> String {
+    format!("{}/{index:020}-{term:020}-{count:020}.json", heads(timeline))
+}
+
+pub fn is_numbered_head(timeline: u32, path: &str) -> bool {
+    let name = path.strip_prefix(&heads(timeline)).and_then(|name| name.strip_prefix('/')?.strip_suffix(".json"));
+    let is_number = |part: &str| part.len() == 20 && part.bytes().all(|byte| byte.is_ascii_digit());
+    name.is_some_and(|name| name.split('-').map(is_number).eq([true; 3]))
 }
 
 pub fn bases(timeline: u32) -> String {
@@ -72,6 +90,10 @@ pub struct ChunkName {
 }
 
 impl ChunkName {
+    pub fn end(self) -> Mark {
+        Mark { index: self.last, revision: self.revision, time_ms: self.time_ms }
+    }
+
     pub fn path(self, timeline: u32) -> String {
         let Self { first, last, revision, time_ms } = self;
         format!("{}/{first:020}-{last:020}-{revision}-{time_ms}.chunk", log(timeline))

@@ -1,11 +1,13 @@
 //! Defines the archive's JSON records. They are never encrypted, and contain no keys, values or user names.
 //!
 //! Times are milliseconds since the Unix epoch. IDs and hashes are hexadecimal strings, which JSON tools cannot round.
+//! Readers ignore unknown fields, so a release can add optional ones without changing the format.
 
 use std::io::Read as _;
 
 use bytes::Bytes;
 use cetera_proto::ceterapb;
+use cetera_state::Epochs;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +48,28 @@ pub struct Timeline {
     pub history: String,
     pub cause: Cause,
     pub created_ms: u64,
+    /// Absent if an older release began the timeline.
+    pub start: Option<Start>,
+}
+
+/// The cluster and the archive when a timeline began.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Start {
+    pub mark: Mark,
+    pub epoch: Option<Epoch>,
+    pub encrypted: bool,
+    /// The most recent timelines before this one.
+    pub earlier: Vec<Earlier>,
+}
+
+/// The end of an earlier timeline. If that timeline has changed since, two clusters have used the archive at once.
+#[derive(Copy, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Earlier {
+    pub timeline_id: Hex,
+    /// The last archived index and revision, and the time in the head.
+    pub end: Mark,
+    /// Whether it belongs to the same cluster, and may have writes that the new timeline lacks.
+    pub is_ahead: bool,
 }
 
 /// The reason that a timeline began.
@@ -56,7 +80,7 @@ pub enum Cause {
     Bootstrap,
     Restore,
     ForceNewCluster,
-    /// The cluster's log does not continue the previous timeline of the same history.
+    /// The cluster's log cannot be proven to continue any timeline of the same history.
     Rollback,
 }
 
@@ -87,11 +111,36 @@ pub struct Epoch {
     pub term: u64,
     pub first_index: u64,
     pub mark: Hex,
+    /// Identifies an epoch that has no request yet: a fingerprint of the epochs since the last request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Hex>,
+}
+
+impl Epoch {
+    /// Returns the epoch of the entry at `index`, if it is recent enough to be known.
+    pub fn at(epochs: &Epochs, index: u64) -> Option<Self> {
+        let epoch = Self::from(*epochs.through(index).last()?);
+        Some(Self { lineage: Self::lineage_at(epochs, index).filter(|_| epoch.mark.0 == 0), ..epoch })
+    }
+
+    /// Returns the fingerprint of the epochs that precede the one at `index`, back to the last one with a request or
+    /// to the start of the log.
+    pub fn lineage_at(epochs: &Epochs, index: u64) -> Option<Hex> {
+        let (_, earlier) = epochs.through(index).split_last()?;
+        let is_complete = !epochs.through(1).is_empty();
+        let start = earlier.iter().rposition(|epoch| epoch.mark != 0).or(is_complete.then_some(0))?;
+        Some(Hex(fingerprint(earlier[start..].iter().flat_map(|it| [it.term, it.first_index, it.mark]))))
+    }
+}
+
+/// Mixes numbers into one. Lineages store the result, so it must not change.
+pub(crate) fn fingerprint(numbers: impl IntoIterator<Item = u64>) -> u64 {
+    numbers.into_iter().fold(0, |hash: u64, number| (hash ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29))
 }
 
 impl From<ceterapb::Epoch> for Epoch {
     fn from(epoch: ceterapb::Epoch) -> Self {
-        Self { term: epoch.term, first_index: epoch.first_index, mark: Hex(epoch.mark) }
+        Self { term: epoch.term, first_index: epoch.first_index, mark: Hex(epoch.mark), lineage: None }
     }
 }
 
@@ -103,12 +152,14 @@ impl From<Epoch> for ceterapb::Epoch {
 
 /// How far the timeline reaches. It is written after the objects that it describes, so the archive may reach further.
 /// If the archive ends before it, objects were lost.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Head {
     pub timeline_id: Hex,
     /// The last archived entry. In an idle cluster, its time advances.
     pub mark: Mark,
     pub epoch: Option<Epoch>,
+    /// The state at `mark`. Older releases omit this.
+    pub hash: Option<Hash>,
     /// The path of the chunk that ends at `mark`, if there is one.
     pub chunk: Option<String>,
     /// The earliest restorable point.
@@ -121,6 +172,8 @@ pub struct Head {
     pub last_gap_ms: Option<u64>,
     /// False while no base leads to `mark`.
     pub restorable: bool,
+    /// Whether the leader encrypts. Older releases omit this.
+    pub encrypted: Option<bool>,
 }
 
 /// Describes a complete base.

@@ -1,7 +1,7 @@
 //! Restores a point of an archive by importing a base and replaying the log that follows it, and verifies archives.
 //!
 //! Nothing here writes to the archive. Keys and values go to scratch files, so memory holds only the key index. A
-//! restore either reaches its target or fails; it never settles for an earlier point.
+//! restore either reaches its target or fails; it never settles for an earlier point, or picks one of several.
 
 mod archive;
 mod base;
@@ -11,6 +11,8 @@ mod replay;
 mod select;
 #[cfg(test)]
 mod tests;
+mod time;
+mod timeline;
 mod verify;
 
 use std::ops::ControlFlow;
@@ -85,6 +87,10 @@ fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
         }
     };
     let (mut state, time_ms) = found.ok_or_else(|| Error::other(format!("the log ends before {target}")))?;
+    if let Target::Time(target_ms) = target {
+        let found = Mark { index: state.applied_index, revision: state.view.revision(), time_ms };
+        time::check(reader.store, plan, target_ms, &replay.seen(found))?;
+    }
     state.view = state.view.releasing_pages();
     if let Some(gap) = gaps(catalog).iter().find(|gap| gap.after.index == state.applied_index) {
         reader.observer.warn(format!("the restored point is the last one before a gap: {gap}"));
@@ -136,7 +142,7 @@ fn seek(
             if passed.index == state.applied_index() {
                 *found = Some((state.export().map_err(scratch_error)?, passed.time_ms));
             }
-            // A later mark with an earlier time comes from a skewed clock, so the first late mark ends the search.
+            // The first late mark ends the search. If the clock passed the target again, `time::check` fails.
             if next.is_some_and(|next| next.time_ms > time_ms) {
                 return Ok(ControlFlow::Break(()));
             }

@@ -2,7 +2,8 @@
 //!
 //! A cleanup keeps one intact base that is at least a window old, and everything after it. Every restorable point in
 //! the window therefore stays restorable, and so does the latest point, however old it is. Two members can prune at
-//! once, even from stale catalogs, because each deletes only what precedes a base that it has just read back.
+//! once, even from stale catalogs, because each deletes only what precedes a base that it has just read back. An object's
+//! absence from a listing never causes a deletion.
 
 use std::io::{self, BufRead, BufReader};
 
@@ -39,6 +40,7 @@ pub fn prune(store: &dyn Store, catalog: &Catalog, now_ms: u64, window_ms: u64) 
     if window_ms > 0 {
         cleanup.delete_expired(window_ms)?;
         cleanup.delete_abandoned()?;
+        cleanup.delete_heads(window_ms)?;
     }
     Ok(cleanup.pruned)
 }
@@ -94,16 +96,26 @@ impl<'a> Cleanup<'a> {
         let first_chunk = catalog.chunks.iter().map(|(name, _)| name.last).min().unwrap_or(u64::MAX);
         let frees_space = |base: &Base| first_base < base.name.index || first_chunk <= base.name.index;
         let manifests = self.files().filter(|(_, file, _)| *file == layout::MANIFEST);
+        let mut time_ms = 0;
         let old = manifests.filter_map(|(name, _, object)| {
-            let base = catalog.bases.iter().find(|base| base.name == name && frees_space(base))?;
-            self.is_old(base.manifest.mark.time_ms, object, window_ms).then_some(base)
+            let base = catalog.bases.iter().find(|base| base.name == name)?;
+            // A base is no older than the ones before it, even if the clock was behind when it was taken.
+            time_ms = Some(base.manifest.mark.time_ms).filter(|own| *own <= self.now_ms)?.max(time_ms);
+            (frees_space(base) && self.is_old(time_ms, object, window_ms)).then_some(base)
         });
         let Some(kept) = self.newest_intact(old.collect())? else { return Ok(()) };
         // A base at the same index stays, because another member may have chosen to keep that one.
         let older = self.files().filter(|(name, ..)| name.index < kept.index);
         let (manifests, files): (Vec<_>, Vec<_>) = older.partition(|(_, file, _)| *file == layout::MANIFEST);
         // All manifests go first, oldest first, so that no listed base ever lacks its files or the log after it.
-        for (.., object) in manifests.iter().chain(&files) {
+        let mut names: Vec<_> = manifests.iter().chain(&files).map(|(name, ..)| *name).collect();
+        names.sort_unstable();
+        names.dedup();
+        for name in names {
+            let listed = manifests.iter().find(|it| it.0 == name);
+            self.delete(&name.path(catalog.number, layout::MANIFEST), listed.map_or(0, |(.., it)| it.bytes))?;
+        }
+        for (.., object) in &files {
             self.delete(&object.path, object.bytes)?;
         }
         for (name, bytes) in catalog.chunks.iter().filter(|(name, _)| name.last <= kept.index) {
@@ -126,8 +138,22 @@ impl<'a> Cleanup<'a> {
         let Some((first, ..)) = files.first() else { return Ok(()) };
         let later = self.catalog.bases.iter().filter(|base| base.name.index >= first.index);
         let Some(intact) = self.newest_intact(later.collect())? else { return Ok(()) };
-        for (.., object) in files.iter().filter(|(name, ..)| name.index <= intact.index) {
-            self.delete(&object.path, object.bytes)?;
+        for (name, _, object) in files.iter().filter(|(name, ..)| name.index <= intact.index) {
+            // The listing may have omitted the manifest.
+            match self.store.read(&name.path(self.catalog.number, layout::MANIFEST)) {
+                Err(error) if error.kind == StoreErrorKind::NotFound => self.delete(&object.path, object.bytes)?,
+                read => drop(read?),
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the numbered heads that are older than the window, except for the newest.
+    fn delete_heads(&mut self, window_ms: u64) -> Result<(), Error> {
+        for head in self.catalog.heads.iter().rev().skip(1) {
+            if self.is_old(head.modified_ms, head, window_ms) {
+                self.delete(&head.path, head.bytes)?;
+            }
         }
         Ok(())
     }

@@ -31,4 +31,7 @@ pub trait Source: Send + Sync {
 
     /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn now_ms(&self) -> u64;
+
+    /// Returns the time of a monotonic clock in milliseconds.
+    fn elapsed_ms(&self) -> u64;
 }

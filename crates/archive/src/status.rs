@@ -33,5 +33,7 @@ pub enum FailureCause {
     Denied,
     /// The archive belongs to another cluster.
     Foreign,
+    /// The archive is encrypted, but this member has no key.
+    Unencrypted,
     Other,
 }

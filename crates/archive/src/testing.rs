@@ -32,6 +32,7 @@ pub(crate) struct Shared {
     pub(crate) cluster_id: u64,
     pub(crate) history: History,
     pub(crate) now_ms: u64,
+    elapsed_ms: u64,
     /// The flags with which entries are applied, and whether they are logged, which older releases do not do.
     pub(crate) flags: EtcdFlags,
     pub(crate) annotates: bool,
@@ -51,6 +52,7 @@ impl Cluster {
             cluster_id: 0xc1,
             history: History { origin: EMPTY_ORIGIN, id: 7, branch: 0 },
             now_ms: START_MS,
+            elapsed_ms: 0,
             flags: EtcdFlags::DEFAULT,
             annotates: false,
         })));
@@ -138,7 +140,8 @@ impl Cluster {
     }
 
     pub(crate) fn advance(&self, ms: u64) {
-        self.lock().now_ms += ms;
+        let mut shared = self.lock();
+        (shared.now_ms, shared.elapsed_ms) = (shared.now_ms + ms, shared.elapsed_ms + ms);
     }
 }
 
@@ -253,5 +256,9 @@ impl Source for Member {
 
     fn now_ms(&self) -> u64 {
         self.cluster.now_ms()
+    }
+
+    fn elapsed_ms(&self) -> u64 {
+        self.cluster.lock().elapsed_ms
     }
 }

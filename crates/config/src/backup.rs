@@ -19,6 +19,8 @@ pub struct BackupConfig {
     /// The unparsed URL. It may contain secrets, so pass it through [`crate::flags::shown`] before displaying it.
     pub url: String,
     pub key_file: Option<PathBuf>,
+    /// Whether a member without a key may write to an encrypted archive.
+    pub allow_plaintext: bool,
     /// How far back the archive must be restorable. Zero keeps everything.
     pub retention: Duration,
     pub interval: Duration,
@@ -38,6 +40,7 @@ impl BackupConfig {
         let config = BackupConfig {
             url: url.to_owned(),
             key_file: Some(values.text("backup-key-file")).filter(|path| !path.is_empty()).map(PathBuf::from),
+            allow_plaintext: values.bool("backup-allow-plaintext"),
             retention: values.duration("backup-retention"),
             interval: values.duration("backup-interval"),
             base_interval: values.duration("backup-base-interval"),

@@ -60,6 +60,7 @@ impl Backup {
             interval_ms: ms(settings.interval),
             base_interval_ms: ms(settings.base_interval),
             retention_ms: ms(settings.retention),
+            allows_plaintext: settings.allow_plaintext,
             seed: Rng::new(clock::unix_ms() ^ (u64::from(std::process::id()) << 48)).next_u64(),
             ..Options::default()
         };

@@ -65,6 +65,11 @@ impl Epochs {
         self.0.last().copied()
     }
 
+    /// Returns the epochs that began at or before `index`, oldest first.
+    pub fn through(&self, index: u64) -> &[Epoch] {
+        &self.0[..self.0.partition_point(|epoch| epoch.first_index <= index)]
+    }
+
     /// Returns the fingerprint of the oldest request that marks an epoch.
     pub fn first_mark(&self) -> Option<u64> {
         self.0.iter().map(|epoch| epoch.mark).find(|mark| *mark != 0)

@@ -7,7 +7,7 @@
 use cetera_node::Published;
 
 use super::Archiver;
-use super::resume::End;
+use super::end::End;
 use super::timelines::survey;
 use crate::layout::ChunkName;
 use crate::records::Mark;
@@ -21,17 +21,9 @@ impl Archiver {
         if published.withholds_state() || !published.history.history.is_decided() || self.flush_as_leader(&published)? {
             return Ok(());
         }
-        let Some((number, timeline)) = survey(&*self.store, &published)?.own else {
-            return Err(Error::other("the archive has no timeline for this cluster yet").into());
-        };
-        let end = End::read(&*self.store, (number, timeline.id))?;
+        let Some(end) = self.end_to_flush(&published)? else { return Ok(()) };
+        self.check_encryption(&end)?;
         let Some((mut mark, _)) = end.log else { return Err(Error::other("the archive has no base yet").into()) };
-        if mark.index >= published.applied_index {
-            return Ok(());
-        }
-        if !self.source.export().is_some_and(|state| end.is_continued_by(&state)) {
-            return Err(Error::other(format!("this member's log does not continue timeline {number}")).into());
-        }
         let wal = self.source.wal();
         while mark.index < published.applied_index {
             let first = mark.index + 1;
@@ -44,14 +36,34 @@ impl Archiver {
                 return Err(Error::other(format!("entry {first} has not reached this member's log")).into());
             }
             let (header, data) = chunk::encode(self.cipher.as_deref(), &mut |out| {
-                self.fill_chunk(out, &wal, timeline.id, first, &samples)
+                self.fill_chunk(out, &wal, end.timeline.id, first, &samples)
             })
             .map_err(|error| Error::other(format!("cannot archive the log from entry {first}: {error}")))?;
             mark = Mark { index: header.last, ..*header.marks.last().unwrap_or(&mark) };
             let name = ChunkName { first, last: mark.index, revision: mark.revision, time_ms: mark.time_ms };
-            self.store.put(&name.path(number), data)?;
+            self.put_chunk(end.file.timeline, name, data)?;
         }
         Ok(())
+    }
+
+    /// Returns the end of the timeline that this member's log continues, or `None` if the archive is ahead of it.
+    fn end_to_flush(&self, published: &Published) -> Result<Option<End>, Failure> {
+        let survey = survey(&*self.store, published)?;
+        let Some((newest, _)) = survey.own().next() else {
+            return Err(Error::other("the archive has no timeline for this cluster yet").into());
+        };
+        let forked = self.shared().forked;
+        for (number, timeline) in survey.own().take_while(|(number, _)| *number > forked) {
+            let end = End::read(&*self.store, *number, timeline.clone())?;
+            let Some(state) = self.source.export() else { break };
+            if self.continues(&state, &end) {
+                return Ok(Some(end));
+            }
+            if !end.has_forked_from(&state) && end.reach().index > state.applied_index {
+                return Ok(None);
+            }
+        }
+        Err(Error::other(format!("this member's log does not continue timeline {newest}")).into())
     }
 
     /// Continues this member's tenure, which also advances the head. Returns whether the archive is then complete.

@@ -3,7 +3,11 @@
 use cetera_node::Published;
 
 use super::Archiver;
-use super::timelines::{read_head, survey};
+use super::end::head_point;
+use super::head::HeadFile;
+use super::timelines::survey;
+use crate::Error;
+use crate::records::Head;
 use crate::status::Failure;
 
 /// How often a follower looks for a newer timeline even though nothing suggests that there is one.
@@ -11,10 +15,13 @@ const SURVEY_INTERVAL_MS: u64 = 60_000;
 
 #[derive(Default)]
 pub(super) struct Follower {
+    /// The head that was last read.
+    file: Option<HeadFile>,
     /// The elapsed time at which the timelines are next listed.
     survey_at: u64,
     /// The current term, and the elapsed time until which this member may upload for its leader.
     handover: (u64, u64),
+    has_warned: bool,
 }
 
 impl Archiver {
@@ -25,8 +32,10 @@ impl Archiver {
         let shared = self.shared();
         let (known, before, now) = (shared.timeline, shared.head.clone(), shared.clock.elapsed_ms);
         drop(shared);
-        let read = |timeline: Option<_>| timeline.map_or(Ok(None), |timeline| read_head(&*self.store, timeline));
-        let head = read(known)?;
+        if follower.file.as_ref().map(|file| file.timeline) != known {
+            follower.file = known.map(HeadFile::new);
+        }
+        let head = follower.file.as_mut().map_or(Ok(None), |file| self.read_own_head(file, false))?;
         let is_stuck = head.as_ref().is_none_or(|head| {
             before.is_some_and(|before| before == *head) && head.mark.index != published.applied_index
         });
@@ -35,18 +44,62 @@ impl Archiver {
         }
         // A leader that joined by snapshot lacks the entries after the head, and waits for another member to upload them.
         let is_behind = head.as_ref().is_some_and(|head| head.mark.index < published.applied_index);
+        self.warn_of_plaintext(follower, head.as_ref());
         self.shared().set_head(known, head);
         if is_stuck && is_behind && published.leader != 0 && now < follower.handover.1 && self.flush().is_ok() {
             follower.handover.1 = 0;
         }
         if is_stuck || now >= follower.survey_at {
-            let newest = survey(&*self.store, published)?.own.map(|(number, timeline)| (number, timeline.id));
-            if newest != known {
-                let head = read(newest)?;
-                self.shared().set_head(newest, head);
-            }
-            follower.survey_at = now + SURVEY_INTERVAL_MS;
+            let (file, head) = self.find_head(follower.file.as_ref(), published)?.unzip();
+            self.shared().set_head(file.as_ref().map(|file| file.timeline), head);
+            (follower.file, follower.survey_at) = (file, now + SURVEY_INTERVAL_MS);
         }
         Ok(())
+    }
+
+    /// Returns the newest head that belongs to this member's log.
+    fn find_head(&self, known: Option<&HeadFile>, published: &Published) -> Result<Option<(HeadFile, Head)>, Failure> {
+        for (number, timeline) in survey(&*self.store, published)?.own() {
+            let id = (*number, timeline.id);
+            let mut file = known.filter(|file| file.timeline == id).cloned().unwrap_or_else(|| HeadFile::new(id));
+            if let Some(head) = self.read_own_head(&mut file, true)? {
+                return Ok(Some((file, head)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads a head, and returns it if it belongs to this member's log.
+    fn read_own_head(&self, file: &mut HeadFile, search: bool) -> Result<Option<Head>, Error> {
+        let Some(head) = file.read(&*self.store, search)? else { return Ok(None) };
+        let shared = self.shared();
+        let before = shared.head.as_ref().filter(|_| shared.timeline == Some(file.timeline));
+        let is_unchanged = before.is_some_and(|it| (it.mark.index, it.epoch) == (head.mark.index, head.epoch));
+        let was_own = before.is_some();
+        drop(shared);
+        let published = self.source.published();
+        let is_applied = head.mark.index <= published.applied_index;
+        let is_current_epoch = head.epoch.is_some_and(|it| it.mark.0 != 0 && published.epoch == Some(it.into()));
+        if is_applied && (is_unchanged || is_current_epoch) {
+            return Ok(Some(head));
+        }
+        let point = head_point(&*self.store, file.timeline.0, &head)?;
+        let is_current = is_applied || (published.leader != 0 && self.source.confirm());
+        let is_own = self.source.export().is_some_and(|state| match is_current {
+            true => self.proves(&state, &point),
+            // A member that is cut off cannot tell, and keeps following the timeline that it knows.
+            false => was_own && !point.has_forked_from(&state),
+        });
+        Ok(is_own.then_some(head))
+    }
+
+    /// Warns once if this member has a key but the leader does not encrypt, which only a follower can notice.
+    fn warn_of_plaintext(&self, follower: &mut Follower, head: Option<&Head>) {
+        let Some(encrypted) = head.and_then(|head| head.encrypted).filter(|_| self.cipher.is_some()) else { return };
+        if !std::mem::replace(&mut follower.has_warned, !encrypted) && !encrypted {
+            let message = "the leader does not encrypt the backup, although this member has a key; set \
+                           --backup-key-file on every member";
+            self.shared().warn(message.to_owned());
+        }
     }
 }

@@ -4,31 +4,21 @@ use std::collections::VecDeque;
 
 use cetera_node::Published;
 
+use super::clock::Clock;
 use crate::records::{Epoch, Hash, Mark};
 
 /// At ten samples a second, this covers an outage of seven minutes at full precision, in less than 400 KiB.
 pub(super) const SAMPLES_MAX: usize = 4_096;
-
-/// The wall-clock time, and a count of elapsed time that ignores backward steps. Timers use the count, so a step of the
-/// clock can make them fire early but never late.
-#[derive(Copy, Clone, Debug)]
-pub(super) struct Clock {
-    pub(super) now_ms: u64,
-    pub(super) elapsed_ms: u64,
-}
-
-impl Clock {
-    pub(super) fn set(&mut self, now_ms: u64) {
-        self.elapsed_ms += now_ms.saturating_sub(self.now_ms);
-        self.now_ms = now_ms;
-    }
-}
+/// A sample is coarse if the member had not seen the cluster for this long before it.
+const UNOBSERVED_MS: u64 = 1_000;
 
 #[derive(Copy, Clone, Debug)]
 pub(super) struct Sample {
     pub(super) mark: Mark,
     pub(super) hash: Hash,
     pub(super) epoch: Option<Epoch>,
+    /// See [`crate::chunk::Header::coarse`].
+    pub(super) is_coarse: bool,
     elapsed_ms: u64,
 }
 
@@ -38,6 +28,7 @@ impl Sample {
             mark: Mark { index: published.applied_index, revision: published.view.revision(), time_ms: clock.now_ms },
             hash: published.state_hash.into(),
             epoch: published.epoch.map(Into::into),
+            is_coarse: false,
             elapsed_ms: clock.elapsed_ms,
         }
     }
@@ -53,6 +44,8 @@ pub(super) struct Marks {
     restorable: u64,
     /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
     overdue: Option<(u64, u64)>,
+    /// The elapsed time at which the member last had a leader and a sound state.
+    observed_at: Option<u64>,
 }
 
 impl Marks {
@@ -62,7 +55,11 @@ impl Marks {
             if self.samples.len() >= SAMPLES_MAX {
                 self.thin_out();
             }
-            self.samples.push_back(Sample::of(published, clock));
+            let is_coarse = self.observed_at.is_none_or(|at| clock.elapsed_ms - at > UNOBSERVED_MS);
+            self.samples.push_back(Sample { is_coarse, ..Sample::of(published, clock) });
+        }
+        if published.leader != 0 && !published.fenced {
+            self.observed_at = Some(clock.elapsed_ms);
         }
         // The revisions and hashes of a corrupt state must not reach the archive.
         if published.fenced {
@@ -112,14 +109,16 @@ impl Marks {
         }
     }
 
-    /// Keeps at most about half of the samples, evenly spaced in time and including the oldest.
+    /// Keeps at most about half of the samples, evenly spaced in time and including the oldest and the newest.
     fn thin_out(&mut self) {
         let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else { return };
         let spacing_ms = (last.elapsed_ms - first.elapsed_ms) / (SAMPLES_MAX as u64 / 2) + 1;
-        let mut kept = None;
-        self.samples.retain(|sample| {
+        let (mut kept, mut has_dropped, newest) = (None, false, last.mark.index);
+        self.samples.retain_mut(|sample| {
             let slot = sample.elapsed_ms / spacing_ms;
-            kept.replace(slot) != Some(slot)
+            let is_kept = kept.replace(slot) != Some(slot) || sample.mark.index == newest;
+            sample.is_coarse |= std::mem::replace(&mut has_dropped, !is_kept);
+            is_kept
         });
     }
 }

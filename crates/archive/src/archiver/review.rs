@@ -1,12 +1,19 @@
 //! Compares the leader's idea of the archive with the store, so that lost objects lead to a new base or timeline.
 
+use std::collections::BTreeSet;
+
 use super::Archiver;
+use super::proof::Point;
 use super::shared::Tenure;
 use super::timelines::intact;
 use crate::catalog::{Base, Catalog};
-use crate::layout::{self, BaseName};
+use crate::chunk::Chunk;
+use crate::layout::{self, BaseName, ChunkName};
 use crate::records::{self, Manifest, Mark, Timeline};
 use crate::{Error, retention};
+
+/// Chunks overlap only after a leader change or a failed upload. One that is forgotten is read again.
+const OWN_CHUNKS_MAX: usize = 4_096;
 
 /// What this member has learned by reading the archive back.
 #[derive(Default)]
@@ -15,6 +22,10 @@ pub(super) struct Checked {
     pub(super) intact: Option<(BaseName, u64)>,
     /// The damaged bases that are still listed. They are ignored until retention deletes them.
     pub(super) damaged: Vec<BaseName>,
+    /// The chunks that could have come from another cluster, but did not.
+    own_chunks: BTreeSet<ChunkName>,
+    /// The index from which the next probe lists the log.
+    recent: u64,
     /// The last problem in the catalog that was logged.
     problem: Option<String>,
 }
@@ -26,8 +37,14 @@ pub(super) struct Review {
 }
 
 impl Archiver {
-    /// Returns whether the timeline's record and the manifest of `newest` still exist.
-    pub(super) fn probe(&self, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
+    /// Returns whether the timeline's record and the manifest of `newest` still exist, and the log has not forked.
+    pub(super) fn probe(&self, checked: &mut Checked, tenure: &Tenure, newest: Option<&Base>) -> Result<bool, Error> {
+        let dir = layout::log(tenure.number);
+        let listed = self.store.list(&dir, Some(&format!("{dir}/{:020}", checked.recent)))?;
+        let chunks: Vec<_> = listed.iter().filter_map(|it| ChunkName::parse(tenure.number, &it.path)).collect();
+        if self.leave_if_forked(checked, tenure, &chunks)? {
+            return Ok(false);
+        }
         let has_base = match newest.map(|base| base.name.path(tenure.number, layout::MANIFEST)) {
             Some(path) => intact(records::read::<Manifest>(&*self.store, &path))?.is_some(),
             None => true,
@@ -36,13 +53,11 @@ impl Archiver {
     }
 
     /// Loads the catalog, verifies the newest base if necessary, and updates the head's summary. If the timeline's
-    /// record is gone, this ends the tenure and returns `None`.
+    /// record is gone or its log has forked, this ends the tenure and returns `None`.
     pub(super) fn review(&self, checked: &mut Checked, tenure: &Tenure) -> Result<Option<Review>, Error> {
         if !self.has_record(tenure)? {
             let mut shared = self.shared();
-            if shared.tenure.take_if(|current| current.id() == tenure.id()).is_some() {
-                shared.set_head(None, None);
-                shared.is_sync_requested = true;
+            if shared.leave(tenure.id()) {
                 shared.lost_ms = Some(shared.clock.now_ms);
                 let path = layout::timeline(tenure.number);
                 shared.warn(format!("{path} was deleted from the backup archive or replaced, so its timeline ends"));
@@ -55,7 +70,11 @@ impl Archiver {
             self.shared().warn(format!("ignoring an object in the backup archive: {problem}"));
         }
         checked.problem = problem;
-        catalog.chunks.retain(|(name, _)| Some(*name) != tenure.damaged_chunk);
+        checked.recent = 0;
+        let chunks: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
+        if self.leave_if_forked(checked, tenure, &chunks)? {
+            return Ok(None);
+        }
         checked.damaged.retain(|name| catalog.bases.iter().any(|base| base.name == *name));
         let recipients = self.recipients();
         let newest = loop {
@@ -70,6 +89,41 @@ impl Archiver {
         };
         self.summarize(tenure, &catalog, newest.as_ref().map(|(base, verified_ms)| (base.manifest.mark, *verified_ms)));
         Ok(Some(Review { catalog, newest: newest.map(|(base, _)| base) }))
+    }
+
+    /// Ends the tenure if one of `chunks` comes from a copy of the cluster that joined the timeline before the two
+    /// diverged. Such a chunk overlaps another or lies past the head.
+    fn leave_if_forked(&self, checked: &mut Checked, tenure: &Tenure, chunks: &[ChunkName]) -> Result<bool, Error> {
+        let Some(end) = self.shared().tenure_in(tenure.run).map(|it| it.head.mark.index) else { return Ok(false) };
+        let mut reached = 0;
+        for (position, name) in chunks.iter().enumerate() {
+            let overlaps =
+                name.first <= reached || chunks.get(position + 1).is_some_and(|next| next.first <= name.last);
+            reached = reached.max(name.last);
+            if !(overlaps || name.last > end) || checked.own_chunks.contains(name) {
+                continue;
+            }
+            let Some(chunk) = Chunk::find(&*self.store, tenure.id(), *name)? else { continue };
+            let point = Point { mark: name.end(), epoch: chunk.header.epoch, hash: None };
+            let Some(state) = self.current_state() else { return Ok(false) };
+            if point.contradicts(&state) {
+                let mut shared = self.shared();
+                shared.leave(tenure.id());
+                shared.forked = tenure.number;
+                shared.warn(format!(
+                    "{} has entries that this cluster does not have, so its timeline ends; a copy of this cluster may \
+                     be using the same --backup-url",
+                    chunk.path
+                ));
+                return Ok(true);
+            }
+            if checked.own_chunks.len() >= OWN_CHUNKS_MAX {
+                checked.own_chunks.pop_first();
+            }
+            checked.own_chunks.insert(*name);
+        }
+        checked.recent = chunks.iter().rfind(|name| name.last <= end).map_or(checked.recent, |name| name.first);
+        Ok(false)
     }
 
     pub(super) fn note_damage(&self, checked: &mut Checked, name: BaseName, error: &Error) {

@@ -5,10 +5,11 @@ use std::collections::VecDeque;
 use cetera_node::Published;
 use cetera_rng::Rng;
 
-use super::marks::{Clock, Marks};
+use super::clock::Clock;
+use super::head::HeadFile;
+use super::marks::Marks;
 use super::{Notice, leads};
 use crate::Error;
-use crate::layout::ChunkName;
 use crate::records::{Head, Hex, Timeline};
 use crate::status::{Failure, FailureCause, Status};
 use crate::store::{StoreError, StoreErrorKind};
@@ -31,6 +32,7 @@ pub(super) struct Tenure {
     pub(super) term: u64,
     pub(super) number: u32,
     pub(super) timeline: Timeline,
+    pub(super) file: HeadFile,
     /// Identifies an unbroken run of the log. A catalog that was loaded during another run is out of date.
     pub(super) run: u64,
     /// The next head to write. Its mark is the end of the archived log.
@@ -39,8 +41,6 @@ pub(super) struct Tenure {
     pub(super) restorable_from: Option<u64>,
     /// The stored size of the log after the newest base.
     pub(super) log_bytes: u64,
-    /// A chunk that is listed but cannot be read.
-    pub(super) damaged_chunk: Option<ChunkName>,
 }
 
 impl Tenure {
@@ -74,6 +74,8 @@ pub(super) struct Shared {
     pub(super) is_sync_requested: bool,
     /// When the timeline's record was found to be gone. The next timeline reports that as a gap.
     pub(super) lost_ms: Option<u64>,
+    /// The number of the last timeline that another cluster has also written to, or 0.
+    pub(super) forked: u32,
     /// The elapsed time at which the member is next told what to retain.
     pub(super) retain_at: u64,
     pub(super) uploaded_bytes: u64,
@@ -83,10 +85,10 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(seed: u64, now_ms: u64) -> Self {
+    pub(super) fn new(seed: u64, clock: Clock) -> Self {
         Self {
-            clock: Clock { now_ms, elapsed_ms: 0 },
-            rng: Rng::new(seed ^ now_ms.rotate_left(20)),
+            clock,
+            rng: Rng::new(seed ^ clock.now_ms.rotate_left(20)),
             marks: Marks::default(),
             timeline: None,
             head: None,
@@ -95,6 +97,7 @@ impl Shared {
             attempted_term: 0,
             is_sync_requested: false,
             lost_ms: None,
+            forked: 0,
             retain_at: 0,
             uploaded_bytes: 0,
             notices: VecDeque::new(),
@@ -113,6 +116,16 @@ impl Shared {
         }
         self.archived = head.as_ref().map_or(0, |head| head.mark.index);
         (self.timeline, self.head) = (timeline, head);
+    }
+
+    /// Ends the tenure and forgets the head if they belong to this timeline. Returns whether they did.
+    pub(super) fn leave(&mut self, timeline: (u32, Hex)) -> bool {
+        let has_left = self.tenure.take_if(|tenure| tenure.id() == timeline).is_some();
+        if has_left {
+            self.set_head(None, None);
+            self.is_sync_requested = true;
+        }
+        has_left
     }
 
     /// Returns the tenure if it is still in this run.
@@ -166,10 +179,12 @@ impl Shared {
 
     pub(super) fn status(&self, published: &Published) -> Status {
         let (lag_entries, lag_ms) = self.marks.lag(published.applied_index, self.clock);
+        // The leader may know of a loss that it cannot record in the head.
+        let is_broken = self.tenure.as_ref().is_some_and(|tenure| tenure.restorable_from.is_none());
         Status {
             archiving: self.tenure.as_ref().is_some_and(|tenure| tenure.holds(published)),
             timeline: self.timeline.map(|(number, _)| number),
-            head: self.head.clone(),
+            head: self.head.clone().map(|head| Head { restorable: head.restorable && !is_broken, ..head }),
             lag_entries,
             lag_ms,
             failure: self.failures.iter().flatten().next().cloned(),

@@ -8,13 +8,14 @@ use cetera_storage::wal::{WalError, WalReader};
 
 use super::Archiver;
 use super::follow::Follower;
+use super::head::may_be_write_once;
 use super::marks::Sample;
 use super::shared::{Task, Tenure};
 use super::timelines::Claims;
 use crate::Error;
-use crate::chunk::{self, Header};
-use crate::layout::{self, ChunkName};
-use crate::records::{self, Epoch, Head, Hex, Mark};
+use crate::chunk::{self, Chunk, Header};
+use crate::layout::ChunkName;
+use crate::records::{Epoch, Head, Hex, Mark};
 use crate::status::Failure;
 
 /// An idle leader rewrites the head every interval for this long, and from then on this often.
@@ -31,11 +32,18 @@ pub(super) struct Stream {
     /// The last term in which this member lacked the entries after the head, and the elapsed time until which it waits
     /// for another member to upload them.
     handover: (u64, u64),
+    /// The number of attempts to write a head, and the last of them if it failed. It may still have taken effect.
+    heads: u64,
+    unconfirmed: Option<Head>,
 }
 
 impl Archiver {
     /// Does the leader's part of [`Archiver::sync`].
     pub(super) fn lead(&self, stream: &mut Stream, term: u64) -> Result<bool, Failure> {
+        if self.is_idle(stream) {
+            return Ok(false);
+        }
+        self.check_head(stream)?;
         let is_resuming = self.shared().tenure.is_none();
         if is_resuming {
             self.resume(&mut stream.claims, term)?;
@@ -75,6 +83,36 @@ impl Archiver {
             self.write_head(stream)?;
         }
         Ok(header.last < goal)
+    }
+
+    /// Returns whether a tenure has no entries to upload, and its head is recent enough.
+    fn is_idle(&self, stream: &Stream) -> bool {
+        let applied = self.source.published().applied_index;
+        let shared = self.shared();
+        let Some(tenure) = &shared.tenure else { return false };
+        let now = shared.clock.elapsed_ms;
+        let is_quiet = now >= stream.advanced_at + IDLE_MS && now < stream.written_at + IDLE_MS;
+        // After a failure, only a successful write shows that the store has recovered.
+        let is_current = shared.head.as_ref() == Some(&tenure.next_head()) && !shared.is_failing(Task::Log);
+        applied <= tenure.head.mark.index && is_current && is_quiet
+    }
+
+    /// Ends the tenure if another member has written the head. That is a deposed leader, whose log this one continues,
+    /// or the leader of a copy of the cluster.
+    fn check_head(&self, stream: &mut Stream) -> Result<(), Error> {
+        let Some(Tenure { mut file, run, .. }) = self.shared().tenure.clone() else { return Ok(()) };
+        let stored = file.read(&*self.store, false)?;
+        let mut shared = self.shared();
+        let is_own = stored.is_none() || stored == shared.head || stored == stream.unconfirmed;
+        let Some(tenure) = shared.tenure_in(run) else { return Ok(()) };
+        if !is_own {
+            shared.tenure = None;
+        } else if stored.is_some() {
+            let timeline = file.timeline;
+            tenure.file = file;
+            shared.set_head(Some(timeline), stored);
+        }
+        Ok(())
     }
 
     /// Encodes the entries after the tenure's head, up to the last of `samples` or until the chunk is full. Returns
@@ -122,26 +160,35 @@ impl Archiver {
             first,
             last,
             marks: samples[..passed].iter().map(|sample| sample.mark).collect(),
+            coarse: samples[..passed].iter().filter(|it| it.is_coarse).map(|it| it.mark.index).collect(),
             hash: samples[..passed].last().filter(|sample| sample.mark.index == last).map(|sample| sample.hash),
-            epoch: epoch_of(term, samples),
+            epoch: self.identify(epoch_of(term, samples), last),
             recipients: self.recipients(),
         })
     }
 
     fn upload_chunk(&self, tenure: &Tenure, header: &Header, data: Bytes) -> Result<(), Error> {
         let Mark { revision, time_ms, .. } = *header.marks.last().unwrap_or(&tenure.head.mark);
-        let path = ChunkName { first: header.first, last: header.last, revision, time_ms }.path(tenure.number);
-        let bytes = data.len() as u64;
-        self.store.put(&path, data)?;
+        let name = ChunkName { first: header.first, last: header.last, revision, time_ms };
+        let (path, bytes) = (name.path(tenure.number), data.len() as u64);
+        self.put_chunk(tenure.id(), name, data)?;
         let mut shared = self.shared();
         shared.uploaded_bytes += bytes;
         shared.archived = header.last;
         if let Some(Tenure { head, log_bytes, .. }) = shared.tenure_in(tenure.run) {
             head.mark = Mark { index: header.last, revision, time_ms };
-            (head.epoch, head.chunk) = (header.epoch, Some(path));
+            (head.epoch, head.hash, head.chunk) = (header.epoch, header.hash, Some(path));
             *log_bytes += bytes;
         }
         Ok(())
+    }
+
+    /// Stores a chunk. A write-once store refuses a retry if the failed attempt took effect, which is not an error.
+    pub(super) fn put_chunk(&self, timeline: (u32, Hex), name: ChunkName, data: Bytes) -> Result<(), Error> {
+        match self.store.put(&name.path(timeline.0), data) {
+            Err(error) if may_be_write_once(&error) && Chunk::read(&*self.store, timeline, name).is_ok() => Ok(()),
+            stored => Ok(stored?),
+        }
     }
 
     /// Continues from the current state, because the entries after the head are lost.
@@ -151,13 +198,15 @@ impl Archiver {
         if !tenure.holds(&published) {
             return Ok(());
         }
+        let epoch = self.identify(published.epoch.map(Into::into), published.applied_index);
         let mut shared = self.shared();
         let (now, run) = (Sample::of(&published, shared.clock), shared.rng.next_u64());
         let Some(current) = shared.tenure_in(tenure.run) else { return Ok(()) };
         current.run = run;
         current.head = Head {
             mark: now.mark,
-            epoch: now.epoch,
+            epoch,
+            hash: Some(now.hash),
             chunk: None,
             gaps: current.head.gaps + u32::from(current.restorable_from.take().is_some()),
             last_gap_ms: Some(now.mark.time_ms),
@@ -177,40 +226,38 @@ impl Archiver {
 
     /// Rewrites the head of an idle cluster with the current time, so that a restore to a recent time succeeds.
     fn refresh_head(&self, stream: &mut Stream, tenure: &Tenure) -> Result<(), Error> {
-        let shared = self.shared();
-        let (clock, is_current) = (shared.clock, shared.head.as_ref() == Some(&tenure.next_head()));
-        // After a failure, only a successful write shows that the store has recovered.
-        let is_healthy = !shared.is_failing(Task::Log);
-        drop(shared);
-        let is_quiet =
-            clock.elapsed_ms >= stream.advanced_at + IDLE_MS && clock.elapsed_ms < stream.written_at + IDLE_MS;
-        if (is_current && is_healthy && is_quiet) || !self.source.confirm() {
+        let clock = self.shared().clock;
+        if !self.source.confirm() {
             return Ok(());
         }
         // The time was read before the confirmation, so no later entry had been committed by then.
         let published = self.source.published();
         let now = Sample::of(&published, clock);
+        let known = tenure.head.epoch.filter(|known| now.epoch.is_some_and(|epoch| epoch.term == known.term));
+        let epoch = self.identify(known.or(now.epoch), now.mark.index);
         let mut shared = self.shared();
         let is_idle = now.mark.index == tenure.head.mark.index && tenure.holds(&published);
         let Some(Tenure { head, .. }) = shared.tenure_in(tenure.run).filter(|_| is_idle) else { return Ok(()) };
-        (head.mark, head.epoch) = (now.mark, now.epoch);
+        (head.mark, head.epoch, head.hash) = (now.mark, epoch, Some(now.hash));
         drop(shared);
         self.write_head(stream)
     }
 
     fn write_head(&self, stream: &mut Stream) -> Result<(), Error> {
-        let next = self.shared().tenure.as_ref().map(|tenure| (tenure.id(), tenure.next_head()));
-        let Some(((number, id), head)) = next else { return Ok(()) };
-        let data = records::encode(&head);
-        let bytes = data.len() as u64;
-        self.store.put(&layout::head(number), data)?;
+        let Some(tenure) = self.shared().tenure.clone() else { return Ok(()) };
+        let (head, mut file) = (tenure.next_head(), tenure.file.clone());
+        (stream.heads, stream.unconfirmed) = (stream.heads + 1, Some(head.clone()));
+        let bytes = file.write(&*self.store, &head, tenure.term, stream.heads)?;
         let mut shared = self.shared();
+        // A review may have left the timeline in the meantime.
+        let Some(current) = shared.tenure.as_mut().filter(|current| current.id() == tenure.id()) else { return Ok(()) };
+        current.file = file;
         stream.written_at = shared.clock.elapsed_ms;
         if shared.head.as_ref().is_none_or(|before| before.mark.index != head.mark.index) {
             stream.advanced_at = stream.written_at;
         }
         shared.uploaded_bytes += bytes;
-        shared.set_head(Some((number, id)), Some(head));
+        shared.set_head(Some(tenure.id()), Some(head));
         Ok(())
     }
 }

@@ -1,16 +1,18 @@
 //! Runs archivers on a test cluster and an in-memory store, with a simulated clock.
 
 mod bases;
+mod encryption;
 mod log;
+mod stores;
 mod timelines;
 
-use std::io::Read;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
 use super::{Archiver, Options};
+use crate::Cipher;
 use crate::catalog::{self, Catalog};
 use crate::chunk::Chunk;
 use crate::status::FailureCause;
@@ -40,10 +42,16 @@ impl World {
     }
 
     fn with(cluster: Cluster, store: MemoryStore, options: Options) -> Arc<Self> {
-        let hooked =
-            Arc::new(Hooked { store: store.clone(), hook: Mutex::default(), ignores_conditions: false.into() });
-        let members = (1..=3).map(|id| cluster.member(id));
-        let members = members.map(|it| (it.clone(), Archiver::new(it, hooked.clone(), None, options.clone())));
+        Self::with_keys(cluster, store, options, &[])
+    }
+
+    /// Gives a key to the members in `keyed`.
+    fn with_keys(cluster: Cluster, store: MemoryStore, options: Options, keyed: &[u64]) -> Arc<Self> {
+        let hooked = Arc::new(Hooked { store: store.clone(), hook: Mutex::default() });
+        let members = (1..=3).map(|id| {
+            let (member, cipher) = (cluster.member(id), keyed.contains(&id).then(|| Arc::new(Plain) as _));
+            (member.clone(), Archiver::new(member, hooked.clone(), cipher, options.clone()))
+        });
         Arc::new(Self { members: members.collect(), cluster, store, hooked })
     }
 
@@ -142,7 +150,6 @@ type Hook = (&'static str, Box<dyn FnOnce() + Send>);
 struct Hooked {
     store: MemoryStore,
     hook: Mutex<Option<Hook>>,
-    ignores_conditions: AtomicBool,
 }
 
 impl Hooked {
@@ -169,8 +176,7 @@ impl Store for Hooked {
     }
 
     fn create(&self, path: &str, data: Bytes) -> Result<(), StoreError> {
-        let store = self.enter("create", path);
-        if self.ignores_conditions.load(Ordering::Relaxed) { store.put(path, data) } else { store.create(path, data) }
+        self.enter("create", path).create(path, data)
     }
 
     fn upload(&self, path: &str) -> Result<Box<dyn Upload>, StoreError> {
@@ -179,5 +185,21 @@ impl Store for Hooked {
 
     fn delete(&self, path: &str) -> Result<(), StoreError> {
         self.enter("delete", path).delete(path)
+    }
+}
+
+/// A cipher that changes nothing but has a public key.
+struct Plain;
+impl Cipher for Plain {
+    fn recipients(&self) -> Vec<String> {
+        vec!["key".to_owned()]
+    }
+
+    fn encrypt(&self, out: &mut dyn Write, fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+        fill(out)
+    }
+
+    fn decrypt<'a>(&self, input: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
+        Ok(input)
     }
 }

@@ -1,62 +1,86 @@
 //! Finds the timeline of a member's history, and claims a new one.
 
 use cetera_node::Published;
-use cetera_node::history::History;
+use cetera_node::history::{Conflict, History};
+use cetera_state::StateExport;
 
 use super::Archiver;
-use crate::catalog::Catalog;
-use crate::records::{self, Cause, FORMAT, Head, Hex, Timeline};
+use super::end::End;
+use super::head::HeadFile;
+use crate::catalog::{self, Catalog};
+use crate::records::{self, Cause, Earlier, Epoch, FORMAT, Hex, Mark, Start, Timeline};
 use crate::status::{Failure, FailureCause};
 use crate::store::StoreErrorKind;
 use crate::{Error, Store, layout};
 
+/// A member considers this many of the newest timelines, and older ones only until it finds its own history.
+const RECENT_MAX: usize = 8;
+
 /// The timelines of an archive, as they concern one member.
 pub(super) struct Survey {
-    /// The newest timeline with the member's history and cluster ID.
-    pub(super) own: Option<(u32, Timeline)>,
+    /// The recent timelines, newest first, and how each relates to the member.
+    recent: Vec<((u32, Timeline), Relation)>,
     /// The highest number in use, or 0.
-    pub(super) last: u32,
+    last: u32,
 }
 
-/// Reads the timelines from the newest back to the member's own. Fails if the archive belongs to another cluster.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Relation {
+    /// The timeline has the member's history and cluster ID.
+    Own,
+    /// One of the two was branched from the other with `--force-new-cluster`.
+    Branch,
+    Unrelated,
+}
+
+impl Survey {
+    /// Returns the timelines with the member's history and cluster ID, newest first.
+    pub(super) fn own(&self) -> impl Iterator<Item = &(u32, Timeline)> {
+        self.recent.iter().filter(|(_, relation)| *relation == Relation::Own).map(|(timeline, _)| timeline)
+    }
+}
+
+/// Reads the recent timelines. Fails if the archive belongs to another cluster.
 pub(super) fn survey(store: &dyn Store, published: &Published) -> Result<Survey, Failure> {
-    let listed = store.list(layout::TIMELINES, None)?;
-    let numbers: Vec<u32> = listed.iter().filter_map(|object| layout::parse_timeline(&object.path)).collect();
-    let (last, history) = (numbers.last().copied().unwrap_or(0), published.history.history);
-    let (mut foreign, mut may_join) = (None, cause(history) != Cause::Bootstrap);
+    let (numbers, history) = (catalog::numbers(store)?, published.history.history);
+    let mut survey = Survey { recent: Vec::new(), last: numbers.last().copied().unwrap_or(0) };
+    let mut may_join = cause(history) != Cause::Bootstrap;
     for number in numbers.into_iter().rev() {
-        let path = layout::timeline(number);
+        let (path, has_own) = (layout::timeline(number), survey.own().next().is_some());
+        if has_own && survey.recent.len() >= RECENT_MAX {
+            break;
+        }
         let Some(timeline) = intact(records::read::<Timeline>(store, &path))? else { continue };
         if timeline.format != FORMAT {
             let message = format!("{path} has format {}, which needs a newer release", timeline.format);
             return Err(Error::other(message).into());
         }
+        let is_same_cluster = timeline.cluster_id.0 == published.cluster_id;
+        may_join |= is_same_cluster;
         // The texts may differ, because not every member knows the origin of a history that an older release began.
-        let is_same = History::parse(&timeline.history).is_some_and(|it| it.conflict_with(history).is_none());
-        match timeline.cluster_id.0 == published.cluster_id {
-            true if is_same => return Ok(Survey { own: Some((number, timeline)), last }),
-            true => may_join = true,
-            false => foreign = foreign.or(Some((number, timeline))),
+        let theirs = History::parse(&timeline.history).filter(|_| is_same_cluster);
+        let relation = match theirs.map(|theirs| theirs.conflict_with(history)) {
+            Some(None) => Relation::Own,
+            Some(Some(Conflict::Branch)) => Relation::Branch,
+            _ => Relation::Unrelated,
+        };
+        if survey.recent.len() < RECENT_MAX || relation == Relation::Own {
+            survey.recent.push(((number, timeline), relation));
         }
     }
-    match foreign.filter(|_| !may_join) {
-        Some((number, timeline)) => Err(refusal(store, number, timeline, published.cluster_id)?),
-        None => Ok(Survey { own: None, last }),
+    match survey.recent.first().filter(|_| !may_join) {
+        Some(((number, timeline), _)) => Err(refusal(store, *number, timeline.clone(), published.cluster_id)?),
+        None => Ok(survey),
     }
 }
 
 /// Returns the reason that a history has no timeline yet.
-pub(super) fn cause(history: History) -> Cause {
+fn cause(history: History) -> Cause {
     match history {
         History { branch: 1.., .. } => Cause::ForceNewCluster,
         _ if history.is_restored() => Cause::Restore,
         _ => Cause::Bootstrap,
     }
-}
-
-/// Reads the head of the timeline with this number and ID, unless it is missing, damaged or foreign.
-pub(super) fn read_head(store: &dyn Store, (number, id): (u32, Hex)) -> Result<Option<Head>, Error> {
-    Ok(intact(records::read::<Head>(store, &layout::head(number)))?.filter(|head| head.timeline_id == id))
 }
 
 /// Treats a damaged record as missing.
@@ -69,7 +93,7 @@ pub(super) fn intact<T>(read: Result<Option<T>, Error>) -> Result<Option<T>, Err
 
 fn refusal(store: &dyn Store, number: u32, timeline: Timeline, own_id: u64) -> Result<Failure, Error> {
     let other_id = timeline.cluster_id.0;
-    let latest = match read_head(store, (number, timeline.id))?.filter(|head| head.restorable) {
+    let latest = match HeadFile::new((number, timeline.id)).read(store, true)?.filter(|head| head.restorable) {
         Some(head) => Some(head.mark),
         None => Catalog::load(store, number, timeline)?.windows().last().map(|window| window.to),
     };
@@ -93,17 +117,11 @@ pub(super) struct Claims {
 }
 
 impl Archiver {
-    /// Creates a timeline after number `last`, or returns `None` if another member was first.
-    pub(super) fn claim(
-        &self,
-        claims: &mut Claims,
-        published: &Published,
-        last: u32,
-        cause: Cause,
-    ) -> Result<Option<(u32, Timeline)>, Error> {
+    /// Creates the next timeline. Returns `None` if another member was first, or if this one does not lead in `term`.
+    pub(super) fn claim(&self, claims: &mut Claims, term: u64, survey: &Survey) -> Result<Option<End>, Failure> {
         let next =
             |number: u32| number.checked_add(1).ok_or_else(|| Error::other("the archive has too many timelines"));
-        let mut number = next(last)?;
+        let mut number = next(survey.last)?;
         // Skip the remains of a timeline whose record is gone, because their names would pass for parts of this one.
         while !self.store.list(&format!("{number:08}"), None)?.is_empty() {
             // The record is read second, so that a timeline that was just claimed is not mistaken for remains.
@@ -112,22 +130,50 @@ impl Archiver {
             }
             number = next(number)?;
         }
+        let read = |((number, timeline), _): &((u32, Timeline), _)| End::read(&*self.store, *number, timeline.clone());
+        let ends = survey.recent.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        ends.first().map_or(Ok(()), |newest| self.check_encryption(newest))?;
+        let Some(state) = self.current_state().filter(|_| self.leads_in(term)) else { return Ok(None) };
+        let earlier = self.compare(&state, survey, &ends);
+        let (published, index) = (self.source.published(), state.applied_index);
         let mut shared = self.shared();
+        let mark = Mark { index, revision: state.view.revision(), time_ms: shared.clock.now_ms };
         let timeline = Timeline {
             format: FORMAT,
             id: Hex(shared.rng.next_u64()),
             cluster_id: Hex(published.cluster_id),
             history: published.history.history.to_string(),
-            cause,
-            created_ms: shared.clock.now_ms,
+            cause: survey.own().next().map_or(cause(published.history.history), |_| Cause::Rollback),
+            created_ms: mark.time_ms,
+            start: Some(Start {
+                mark,
+                epoch: Epoch::at(&state.epochs, index),
+                encrypted: self.cipher.is_some(),
+                earlier,
+            }),
         };
-        drop(shared);
+        drop((shared, state));
         claims.attempted = Some(timeline.id);
         match self.store.create(&layout::timeline(number), records::encode(&timeline)) {
-            Ok(()) => Ok(Some((number, timeline))),
+            Ok(()) => Ok(Some(End::empty(number, timeline))),
             Err(error) if error.kind == StoreErrorKind::Exists => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Describes the ends of the recent timelines, and whether they have writes that `state` may lack.
+    fn compare(&self, state: &StateExport, survey: &Survey, ends: &[End]) -> Vec<Earlier> {
+        // Only the cluster's last timeline with a base matters. The operator has given up the ones before it.
+        let mut is_settled = false;
+        let describe = |((_, relation), end): (&(_, Relation), &End)| {
+            let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_settled, end.reach());
+            is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some());
+            // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
+            let is_continued = || self.continues(state, end) && !self.is_membership_change(reach.index);
+            let is_ahead = is_relevant && (*relation == Relation::Own || !is_continued());
+            Earlier { timeline_id: end.timeline.id, end: reach, is_ahead }
+        };
+        survey.recent.iter().zip(ends).map(describe).collect()
     }
 
     /// Announces a timeline if this member has just created it, and tests whether the store could have prevented a
@@ -144,9 +190,18 @@ impl Archiver {
             Cause::Restore => shared.inform(format!("{started}, because the cluster was restored")),
             Cause::ForceNewCluster => shared.inform(format!("{started}, because of --force-new-cluster")),
             Cause::Rollback => shared.warn(format!(
-                "{started}, because the cluster's log does not continue its previous timeline; the members may have \
-                 been started on old copies of their data directories"
+                "{started}, because the cluster's log does not continue its previous timeline, or too many leaders \
+                 have changed since to prove it; the members may have been started on copies of their data directories"
             )),
+        }
+        if let Some(start) = &timeline.start
+            && let Some(ahead) = start.earlier.iter().find(|earlier| earlier.is_ahead)
+        {
+            shared.warn(format!(
+                "the backup archive may have writes that this cluster lacks: an earlier timeline reaches revision {}, \
+                 and timeline {number} starts at revision {}; compare them with `cetera backup list`",
+                ahead.end.revision, start.mark.revision
+            ));
         }
         if ignores_conditions && !std::mem::replace(&mut claims.has_warned, true) {
             shared.warn(

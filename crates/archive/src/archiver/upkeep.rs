@@ -7,12 +7,13 @@ use super::review::{Checked, Review};
 use super::shared::{Task, Tenure};
 use crate::base::{self, Label};
 use crate::catalog::{Base, Catalog};
+use crate::layout::BaseName;
 use crate::store::StoreErrorKind;
 use crate::{Error, layout, retention};
 
 /// A review lists every chunk, which takes over a hundred requests for a week of backups.
 const REVIEW_INTERVAL_MS: u64 = 10 * 60_000;
-/// A probe takes two requests.
+/// A probe takes three requests.
 const PROBE_INTERVAL_MS: u64 = 15_000;
 /// The delay after a failure doubles between these limits. The upper one bounds the recovery time after an outage.
 const BACKOFF_MIN_MS: u64 = 1_000;
@@ -25,6 +26,8 @@ pub(super) struct Upkeep {
     reviewed: Option<u64>,
     newest: Option<Base>,
     checked: Checked,
+    /// The time of the newest object by the store's clock, and when this member first saw it.
+    modified: (u64, u64),
     review_at: u64,
     probe_at: u64,
     review_backoff: Backoff,
@@ -57,7 +60,7 @@ impl Archiver {
         }
         // Retention runs even if the base failed, because the store may be full.
         if let Some(catalog) = catalog.filter(|_| self.tenure().is_some()) {
-            self.prune(upkeep, &catalog);
+            self.prune(upkeep, catalog);
         }
     }
 
@@ -72,17 +75,21 @@ impl Archiver {
         let now = self.shared().clock.elapsed_ms;
         let tenure = self.tenure().filter(|_| now >= upkeep.review_backoff.until)?;
         if upkeep.reviewed == Some(tenure.run) && now < upkeep.review_at {
-            // During an outage, a probe would only repeat the failure.
-            if now < upkeep.probe_at || self.shared().is_failing(Task::Log) {
+            if now < upkeep.probe_at {
                 return None;
             }
-            let result = self.probe(&tenure, upkeep.newest.as_ref());
+            let result = self.probe(&mut upkeep.checked, &tenure, upkeep.newest.as_ref());
+            // During an outage, the error would only repeat that of the log.
+            let result =
+                result.or_else(|error| if self.shared().is_failing(Task::Log) { Ok(true) } else { Err(error) });
             if self.conclude(Task::Review, &mut upkeep.review_backoff, result)? {
                 upkeep.probe_at = now + PROBE_INTERVAL_MS;
                 return None;
             }
         }
         upkeep.reviewed = None;
+        // The probe may have ended the tenure.
+        let tenure = self.tenure()?;
         let result = self.review(&mut upkeep.checked, &tenure);
         let Review { catalog, newest } = self.conclude(Task::Review, &mut upkeep.review_backoff, result)??;
         let now = self.shared().clock.elapsed_ms;
@@ -104,7 +111,10 @@ impl Archiver {
             self.shared().dismiss(Task::Base);
             return None;
         };
-        (self.shared().clock.elapsed_ms >= upkeep.base_backoff.until).then_some((tenure, reason))
+        let shared = self.shared();
+        // The head must first tell members without a key that the archive is now encrypted.
+        let is_announced = shared.head.as_ref().is_none_or(|head| head.encrypted == tenure.head.encrypted);
+        (is_announced && shared.clock.elapsed_ms >= upkeep.base_backoff.until).then_some((tenure, reason))
     }
 
     fn base_reason(&self, tenure: &Tenure, newest: Option<&Base>) -> Option<&'static str> {
@@ -137,8 +147,10 @@ impl Archiver {
         // Even a failed attempt may have completed the base.
         upkeep.reviewed = None;
         let (store, cipher) = (&*self.store, self.cipher.as_deref());
-        let base = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export())?;
+        let name = BaseName { index: state.applied_index, id: label.id };
+        let written = base::write(store, cipher, tenure.id(), &state, label, &mut || self.may_export());
         drop(state);
+        let base = written.inspect_err(|_| drop(base::discard(store, tenure.number, name)))?;
         let (revision, bytes) =
             (base.manifest.mark.revision, base.manifest.snapshot.bytes + base.manifest.tables.bytes);
         self.shared().uploaded_bytes += bytes;
@@ -169,8 +181,16 @@ impl Archiver {
         Err(io::Error::other(obstacle))
     }
 
-    fn prune(&self, upkeep: &mut Upkeep, catalog: &Catalog) {
-        let result = retention::prune(&*self.store, catalog, self.source.now_ms(), self.options.retention_ms);
+    fn prune(&self, upkeep: &mut Upkeep, mut catalog: Catalog) {
+        let mut shared = self.shared();
+        let (now_ms, elapsed_ms) = (shared.clock.settled_ms(self.options.retention_ms), shared.clock.elapsed_ms);
+        drop(shared);
+        // A full store accepts no object that would show its clock, but that clock keeps running.
+        if upkeep.modified.0 != catalog.modified_ms {
+            upkeep.modified = (catalog.modified_ms, elapsed_ms);
+        }
+        catalog.modified_ms += elapsed_ms - upkeep.modified.1;
+        let result = retention::prune(&*self.store, &catalog, now_ms, self.options.retention_ms);
         let is_transient = matches!(&result, Err(Error::Store(error)) if error.kind == StoreErrorKind::Unavailable);
         let mut shared = self.shared();
         let Some(pruned) = shared.report(Task::Prune, result) else {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::catalog::Catalog;
+use crate::catalog::{self, Catalog};
 use crate::records::{self, Cause, FORMAT, Hex, Manifest, Mark, Timeline};
 use crate::{Error, Store, layout};
 
@@ -25,13 +25,13 @@ impl Archive {
     pub fn load(store: &dyn Store) -> Result<Self, Error> {
         let mut archive = Self { catalogs: Vec::new(), unreadable: Vec::new() };
         let mut last = 0;
-        for object in store.list(layout::TIMELINES, None)? {
-            let Some(number) = layout::parse_timeline(&object.path) else { continue };
+        for number in catalog::numbers(store)? {
+            let path = layout::timeline(number);
             last = number;
-            match records::read::<Timeline>(store, &object.path) {
+            match records::read::<Timeline>(store, &path) {
                 Ok(None) => {}
                 Ok(Some(Timeline { format, .. })) if format != FORMAT => {
-                    let message = format!("{} has format {format}, which needs a newer release", object.path);
+                    let message = format!("{path} has format {format}, which needs a newer release");
                     archive.unreadable.push((number, Error::Other(message)));
                 }
                 Ok(Some(timeline)) => archive.catalogs.push(load_settled(store, number, &timeline)?),
@@ -106,7 +106,8 @@ fn load_without_record(store: &dyn Store, number: u32) -> Result<Option<Catalog>
         };
         // With this cause, the user must choose between this timeline and older ones.
         let cause = Cause::Bootstrap;
-        let timeline = Timeline { format: FORMAT, id, cluster_id: Hex(0), history: String::new(), cause, created_ms };
+        let timeline =
+            Timeline { format: FORMAT, id, cluster_id: Hex(0), history: String::new(), cause, created_ms, start: None };
         return load_settled(store, number, &timeline).map(Some);
     }
     Ok(None)

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use cetera_raft::Entry;
 
 use crate::layout::ChunkName;
-use crate::records::Mark;
+use crate::records::{self, Mark};
 
 pub(super) struct Overlaps {
     /// The indexes that still need a note, in descending order.
@@ -47,6 +47,5 @@ impl Overlaps {
 
 /// Covers the decoded fields, because members may encode the same entry differently.
 pub(super) fn fingerprint(entry: &Entry) -> u64 {
-    let fields = [entry.index, entry.term, entry.kind as u64, u64::from(crc32c::crc32c(&entry.data))];
-    fields.into_iter().fold(0, |hash: u64, field| (hash ^ field).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29))
+    records::fingerprint([entry.index, entry.term, entry.kind as u64, u64::from(crc32c::crc32c(&entry.data))])
 }

@@ -1,6 +1,6 @@
 //! Replays archived chunks onto a state, and checks it against their marks and hashes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use cetera_storage::revlog::REWRITE_MAX_INPUT_BYTES;
 
 use super::overlap::{Overlaps, fingerprint};
 use super::reader::{Counts, Phase, Reader, is_damage, scratch_error};
+use super::time::Seen;
 use crate::Error;
 use crate::catalog::Catalog;
 use crate::chunk::Chunk;
@@ -37,6 +38,13 @@ pub(super) struct Halt {
     pub(super) good: Option<Mark>,
 }
 
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Mode {
+    Apply,
+    /// Only compares the entries that are already applied.
+    Compare,
+}
+
 enum Fault {
     /// This chunk is unusable, but the state is sound.
     Chunk(Error),
@@ -57,7 +65,11 @@ pub(super) struct Replay<'a> {
     end: u64,
     /// The marks after the applied index, from the bases, the head and the chunks read so far.
     marks: BTreeMap<u64, Mark>,
+    /// The indexes of the coarse marks among them.
+    coarse: BTreeSet<u64>,
     passed: Mark,
+    /// The passed mark with the highest time.
+    highest: Mark,
     /// The last point at which the state matched a hash.
     matched: Mark,
     /// The first hash mismatch since `matched`. A leader can archive the hash of a corrupt state before it is fenced.
@@ -94,7 +106,9 @@ impl<'a> Replay<'a> {
             start: start.index,
             end,
             marks: BTreeMap::new(),
+            coarse: BTreeSet::new(),
             passed: start,
+            highest: start,
             matched: start,
             disputed: None,
             assumed: EtcdFlags { max_learners: Some(max_learners), lease_ttl_min }.annotation(),
@@ -111,11 +125,14 @@ impl<'a> Replay<'a> {
         let mut flow = self.visit(0, visit);
         let mut failed = Vec::new();
         for (name, _) in chunks {
-            if !matches!(flow, Ok(ControlFlow::Continue(()))) || name.first > self.state.applied_index() + 1 {
-                break;
-            }
+            // Past the target, the remaining copies of the applied entries must still agree: the log may have forked.
+            let mode = match flow {
+                Ok(ControlFlow::Continue(())) if name.first <= self.state.applied_index() + 1 => Mode::Apply,
+                Ok(ControlFlow::Break(())) if name.first <= self.state.applied_index() => Mode::Compare,
+                _ => break,
+            };
             self.report(goal);
-            match self.chunk(name, goal, visit) {
+            match self.chunk(name, mode, goal, visit) {
                 Ok(next) => flow = Ok(next),
                 Err(Fault::Chunk(error)) if is_damage(&error) => failed.push((name, error)),
                 Err(Fault::Chunk(error)) => flow = Err(Halt { error, good: Some(self.position()) }),
@@ -136,7 +153,14 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn chunk(&mut self, name: ChunkName, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
+    /// Describes the marks around `found`, at which the replay has stopped.
+    pub(super) fn seen(&self, found: Mark) -> Seen {
+        let later: Vec<_> = self.marks.values().copied().collect();
+        let is_coarse = later.first().is_some_and(|next| self.coarse.contains(&next.index));
+        Seen { found, highest: self.highest, later, is_coarse }
+    }
+
+    fn chunk(&mut self, name: ChunkName, mode: Mode, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
         let timeline = (self.catalog.number, self.catalog.timeline.id);
         let chunk = Chunk::read(self.reader.store, timeline, name).map_err(Fault::Chunk)?;
         let entries = chunk.entries(self.reader.cipher).map_err(Fault::Chunk)?;
@@ -155,7 +179,11 @@ impl<'a> Replay<'a> {
             Fault::Halt(Halt { error: Error::corrupt(&chunk.path, cause), good: Some(good) })
         })?;
 
+        if mode == Mode::Compare {
+            return Ok(ControlFlow::Break(()));
+        }
         self.add_marks(chunk.header.marks.iter().copied());
+        self.coarse.extend(&chunk.header.coarse);
         loop {
             if self.state.applied_index() == name.last {
                 self.compare_hash(&chunk);
@@ -197,6 +225,8 @@ impl<'a> Replay<'a> {
                 return Err(self.mismatch(path, &cause));
             }
             self.passed = mark;
+            self.highest = std::cmp::max_by_key(self.highest, mark, |mark| mark.time_ms);
+            self.coarse.remove(&mark.index);
         }
         self.overlaps.applied(&entry, self.position());
         Ok(())

@@ -22,7 +22,15 @@ pub(super) fn mark(index: u64) -> Mark {
 }
 
 pub(super) fn timeline() -> Timeline {
-    Timeline { format: FORMAT, id: ID, cluster_id: Hex(1), history: "1".into(), cause: Cause::Bootstrap, created_ms: 0 }
+    Timeline {
+        format: FORMAT,
+        id: ID,
+        cluster_id: Hex(1),
+        history: "1".into(),
+        cause: Cause::Bootstrap,
+        created_ms: 0,
+        start: None,
+    }
 }
 
 pub(super) fn load(store: &dyn Store) -> Catalog {
@@ -77,14 +85,8 @@ pub(super) fn set_head(store: &MemoryStore, index: u64, now: u64) {
     let head = Head {
         timeline_id: ID,
         mark: Mark { time_ms: mark(now).time_ms, ..mark(index) },
-        epoch: None,
-        chunk: None,
-        oldest: None,
-        base: None,
-        verified_ms: None,
-        gaps: 0,
-        last_gap_ms: None,
         restorable: true,
+        ..Head::default()
     };
     put(store, now, &layout::head(NUMBER), records::encode(&head));
 }

@@ -36,7 +36,7 @@ fn encoded(cipher: Option<&dyn Cipher>, entries: &[&[u8]]) -> (Header, Bytes) {
     let mut fill = |out: &mut dyn Write| {
         entries.iter().try_for_each(|entry| chunk::write_entry(out, entry))?;
         let recipients = cipher.map(Cipher::recipients).unwrap_or_default();
-        Ok(Header { timeline_id: ID, first: 7, last: 9, marks: vec![mark(9)], hash: None, epoch: None, recipients })
+        Ok(Header { timeline_id: ID, first: 7, last: 9, marks: vec![mark(9)], recipients, ..Header::default() })
     };
     chunk::encode(cipher, &mut fill).unwrap()
 }

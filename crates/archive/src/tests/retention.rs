@@ -6,7 +6,7 @@ use cetera_rng::Rng;
 
 use super::fixture::*;
 use crate::layout::{self, BaseName, ChunkName, MANIFEST};
-use crate::records;
+use crate::records::{self, Manifest, Mark};
 use crate::retention::{Pruned, prune};
 use crate::store::{Faults, MemoryStore, Object, StoreError, Upload};
 use crate::{Error, Store};
@@ -259,4 +259,22 @@ fn only_abandoned_and_superseded_uploads_are_deleted() {
     assert_eq!(left(50, 1_000), [false, true, true, true]);
     assert_eq!(left(500, 1_000), [false, true, false, true]);
     assert_eq!(left(500, 100), [false, false, false, true]);
+}
+
+#[test]
+fn a_base_whose_manifest_is_not_listed_is_kept() {
+    let store = steady();
+    set_head(&store, 40, 100);
+    let paths = store.paths();
+    store.set_faults(Faults { unlisted: Some("10-0000000000000000/manifest"), ..Faults::default() });
+    prune_at(&store, 100, 95);
+    assert_eq!(store.paths(), paths);
+}
+
+#[test]
+fn a_base_from_a_slow_clock_expires_nothing() {
+    let store = steady();
+    let dated = Manifest { mark: Mark { time_ms: 0, ..mark(30) }, ..manifest(30) };
+    put(&store, 0, &file(30, MANIFEST), records::encode(&dated));
+    assert_eq!(prune_at(&store, 40, 25).kept, None);
 }

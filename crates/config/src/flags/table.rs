@@ -302,6 +302,12 @@ pub const SECTIONS: &[Section] = &[
             ),
             flag("backup-key-file", Text, "", "File with the age keys that the backup is encrypted to."),
             flag(
+                "backup-allow-plaintext",
+                Bool,
+                "false",
+                "Continue an encrypted backup without encryption if --backup-key-file is not set.",
+            ),
+            flag(
                 "backup-retention",
                 Period,
                 "168h0m0s",

@@ -102,6 +102,10 @@ impl Source for NodeSource {
     fn now_ms(&self) -> u64 {
         clock::unix_ms()
     }
+
+    fn elapsed_ms(&self) -> u64 {
+        clock::now_ms()
+    }
 }
 
 #[cfg(test)]

@@ -9,10 +9,11 @@ use super::{family, metric};
 
 static STATUS: Mutex<Option<Status>> = Mutex::new(None);
 
-const CAUSES: [(FailureCause, &str); 4] = [
+const CAUSES: [(FailureCause, &str); 5] = [
     (FailureCause::Unavailable, "unavailable"),
     (FailureCause::Denied, "denied"),
     (FailureCause::Foreign, "foreign"),
+    (FailureCause::Unencrypted, "unencrypted"),
     (FailureCause::Other, "other"),
 ];
 

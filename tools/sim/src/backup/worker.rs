@@ -140,6 +140,10 @@ impl Source for Member {
     fn now_ms(&self) -> u64 {
         self.lock().now_ms
     }
+
+    fn elapsed_ms(&self) -> u64 {
+        self.lock().now_ms
+    }
 }
 
 /// The shared store, reached over a network.

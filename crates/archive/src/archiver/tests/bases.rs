@@ -1,9 +1,6 @@
 //! Tests when the leader takes bases, and how it checks and prunes the archive.
 
-use std::io::{self, Write};
-
 use super::*;
-use crate::Cipher;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -43,24 +40,6 @@ fn a_base_is_taken_when_the_log_outgrows_the_last() {
 
 #[test]
 fn new_keys_lead_to_a_new_base() {
-    struct Plain;
-    impl Cipher for Plain {
-        fn recipients(&self) -> Vec<String> {
-            vec!["key".to_owned()]
-        }
-
-        fn encrypt(
-            &self,
-            out: &mut dyn Write,
-            fill: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
-        ) -> io::Result<()> {
-            fill(out)
-        }
-
-        fn decrypt<'a>(&self, input: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
-            Ok(input)
-        }
-    }
     let world = World::new();
     world.settle();
     let restarted = Archiver::new(world.cluster.member(1), world.hooked.clone(), Some(Arc::new(Plain)), hourly());

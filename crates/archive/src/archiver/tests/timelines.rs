@@ -4,7 +4,7 @@ use cetera_node::history::History;
 
 use super::*;
 use crate::layout;
-use crate::records::Cause;
+use crate::records::{self, Cause, Head};
 use crate::store::Faults;
 
 /// Starts another cluster on a copy of the world's archive.
@@ -26,8 +26,8 @@ fn a_new_leader_resumes_in_a_few_calls() {
     assert!(world.archiver(2).is_due());
     let calls = world.store.calls();
     world.archiver(2).sync();
-    // The timelines, the record, the head, the later chunks and bases, and then a chunk and the head.
-    assert_eq!(world.store.calls() - calls, 7);
+    // The timelines, two records, two kinds of head, the later chunks, the bases, and then a chunk and the head.
+    assert_eq!(world.store.calls() - calls, 9);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!((world.chunks().len(), world.catalog().bases.len()), (52, 1));
@@ -56,13 +56,14 @@ fn a_new_leader_resumes_after_a_stale_missing_or_damaged_head() {
 }
 
 #[test]
-fn a_damaged_last_chunk_leads_to_a_new_base() {
+fn a_damaged_last_chunk_proves_nothing() {
     let world = World::running(Options::default());
     world.store.damage(&world.chunks()[0].path, |data| data[20] ^= 1);
     world.delete("head.json");
     world.cluster.elect(2);
     world.settle();
-    assert_eq!(world.catalog().head.unwrap().base.unwrap().index, world.cluster.index());
+    world.assert_caught_up(0);
+    assert_eq!(world.catalog().number, 2);
 }
 
 #[test]
@@ -178,7 +179,7 @@ fn a_lost_or_raced_claim_creates_one_timeline() {
 fn a_store_that_ignores_conditions_is_reported_once() {
     assert_eq!(World::running(Options::default()).warnings(1), [""; 0]);
     let world = World::new();
-    world.hooked.ignores_conditions.store(true, Ordering::Relaxed);
+    world.store.set_faults(Faults { ignores_conditions: true, ..Faults::default() });
     world.settle();
     world.delete("");
     world.step(60_000);
@@ -202,5 +203,116 @@ fn a_lost_record_leads_to_a_new_timeline_and_is_reported_as_a_gap() {
         assert!(world.archiver(2).status().head.unwrap().last_gap_ms.is_some());
         // The first number still has a chunk of the old timeline.
         assert_eq!(world.catalog().number, 2);
+    }
+}
+
+#[test]
+fn a_log_that_cannot_be_compared_starts_a_timeline() {
+    let world = World::running(Options::default());
+    // Like a second conversion of etcd's directory, this log is longer and remembers no term that the archive has.
+    let next = successor(&world, |cluster| {
+        (0..9).for_each(|_| _ = cluster.put("other", ""));
+        (0..64).for_each(|_| cluster.elect(1));
+    });
+    next.assert_caught_up(0);
+    assert_eq!(next.catalog().number, 2);
+    assert!(
+        next.warnings(1)
+            .iter()
+            .any(|warning| warning.contains("reaches revision 2, and timeline 2 starts at revision 10"))
+    );
+}
+
+#[test]
+fn a_term_without_requests_is_proven_by_the_terms_before_it() {
+    let world = World::running(Options::default());
+    world.cluster.elect(2);
+    world.settle();
+    let twin = successor(&world, |cluster| {
+        cluster.put("other", "");
+        cluster.elect(2);
+        cluster.put("other", "");
+    });
+    assert_eq!(twin.catalog().number, 2);
+
+    world.cluster.elect(3);
+    world.write(2);
+    world.settle();
+    world.assert_caught_up(0);
+    assert_eq!(world.catalog().number, 1);
+}
+
+#[test]
+fn a_head_without_a_lineage_is_proven_by_its_hash() {
+    let world = World::running(Options::default());
+    world.cluster.elect(2);
+    world.settle();
+    let mut head = world.catalog().head.unwrap();
+    assert!(head.epoch.as_mut().unwrap().lineage.take().is_some());
+    world.store.put(&layout::head(1), records::encode(&Head { encrypted: None, hash: None, ..head })).unwrap();
+    world.cluster.elect(3);
+    world.settle();
+    world.assert_caught_up(0);
+    assert_eq!(world.catalog().number, 1);
+}
+
+/// Returns a copy of an idle cluster from [`World::running`] that uses the same store and has elected a leader.
+fn copy_of(world: &World) -> Arc<World> {
+    let copy = World::with(Cluster::new(), world.store.clone(), Options::default());
+    copy.write(1);
+    copy.cluster.lock().now_ms = world.cluster.now_ms();
+    copy.cluster.elect(2);
+    copy
+}
+
+fn timeline_of(world: &World) -> [Option<u32>; 3] {
+    [1, 2, 3].map(|id| Some(world.archiver(id).status()).filter(|it| it.lag_entries == 0)?.timeline)
+}
+
+#[test]
+fn a_cluster_and_its_copy_keep_separate_timelines() {
+    let world = World::running(Options::default());
+    let copy = copy_of(&world);
+    for leader in [2, 3, 1] {
+        for (cluster, key) in [(&copy, "copy"), (&world, "original")] {
+            cluster.cluster.put(key, "");
+            cluster.settle();
+            cluster.cluster.elect(leader);
+            cluster.settle();
+        }
+        assert_eq!((timeline_of(&copy), timeline_of(&world)), ([Some(1); 3], [Some(2); 3]));
+    }
+}
+
+#[test]
+fn a_chunk_from_a_copy_ends_the_timeline() {
+    let world = World::running(Options::default());
+    let copy = copy_of(&world);
+    copy.cluster.put("copy", "");
+    // The copy uploads after the leader has checked the head, and its head is then overwritten.
+    world.before("put 00000001/log", move |_| _ = copy.archiver(2).sync());
+    world.write(3);
+    world.settle();
+    world.settle();
+    assert!(world.warnings(1).iter().any(|warning| warning.contains("a copy of this cluster")));
+    world.step(60_000);
+    world.assert_caught_up(0);
+    assert_eq!(world.catalog().number, 2);
+}
+
+#[test]
+fn a_forced_cluster_that_is_older_than_the_archive_says_so() {
+    let world = World::running(Options::default());
+    let history = History { branch: 5, ..world.cluster.lock().history };
+    for writes in [0, 1] {
+        let next = successor(&world, |cluster| {
+            (0..writes).for_each(|_| _ = cluster.put("key", format!("{:100}", cluster.index())));
+            cluster.lock().history = history;
+            cluster.elect(1);
+            (0..9).for_each(|_| _ = cluster.put("other", ""));
+        });
+        let is_warned = next.warnings(1).iter().any(|warning| warning.contains("writes that this cluster lacks"));
+        let is_ahead = next.catalog().timeline.start.unwrap().earlier[0].is_ahead;
+        assert_eq!((is_warned, is_ahead), (writes == 0, writes == 0));
     }
 }

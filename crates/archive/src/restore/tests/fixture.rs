@@ -12,7 +12,7 @@ use cetera_storage::vfs::{MemoryVfs, Vfs as _};
 use crate::base::{self, Label};
 use crate::chunk::{self, Header};
 use crate::layout::{self, ChunkName};
-use crate::records::{self, Cause, FORMAT, Head, Hex, Mark, Timeline};
+use crate::records::{self, Cause, Earlier, FORMAT, Head, Hex, Mark, Start, Timeline};
 use crate::restore::{self, Archive, Observer, Reader, Restored, Target, Verified};
 use crate::store::MemoryStore;
 use crate::testing::Cluster;
@@ -49,8 +49,15 @@ impl Fixture {
         let cluster = Cluster::new();
         cluster.advance(later_ms);
         let (id, created_ms) = (Hex(number.into()), cluster.now_ms());
-        let timeline =
-            Timeline { format: FORMAT, id, cluster_id: Hex(0xc1), history: String::new(), cause, created_ms };
+        let timeline = Timeline {
+            format: FORMAT,
+            id,
+            cluster_id: Hex(0xc1),
+            history: String::new(),
+            cause,
+            created_ms,
+            start: None,
+        };
         store.put(&layout::timeline(number), records::encode(&timeline)).unwrap();
         let (vfs, archived) = (Arc::new(MemoryVfs::new()), cluster.index());
         let (warnings, samples) = Default::default();
@@ -65,9 +72,20 @@ impl Fixture {
         (fixture, chunks)
     }
 
+    /// Adds what a leader records when it begins this timeline after that of `earlier`.
+    pub(super) fn record_start(&self, earlier: &Self, is_ahead: bool) {
+        let head: Head = records::read(&*self.store, &layout::head(earlier.number)).unwrap().unwrap();
+        let earlier = vec![Earlier { timeline_id: head.timeline_id, end: head.mark, is_ahead }];
+        let path = layout::timeline(self.number);
+        let timeline: Timeline = records::read(&*self.store, &path).unwrap().unwrap();
+        let start = Some(Start { mark: Mark { revision: 1, ..Mark::default() }, earlier, ..Start::default() });
+        self.store.put(&path, records::encode(&Timeline { start, ..timeline })).unwrap();
+    }
+
     /// Advances the clock by a second, and samples the state.
     pub(super) fn mark(&mut self) -> Mark {
         self.cluster.advance(1_000);
+        self.store.set_now_ms(self.cluster.now_ms());
         let state = self.cluster.export();
         let mark = Mark { index: state.applied_index, revision: state.view.revision(), time_ms: self.cluster.now_ms() };
         self.samples.entry(mark.index).or_insert((mark, state));
@@ -103,18 +121,7 @@ impl Fixture {
     }
 
     pub(super) fn head(&self, mark: Mark) {
-        let head = Head {
-            timeline_id: Hex(self.number.into()),
-            mark,
-            epoch: None,
-            chunk: None,
-            oldest: None,
-            base: None,
-            verified_ms: None,
-            gaps: 0,
-            last_gap_ms: None,
-            restorable: true,
-        };
+        let head = Head { timeline_id: Hex(self.number.into()), mark, restorable: true, ..Head::default() };
         self.store.put(&layout::head(self.number), records::encode(&head)).unwrap();
     }
 
@@ -129,6 +136,7 @@ impl Fixture {
             marks: self.samples.range(first..=last).map(|(_, (mark, _))| *mark).collect(),
             hash: self.samples.get(&last).map(|(_, state)| state.hash.into()),
             epoch: None,
+            coarse: Vec::new(),
             recipients: self.cipher.as_deref().map(Cipher::recipients).unwrap_or_default(),
         };
         change(&mut header, &mut entries);

@@ -74,15 +74,79 @@ fn a_time_excludes_entries_that_no_mark_covers() {
 }
 
 #[test]
-fn a_slow_clock_never_admits_a_later_write() {
+fn a_time_that_the_clock_passed_twice_needs_a_choice() {
     let (mut fixture, _) = Fixture::with_three_chunks();
     fixture.cluster.lock().now_ms = START_MS + 2_000;
     fixture.puts(2);
     fixture.base();
     fixture.puts(8);
-    assert_eq!(fixture.restore(Time(START_MS + 6_000)).revision, 6);
-    assert_eq!(fixture.restore(Time(START_MS + 9_999)).revision, 9);
-    assert_eq!(fixture.restore(Time(START_MS + 10_000)).revision, 17);
+    fixture.assert_fails(Time(START_MS + 6_000), &["ran backwards", "--to-revision 6)", "--to-revision 13)"]);
+    fixture.assert_fails(Time(START_MS + 9_999), &["ran backwards", "--to-revision 9)", "--to-revision 16)"]);
+    assert_eq!(fixture.restore(Time(START_MS + 2_500)).revision, 2);
+    assert_eq!(fixture.restore(Time(START_MS + 11_000)).revision, 18);
+}
+
+#[test]
+fn a_brief_clock_error_is_detected_wherever_it_is_recorded() {
+    for (error_ms, ends_chunk) in [(500_000, true), (500_000, false), (-500_000, true), (-500_000, false)] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        let shift = |fixture: &Fixture, ms| {
+            let now_ms = fixture.cluster.now_ms().saturating_add_signed(ms);
+            fixture.cluster.lock().now_ms = now_ms;
+        };
+        shift(&fixture, error_ms);
+        fixture.cluster.put("key", "glitch");
+        fixture.mark();
+        if ends_chunk {
+            fixture.flush();
+        }
+        shift(&fixture, -error_ms);
+        fixture.puts(3);
+        fixture.puts(3);
+        // Revision 11 was written at second 11.
+        for second in [10_500, 11_500] {
+            fixture.assert_fails(Time(START_MS + second), &["--to-revision 10)", "--to-revision 11)"]);
+        }
+        match error_ms > 0 {
+            true => fixture.assert_fails(Time(START_MS + 15_000), &["--to-revision 15)"]),
+            false => assert_eq!(fixture.restore(Time(START_MS + 15_000)).revision, 15),
+        }
+    }
+}
+
+#[test]
+fn a_clock_that_stays_ahead_of_the_stores_needs_a_choice() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.advance(3_600_000);
+    for second in [11, 12] {
+        fixture.cluster.put("key", "");
+        fixture.mark();
+        fixture.store.set_now_ms(START_MS + second * 1_000);
+        fixture.flush();
+    }
+    fixture.assert_fails(Time(START_MS + 11_500), &["ahead of the store's", "--to-revision 10)", "--to-revision 11)"]);
+    assert_eq!(fixture.restore(Time(START_MS + 9_000)).revision, 9);
+}
+
+#[test]
+fn a_time_that_no_member_observed_needs_a_choice() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.put("key", "");
+    fixture.cluster.advance(30_000);
+    fixture.puts(1);
+    fixture.chunk(12, 13, |header, _| header.coarse = vec![13]);
+    fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
+    assert_eq!(fixture.restore(Time(START_MS + 10_500)).revision, 10);
+}
+
+#[test]
+fn a_forked_log_is_not_restored_past_the_fork() {
+    let (fixture, _) = Fixture::with_three_chunks();
+    let mut copy = Fixture::timeline(fixture.store.clone(), 1, Cause::Bootstrap, 0);
+    (0..12).for_each(|_| _ = copy.cluster.put("copy", ""));
+    copy.mark();
+    copy.chunk(9, 14, |_, _| {});
+    fixture.assert_fails(Revision(8), &["differ from those of an overlapping chunk", "--to-revision 7)"]);
 }
 
 #[test]
@@ -162,4 +226,49 @@ fn a_doubtful_default_needs_a_choice() {
 fn an_empty_archive_is_reported() {
     assert!(Archive::load(&MemoryStore::new(1)).unwrap_err().to_string().contains("no backup archive"));
     Fixture::new().assert_fails(Latest, &["no complete base"]);
+}
+
+#[test]
+fn concurrent_timelines_need_a_choice_for_every_kind_of_target() {
+    let (mut first, _) = Fixture::with_three_chunks();
+    let mut second = Fixture::timeline(first.store.clone(), 2, Cause::Restore, 100_000);
+    second.record_start(&first, false);
+    second.base();
+    second.puts(20);
+    let targets = [Latest, Revision(20), Time(START_MS + 110_000)];
+    assert!(targets.iter().all(|target| first.restore_from(None, *target).unwrap().timeline == 2));
+    // Even an idle cluster rewrites its head, whatever its clock says.
+    let idle = first.mark();
+    first.head(idle);
+    for target in targets {
+        first.assert_fails(target, &["timeline 1 was still written", "--timeline 1", "--timeline 2"]);
+        assert_eq!(first.restore_from(Some(2), target).unwrap().timeline, 2);
+    }
+    assert_eq!(first.restore(Time(START_MS + 5_000)).revision, 5);
+}
+
+#[test]
+fn a_cluster_that_is_older_than_its_archive_needs_a_choice() {
+    for (cause, is_recorded) in
+        [(Cause::ForceNewCluster, true), (Cause::ForceNewCluster, false), (Cause::Rollback, false)]
+    {
+        let (first, _) = Fixture::with_three_chunks();
+        let mut second = Fixture::timeline(first.store.clone(), 2, cause, 100_000);
+        if is_recorded {
+            second.record_start(&first, true);
+        }
+        second.base();
+        second.puts(20);
+        first.assert_fails(Latest, &["timeline 1 may have writes that it lacks", "--timeline 1", "--timeline 2"]);
+    }
+}
+
+#[test]
+fn an_expired_revision_is_not_taken_from_another_timeline() {
+    let (first, _) = Fixture::with_three_chunks();
+    let mut second = Fixture::timeline(first.store.clone(), 2, Cause::Restore, 100_000);
+    second.record_start(&first, false);
+    second.puts(8);
+    second.base();
+    first.assert_fails(Revision(5), &["timeline 2 is newer, but revision 5 is before its oldest base"]);
 }

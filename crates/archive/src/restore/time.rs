@@ -1,0 +1,87 @@
+//! Checks that a time selects exactly one point of a timeline.
+//!
+//! A restore by time stops before the first mark that is later than the target. That point is in doubt if a clock was
+//! wrong around it, or if no member recorded when the next entries were written. The user must then choose a revision.
+
+use std::fmt::Write as _;
+
+use super::archive::time_text;
+use super::select::Plan;
+use crate::chunk::Chunk;
+use crate::records::Mark;
+use crate::{Error, Store};
+
+/// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
+const JITTER_MS: u64 = 250;
+/// A coarse mark matters if the target is more than this after the mark before it.
+const PRECISION_MS: u64 = 1_000;
+/// A mark that is this much later than the upload of its chunk shows that one of the two clocks is wrong.
+const STORE_SKEW_MS: u64 = 60_000;
+const CANDIDATES_MAX: usize = 8;
+
+/// What a replay has learned about the marks around its target.
+pub(super) struct Seen {
+    /// The mark at which the restore stops.
+    pub(super) found: Mark,
+    /// The replayed mark with the highest time.
+    pub(super) highest: Mark,
+    /// The marks after `found` that have been read, and whether the first of them is coarse.
+    pub(super) later: Vec<Mark>,
+    pub(super) is_coarse: bool,
+}
+
+/// Fails with a list of the candidates if `time_ms` could also mean another point than the one that was found.
+pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -> Result<(), Error> {
+    let (catalog, found) = (plan.catalog, seen.found);
+    let mut marks: Vec<_> = seen.later.iter().copied().chain(catalog.marks()).collect();
+    marks.sort_by_key(|mark| mark.index);
+    let (earlier, later) = marks.split_at(marks.partition_point(|mark| mark.index <= found.index));
+    let next = seen.later.first().or(later.first()).copied();
+
+    let highest = earlier.iter().filter(|mark| mark.index < found.index).chain([&seen.highest]);
+    let before_step = highest.max_by_key(|mark| mark.time_ms).filter(|it| it.time_ms > found.time_ms + JITTER_MS);
+    let step = next.and_then(|next| {
+        later.windows(2).find(|pair| pair[1].index >= next.index && pair[1].time_ms + JITTER_MS < next.time_ms)
+    });
+    let last = next.unwrap_or(found);
+    let stored_ms = catalog.stored_ms.iter().find(|(name, _)| (name.first..=name.last).contains(&last.index));
+
+    let mut candidates = vec![found];
+    let cause = if before_step.is_some() || step.is_some() {
+        candidates.extend(before_step.into_iter().chain(step.map(|pair| &pair[0])));
+        // The clock may have passed the target again.
+        let is_crossing =
+            |at: &usize| later[*at].time_ms <= time_ms && later.get(at + 1).is_none_or(|it| it.time_ms > time_ms);
+        for at in (0..later.len()).filter(is_crossing).take(CANDIDATES_MAX) {
+            candidates.push(refine(store, plan, later[at], time_ms)?);
+        }
+        "the leader's clock ran backwards"
+    } else if stored_ms.is_some_and(|(_, stored_ms)| last.time_ms > stored_ms + STORE_SKEW_MS) {
+        let stored = catalog.stored_ms.iter().rfind(|(_, stored_ms)| **stored_ms <= time_ms);
+        candidates.extend(stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision));
+        "the leader's clock was ahead of the store's"
+    } else {
+        let is_uncertain = seen.is_coarse && time_ms > found.time_ms + PRECISION_MS;
+        candidates.extend(next.filter(|next| is_uncertain && next.revision > found.revision));
+        "the exact times of the revisions between these points were not recorded"
+    };
+    candidates.sort_by_key(|mark| mark.index);
+    candidates.dedup_by_key(|mark| mark.revision);
+    if candidates.len() == 1 {
+        return Ok(());
+    }
+    let mut message = format!("{} is ambiguous, because {cause}; choose one:", time_text(time_ms));
+    for mark in candidates {
+        let _ = write!(message, "\n  {}", plan.archive.point(catalog.number, mark));
+    }
+    Err(Error::other(message))
+}
+
+/// Returns the last mark up to `time_ms` in the chunk that follows `mark`, or `mark` itself.
+fn refine(store: &dyn Store, plan: &Plan, mark: Mark, time_ms: u64) -> Result<Mark, Error> {
+    let catalog = plan.catalog;
+    let Some((name, _)) = catalog.chunks.iter().find(|(name, _)| name.last > mark.index) else { return Ok(mark) };
+    let chunk = Chunk::find(store, (catalog.number, catalog.timeline.id), *name)?;
+    let marks = chunk.into_iter().flat_map(|chunk| chunk.header.marks).filter(|it| it.index > mark.index);
+    Ok(marks.take_while(|it| it.time_ms <= time_ms).last().unwrap_or(mark))
+}
