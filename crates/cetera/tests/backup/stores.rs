@@ -33,6 +33,30 @@ fn a_locked_bucket_without_conditions_or_path_style_gets_a_backup() {
 }
 
 #[test]
+fn a_bucket_lock_allows_a_backup_across_leaders() {
+    survives_a_new_leader(Behavior { write_once: Some(R2_LOCK), ..Behavior::default() });
+}
+
+#[test]
+fn a_policy_that_requires_conditions_allows_a_backup_across_leaders() {
+    survives_a_new_leader(Behavior { conditions: Conditions::Required, ..Behavior::default() });
+}
+
+fn survives_a_new_leader(behavior: Behavior) {
+    let (server, archive) = bucket(behavior);
+    let mut cluster = archive.cluster(3, &FAST);
+    let mut revisions = vec![await_archived(&cluster), await_archived(&cluster)];
+    let leader = cluster.leader();
+    cluster.members[leader].kill();
+    revisions.push(await_archived(&cluster));
+    for revision in revisions {
+        assert_eq!(archive.restore(&["--to-revision", &revision.to_string()]).1["revision"], revision);
+    }
+    assert_eq!(archive.json("verify", &[])["timelines"].as_array().unwrap().len(), 1);
+    assert!(server.keys().iter().any(|key| key.starts_with("prod/00000001/heads/")));
+}
+
+#[test]
 fn check_leaves_no_trace_in_a_directory() {
     let mut archive = Archive::new();
     archive.url += "/new/cluster";
