@@ -2,8 +2,10 @@
 //!
 //! The state is the newest checkpoint plus the entries of the write-ahead log (WAL), replayed in memory. If the replay
 //! ends early because the WAL is missing or data is corrupt, the later records of the revision log still provide the
-//! keys. Everything that could not be read is reported.
+//! keys. They also take precedence over entries that contradict them and are not known to be committed. Everything that
+//! could not be read is reported.
 
+mod later;
 mod source;
 
 use std::path::Path;
@@ -14,14 +16,14 @@ use cetera_proto::etcdserverpb::Metadata;
 use cetera_proto::raftpb::HardState;
 use cetera_state::{EtcdFlags, State, StateExport, StateLimits, StateRestore};
 use cetera_storage::checkpoint;
-use cetera_storage::revision::Revision;
-use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions, scan_segment};
+use cetera_storage::revlog::{LogManifest, Record, RevLog, RevLogOptions};
 use cetera_storage::vfs::Vfs;
 use cetera_storage::wal::WalContents;
 use prost::Message as _;
 
+use self::later::{Agreement, LaterRecord};
+use self::source::Source;
 pub use self::source::is_member_directory;
-use self::source::{Source, failed};
 use crate::replay::{Unannotated, each_logged, replay_entry};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,16 +51,6 @@ pub struct Salvaged {
     source: Source,
 }
 
-/// A record of the revision log that the checkpoint does not cover.
-struct LaterRecord {
-    revision: Revision,
-    tombstone: bool,
-    /// Index into the segments of the source.
-    segment: usize,
-    /// Offset and length of the payload.
-    payload: (u64, usize),
-}
-
 /// Reads the state in `dir`.
 ///
 /// # Errors
@@ -76,12 +68,16 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         empty(source.overlay()?)
     })?;
     let mut later_problems = Vec::new();
-    let mut later = later_records(&source, state.store().revision(), &mut later_problems);
-    let last_revision = later.last().map_or(0, |record| record.revision.main);
+    let mut later = later::find(&source, state.store().revision(), &mut later_problems);
+    let mut is_ahead = false;
     let replayed = match &source.wal {
         // The log may begin at index 1 even though the state began with a restored snapshot.
         _ if !has_base => Err(None),
-        Ok(wal) => replay(&source, wal, &mut state, last_revision, options, &mut problems).map_err(Some),
+        Ok(wal) => replay(&source, wal, &mut state, &later, options, &mut problems).map_err(|stop| {
+            is_ahead = matches!(stop, Stop::Behind(_));
+            let (Stop::Behind(error) | Stop::Failed(error)) = stop;
+            Some(error)
+        }),
         Err(error) => Err(Some(error.clone())),
     };
     if let Err(error) = replayed {
@@ -94,6 +90,7 @@ pub fn salvage(vfs: &dyn Vfs, dir: &Path, options: Options<'_>) -> Result<Salvag
         }));
         problems.append(&mut later_problems);
         later.retain(|record| record.revision.main > state.store().revision());
+        later::distrust_last(&mut later, is_ahead, &mut problems);
     } else {
         later.clear();
     }
@@ -131,14 +128,7 @@ impl Salvaged {
             let payload = self.state.view.at(key.location).map_err(text)?;
             each(Record { revision: key.modified, tombstone: false, payload: &payload })?;
         }
-        for &LaterRecord { revision, tombstone, segment, payload: (offset, len) } in &self.later {
-            let segment = &self.source.segments[segment];
-            let mut taken = Ok(());
-            let mut take = |payload: &[u8]| taken = each(Record { revision, tombstone, payload });
-            segment.file.view(offset, len, &mut take).map_err(|error| failed(&segment.path, &error))?;
-            taken?;
-        }
-        Ok(())
+        self.later.iter().try_for_each(|record| record.read(&self.source, &mut *each)?)
     }
 }
 
@@ -171,22 +161,35 @@ fn empty(vfs: Arc<dyn Vfs>) -> Result<State, String> {
     Ok(State::create(Store::create(log), StateLimits::default()))
 }
 
-/// Applies the entries that the member had applied, or would apply at its next start. `last_revision` is the last revision
-/// in its revision log. After an error, `state` holds the entries before the one that failed.
+/// The reason that a replay ended early.
+enum Stop {
+    /// The write-ahead log is intact, but lacks entries whose records are in the revision log.
+    Behind(String),
+    Failed(String),
+}
+
+impl From<String> for Stop {
+    fn from(error: String) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// Applies the entries that the member had applied, or would apply at its next start. After an error, `state` holds the
+/// entries before the first one that failed or may have been replaced.
 fn replay(
     source: &Source,
     wal: &WalContents,
     state: &mut State,
-    last_revision: i64,
+    later: &[LaterRecord],
     options: Options<'_>,
     problems: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), Stop> {
     let (start, (first, last)) = (state.applied_index(), wal.reader.range());
     if first > start + 1 {
-        return Err(format!("the write-ahead log begins at index {first}, and no checkpoint reaches that far"));
+        return Err(format!("the write-ahead log begins at index {first}, and no checkpoint reaches that far").into());
     }
     if !wal.reader.continues(start, state.applied_term()) {
-        return Err(format!("the write-ahead log does not continue the checkpoint at index {start}"));
+        return Err(format!("the write-ahead log does not continue the checkpoint at index {start}").into());
     }
     let member_id = Metadata::decode(wal.metadata.clone()).map_err(text)?.node_id;
     let commit = HardState::decode(wal.state.clone().unwrap_or_default()).map_err(text)?.commit;
@@ -194,34 +197,63 @@ fn replay(
     // A restore discards the salvaged members, so an addition with an unknown outcome must not stop the replay.
     let mut unannotated = Unannotated::new(&wal.reader, member_id, EtcdFlags::DEFAULT.deciding(true));
     let mut apply = |state: &mut State, entry| replay_entry(state, &unannotated.complete(state, entry)?).map_err(text);
+    let last_revision = later.last().map_or(0, |record| record.revision.main);
     let mut applied = start;
+    // The last entry that is committed whatever the revision log holds, and its revision.
+    let (mut known, mut known_revision) = (start, state.store().revision());
+    // The last entry that wrote a revision before the last one in the revision log.
+    let mut recorded = start;
     let replayed = each_logged(&wal.reader, start + 1, through.min(last), |entry| {
-        // The stored commit index lags: the revision log shows what was applied, and a sole voter commits all of its log.
-        let is_committed = source.applied.is_some()
-            || entry.index <= commit
-            || state.store().revision() < last_revision
-            || state.conf_state().voters == [member_id];
-        if entry.index == applied + 1 && (is_committed || !options.committed_only) {
+        // The stored commit index lags: a sole voter commits all of its log, and the revision log shows what was applied.
+        let is_known = source.applied.is_some() || entry.index <= commit || state.conf_state().voters == [member_id];
+        let before = state.store().revision();
+        if entry.index == applied + 1 && (is_known || before < last_revision || !options.committed_only) {
             apply(state, entry).map_err(|error| format!("entry {} cannot be applied ({error})", applied + 1))?;
+            let revision = state.store().revision();
+            if is_known && known == applied {
+                (known, known_revision) = (known + 1, revision);
+            }
             applied += 1;
+            if (before + 1..last_revision).contains(&revision) {
+                recorded = applied;
+            }
         }
         Ok::<(), String>(())
     });
+    let mut rewind = |state: &mut State, index| {
+        *state = load(source)?;
+        each_logged(&wal.reader, start + 1, index, |entry| apply(state, entry))
+    };
     if replayed.is_err() {
         // The failed entry may have been applied in part.
-        *state = load(source)?;
-        each_logged(&wal.reader, start + 1, applied, |entry| apply(state, entry))?;
-        return replayed;
+        rewind(state, applied)?;
     }
-    if through > last {
-        return Err(format!("the write-ahead log ends at index {last}, before the applied index {through}"));
+    // A wrong state may have other records than its entries produce.
+    let is_comparable = source.applied.is_none() && !source.is_fenced;
+    let agreement = if is_comparable { later::compare(source, later, state, known_revision)? } else { Agreement::Same };
+    if let Agreement::Differs(revision) = agreement {
+        rewind(state, known)?;
+        return Err(Stop::Behind(format!(
+            "entries {} to {last} of the write-ahead log are left out because they differ from the revision log at \
+             revision {revision}, so a later leader has replaced some of them",
+            known + 1
+        )));
     }
-    // A wrong state may have more revisions than its entries produce.
     let revision = state.store().revision();
-    if revision < last_revision && source.applied.is_none() && !source.is_fenced {
-        return Err(format!(
+    let is_behind = is_comparable && revision < last_revision;
+    let proven = known.max(recorded);
+    if options.committed_only && (is_behind || agreement == Agreement::Partial) && proven < applied {
+        applied = proven;
+        rewind(state, applied)?;
+    }
+    replayed?;
+    if through > last {
+        return Err(format!("the write-ahead log ends at index {last}, before the applied index {through}").into());
+    }
+    if is_behind {
+        return Err(Stop::Behind(format!(
             "the write-ahead log ends at revision {revision}, but the member had reached {last_revision}"
-        ));
+        )));
     }
     if applied < through {
         problems.push(format!(
@@ -231,30 +263,6 @@ fn replay(
         ));
     }
     Ok(())
-}
-
-/// Finds the intact records above revision `after`, in order.
-fn later_records(source: &Source, after: i64, problems: &mut Vec<String>) -> Vec<LaterRecord> {
-    let mut records = Vec::new();
-    for (segment, stored) in source.segments.iter().enumerate() {
-        let scanned = scan_segment(stored.file.as_ref(), |Record { revision, tombstone, payload }, offset| {
-            if revision.main > after {
-                records.push(LaterRecord { revision, tombstone, segment, payload: (offset, payload.len()) });
-            }
-        });
-        match scanned {
-            Ok(None) => {}
-            Ok(Some(offset)) => problems.push(format!(
-                "{} is corrupt at offset {offset}: records from there on may be missing",
-                stored.path.display()
-            )),
-            Err(error) => problems.push(failed(&stored.path, &error)),
-        }
-    }
-    // A rewrite leaves records in both the old and the new segments.
-    records.sort_by_key(|record| record.revision);
-    records.dedup_by_key(|record| record.revision);
-    records
 }
 
 fn each_kept(view: &View, each: &mut dyn FnMut(Record<'_>) -> Result<(), String>) -> Result<(), String> {

@@ -24,3 +24,4 @@ mod snapshot;
 mod space;
 mod stall;
 mod transfer;
+mod unlogged;

@@ -1,0 +1,128 @@
+//! Reads the records of the revision log that the checkpoint does not cover, and compares them with a replay.
+//!
+//! These records come only from committed entries. They normally reach their files after the write-ahead log has those
+//! entries, but a very large apply writes them earlier, and stops in the middle of a revision. The write-ahead log may
+//! then still hold entries that a later leader replaced.
+
+use std::cmp::Ordering;
+use std::ops::ControlFlow;
+
+use cetera_state::State;
+use cetera_storage::revision::Revision;
+use cetera_storage::revlog::{RECORD_HEADER, Record, scan_segment};
+
+use super::source::{Source, failed};
+use super::text;
+
+pub(super) struct LaterRecord {
+    pub(super) revision: Revision,
+    tombstone: bool,
+    /// Index into the segments of the source.
+    segment: usize,
+    /// Offset and length of the payload.
+    payload: (u64, usize),
+}
+
+impl LaterRecord {
+    pub(super) fn read<R>(&self, source: &Source, mut take: impl FnMut(Record<'_>) -> R) -> Result<R, String> {
+        let Self { revision, tombstone, segment, payload: (offset, len) } = *self;
+        let (segment, mut taken) = (&source.segments[segment], None);
+        let mut view = |payload: &[u8]| taken = Some(take(Record { revision, tombstone, payload }));
+        segment.file.view(offset, len, &mut view).map_err(|error| failed(&segment.path, &error))?;
+        Ok(taken.expect("a successful view calls its function"))
+    }
+
+    /// Returns whether `next` was appended directly after this record, so that no record between them can be lost.
+    fn adjoins(&self, next: &Self) -> bool {
+        self.segment == next.segment && self.payload.0 + (self.payload.1 + RECORD_HEADER) as u64 == next.payload.0
+    }
+}
+
+/// Finds the intact records above revision `after`, in order.
+pub(super) fn find(source: &Source, after: i64, problems: &mut Vec<String>) -> Vec<LaterRecord> {
+    let mut records = Vec::new();
+    for (segment, stored) in source.segments.iter().enumerate() {
+        let scanned = scan_segment(stored.file.as_ref(), |Record { revision, tombstone, payload }, offset| {
+            if revision.main > after {
+                records.push(LaterRecord { revision, tombstone, segment, payload: (offset, payload.len()) });
+            }
+        });
+        match scanned {
+            Ok(None) => {}
+            Ok(Some(offset)) => problems.push(format!(
+                "{} is corrupt at offset {offset}: records from there on may be missing",
+                stored.path.display()
+            )),
+            Err(error) => problems.push(failed(&stored.path, &error)),
+        }
+    }
+    // A rewrite leaves records in both the old and the new segments.
+    records.sort_by_key(|record| record.revision);
+    records.dedup_by_key(|record| record.revision);
+    records
+}
+
+/// How the records of a replay relate to those in the files.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Agreement {
+    /// No revision that both have differs.
+    Same,
+    /// As `Same`, but the replay has more records of the last revision in the files.
+    Partial,
+    /// This revision is the first that differs.
+    Differs(i64),
+}
+
+/// Compares the records above revision `after`. A record that a power loss or a rewrite may have removed from the files
+/// is not a difference.
+pub(super) fn compare(
+    source: &Source,
+    later: &[LaterRecord],
+    state: &mut State,
+    after: i64,
+) -> Result<Agreement, String> {
+    let (revision, compacted) = (state.store().revision(), state.store().compacted());
+    let mut next = later.partition_point(|record| record.revision.main <= after);
+    if next == later.len() || revision == after {
+        return Ok(Agreement::Same);
+    }
+    let mut step = |replayed: Record<'_>| {
+        let main = replayed.revision.main;
+        let previous = next.checked_sub(1).map(|at| &later[at]).filter(|record| record.revision.main == main);
+        let Some(stored) = later.get(next) else {
+            return Ok(Some(if previous.is_some() { Agreement::Partial } else { Agreement::Same }));
+        };
+        let differs = match stored.revision.cmp(&replayed.revision) {
+            Ordering::Less => true,
+            Ordering::Equal => {
+                next += 1;
+                stored.read(source, |it| (it.tombstone, it.payload) != (replayed.tombstone, replayed.payload))?
+            }
+            Ordering::Greater => main > compacted && previous.is_some_and(|previous| previous.adjoins(stored)),
+        };
+        Ok::<_, String>(differs.then_some(Agreement::Differs(main.min(stored.revision.main))))
+    };
+    let log = state.store_mut().log_mut();
+    log.flush().map_err(text)?;
+    let mut outcome = Ok(None);
+    let scanned = log.reader().scan(Revision::new(after + 1, 0), &mut |_, record| {
+        outcome = step(record);
+        if outcome == Ok(None) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    scanned.map_err(text)?;
+    let has_more = later.get(next).is_some_and(|record| record.revision.main == revision);
+    Ok(outcome?.unwrap_or(if has_more { Agreement::Differs(revision) } else { Agreement::Same }))
+}
+
+/// Reports that the last revision of `later` may be incomplete, because no record marks the end of a transaction.
+/// `is_ahead` means that an intact write-ahead log lacks the revision, as after an interrupted apply. It is then removed
+/// if it has several records.
+pub(super) fn distrust_last(later: &mut Vec<LaterRecord>, is_ahead: bool, problems: &mut Vec<String>) {
+    let Some(Revision { main, sub }) = later.last().map(|record| record.revision) else { return };
+    if is_ahead && sub > 0 {
+        later.retain(|record| record.revision.main < main);
+        problems.push(format!("revision {main} is left out because the revision log may hold only part of it"));
+    } else {
+        problems.push(format!("revision {main} may be only part of a transaction or deletion"));
+    }
+}
