@@ -1,10 +1,12 @@
 //! Tests how a member behaves while every write and sync of its disk hangs.
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use cetera_testbed::calls::http_get;
+use cetera_testbed::process::free_address;
 use cetera_testbed::wait;
 
 use super::member::{CETERA, Member, Place, ctl, until};
@@ -12,6 +14,7 @@ use super::{cluster, leader};
 
 /// Longer than any test runs.
 const HANG: Duration = Duration::from_secs(3_600);
+const STALE: &str = "this member cannot keep up with the leader or cannot reach it";
 
 fn place(name: &'static str, dir: &tempfile::TempDir) -> Place {
     Place { binary: env!("CARGO_BIN_EXE_cetera-faults").into(), ..Place::new(name, dir.path()) }
@@ -38,8 +41,33 @@ fn ctl_command(place: &Place, arguments: &[&str]) -> Command {
     command
 }
 
+fn page(place: &Place, path: &str) -> String {
+    http_get(place.client.trim_start_matches("http://"), path).expect("a response")
+}
+
 fn readiness(place: &Place) -> String {
-    http_get(place.client.trim_start_matches("http://"), "/readyz").expect("a response")
+    page(place, "/readyz")
+}
+
+/// Starts a `grpc-proxy` for both members, and a watch of `key` that it serves from `first`. The watch requires a leader.
+fn watch_through_proxy(first: &Place, second: &Place, dir: &Path) -> (Member, Member) {
+    let (address, endpoints) = (free_address(), format!("{},{}", first.client, second.client));
+    let mut proxy = Command::new(CETERA);
+    proxy.args(["grpc-proxy", "start", "--listen-addr", &address, "--endpoints", &endpoints]).current_dir(dir);
+    let proxy = Member::spawn(&mut proxy, &dir.join("proxy.log")).expect("the binary runs");
+    until(&address, &["put", "key", "watched"], |_| true);
+    let mut attempt = 0;
+    // The proxy takes the members in turn.
+    let watch = wait::eventually("a watch on the first member", || {
+        attempt += 1;
+        let mut watch = Command::new(CETERA);
+        watch.args(["ctl", "--endpoints", &address, "watch", "key", "--rev=1"]);
+        let watch = Member::spawn(&mut watch, &dir.join(format!("proxied-{attempt}.log"))).expect("the binary runs");
+        watch.await_log("watched");
+        let is_idle = |place| page(place, "/metrics").contains("\netcd_debugging_mvcc_watcher_total 0\n");
+        if !is_idle(first) && is_idle(second) { Ok(watch) } else { Err("the second member has a watch".to_owned()) }
+    });
+    (proxy, watch)
 }
 
 #[test]
@@ -86,6 +114,7 @@ fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_rec
     members.iter().for_each(|(_, member)| member.await_serving());
     let healthy = leader(&members).0;
     let hung = places.iter().find(|place| place.name != healthy.name).expect("a follower");
+    let (_proxy, proxied) = watch_through_proxy(hung, healthy, dir.path());
     let mut watch = ctl_command(hung, &["watch", "key", "--rev=1"]);
     let watch = Member::spawn(&mut watch, &dir.path().join("watch.log")).expect("the binary runs");
 
@@ -107,7 +136,11 @@ fn a_follower_with_a_hung_disk_and_a_full_backlog_sends_its_clients_away_and_rec
     let (status, log) = watch.await_exit();
     assert!(!status.success() && log.contains("no leader") && !log.contains("missed"), "{log}");
     let report = readiness(hung);
-    assert!(report.contains("[-]"), "{report}");
+    assert!(report.contains(&format!("[-]linearizable_read failed: {STALE}\n")), "{report}");
+    assert_eq!(page(hung, "/health").trim(), format!(r#"{{"health":"false","reason":"STALE MEMBER:{STALE}"}}"#));
+    assert_eq!(page(hung, "/health?serializable=true"), r#"{"health":"true","reason":""}"#);
+    assert_eq!(page(hung, "/livez"), "ok\n");
+    proxied.await_log("missed");
     wait::until("the healthy member to be ready", || readiness(healthy) == "ok\n");
 
     delay_disk(hung, Duration::ZERO);

@@ -14,6 +14,7 @@ use prost::Message as _;
 
 use super::*;
 use crate::event::{Proposal, Rejection};
+use crate::job::JobDone;
 use crate::recovery::{self, Start};
 
 /// Records effects in the order in which they are performed.
@@ -28,6 +29,7 @@ struct Recorder {
     /// Writes that the log thread has not taken yet.
     queue: VecDeque<WalWrite>,
     has_log_space: bool,
+    is_disk_low: bool,
 }
 
 impl Recorder {
@@ -61,7 +63,9 @@ impl Environment for Recorder {
 
     fn find_log_space(&mut self) {}
 
-    fn disk_low(&mut self, _: bool, _: u64) {}
+    fn disk_low(&mut self, is_low: bool, _: u64) {
+        self.is_disk_low = is_low;
+    }
 
     fn send(&mut self, messages: &mut Vec<PeerMessage>, _: Vec<SnapshotSend>, _: Option<&Published>) {
         if !messages.is_empty() {
@@ -99,6 +103,7 @@ impl Environment for Recorder {
 }
 
 const TICK: Duration = Duration::from_millis(10);
+const RESERVE_BYTES: u64 = 1_000;
 
 /// Returns member 1 of a new cluster of this size, with its startup complete.
 fn member(members: u64) -> (Stepper, Recorder) {
@@ -127,8 +132,9 @@ fn member(members: u64) -> (Stepper, Recorder) {
         replies: Vec::new(),
         queue: VecDeque::new(),
         has_log_space: true,
+        is_disk_low: false,
     };
-    let options = Options { tick: TICK, reserve_bytes: 0 };
+    let options = Options { tick: TICK, reserve_bytes: RESERVE_BYTES };
     let mut stepper = Stepper::new(opened.node, options, env.now);
     stepper.turns(&mut env).expect("a turn");
     while let Some(event) = env.sync() {
@@ -178,6 +184,18 @@ fn a_proposal_is_rejected_without_side_effects_if_the_log_is_full() {
     stepper.turns(&mut env).expect("turns");
     assert_eq!(env.left(), ["replies"]);
     assert!(matches!(env.replies[..], [Reply::Rejected(Rejection::NoSpace)]));
+}
+
+#[test]
+fn space_is_reclaimed_one_reserve_before_writes_are_rejected() {
+    for (free, expected) in [(2_100, (false, false)), (2_099, (true, false)), (1_099, (true, true))] {
+        let (mut stepper, mut env) = member(1);
+        let space = DiskSpace { free: Some(free), wal_free: None, checkpoint: 100 };
+        env.inbox.send(Event::Job(JobDone::Measured(space)));
+        stepper.turns(&mut env).expect("turns");
+        let reclaims = stepper.node().state().store().log().is_low_on_space();
+        assert_eq!((reclaims, env.is_disk_low), expected, "{free} bytes are free");
+    }
 }
 
 /// Builds an append from the leader. The first index is 4, after the three bootstrap entries.

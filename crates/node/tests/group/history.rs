@@ -93,6 +93,48 @@ fn joiners_receive_the_restored_state() {
     }
 }
 
+/// Release 0.1.0 sent joiners only the log, so they lack the restored data and its compaction.
+#[test]
+fn a_lagging_member_with_the_only_copy_of_restored_data_fences_itself_instead_of_catching_up() {
+    let mut cluster = Cluster::forgetful(3, 20, 0);
+    for at in 0..3 {
+        cluster.restore(at, "a");
+        cluster.start(at);
+    }
+    serve(&mut cluster, &[0, 1, 2], "b");
+    (0..3).for_each(|at| cluster.forget_history(at));
+    for at in [1, 2] {
+        for dir in ["checkpoint", "log"] {
+            for name in cluster.files(at, dir) {
+                cluster.hosts[at].vfs.remove(&Path::new("/data/member").join(dir).join(name)).expect("a file");
+            }
+        }
+        cluster.start(at);
+    }
+    let leader = cluster.elect(None);
+    for _ in 0..100 {
+        cluster.put(leader, "new", &"x".repeat(1 << 10));
+        cluster.settle();
+    }
+    cluster.tick(seconds(3));
+    assert_eq!(keys(&cluster, leader), ["b", "new"]);
+    // They are upgraded only now, when their checkpoints no longer show how their state began.
+    for at in [1, 2] {
+        cluster.forget_history(at);
+        cluster.start(at);
+    }
+    cluster.elect(None);
+
+    cluster.start(0);
+    cluster.tick(seconds(20));
+    assert!(cluster.chunks > 0, "no snapshot was sent");
+    assert_eq!((keys(&cluster, 0), cluster.published(0).fenced), (vec!["a", "b"], true));
+    cluster.crash(0);
+    cluster.start(0);
+    cluster.tick(seconds(20));
+    assert_eq!((keys(&cluster, 0), cluster.published(0).fenced), (vec!["a", "b"], true));
+}
+
 #[test]
 fn empty_initial_members_do_not_outvote_a_restored_one() {
     let mut cluster = Cluster::new(3);

@@ -79,6 +79,23 @@ fn live_records_survive_and_garbage_is_removed() {
 }
 
 #[test]
+fn a_single_segment_that_is_mostly_garbage_is_rewritten_only_on_a_nearly_full_disk() {
+    let (_, mut log) = memory_log(16 << 10);
+    let mut locations = Vec::new();
+    while log.manifest().segments.len() < 2 {
+        locations.push(log.append(Revision::new(locations.len() as i64 + 1, 0), false, &[&[7; 1_000]]));
+        log.flush().unwrap();
+    }
+    log.set_low_on_space(true);
+    locations[..4].iter().for_each(|location| log.release(*location));
+    assert!(log.plan_rewrite(u64::MAX).is_none(), "most of the segment is live");
+    locations[4..12].iter().for_each(|location| log.release(*location));
+    assert_eq!(log.plan_rewrite(u64::MAX).map(|plan| plan.segments()), Some(vec![locations[0].segment]));
+    log.set_low_on_space(false);
+    assert!(log.plan_rewrite(u64::MAX).is_none());
+}
+
+#[test]
 fn old_and_new_locations_are_readable_during_a_rewrite() {
     let temp = tempfile::tempdir().unwrap();
     let mut log = RevLog::create(Arc::new(RealVfs), temp.path(), options(8 << 10)).unwrap();
