@@ -26,6 +26,24 @@ pub fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
     Ok(numbers.into_iter().collect())
 }
 
+/// Returns the number of a timeline's last numbered head, or 0 if it has none. `known` is the last one seen so far.
+/// With `search`, a listing saves reading all that follow it.
+pub(crate) fn last_head(store: &dyn Store, timeline: u32, known: u64, search: bool) -> Result<u64, Error> {
+    let mut last = known;
+    if search {
+        let listed = store.list(&layout::heads(timeline), Some(&layout::numbered_head(timeline, known)))?;
+        last = listed.iter().filter_map(|it| layout::parse_numbered_head(timeline, &it.path)).fold(last, u64::max);
+    }
+    while last < u64::MAX - 1 {
+        match records::read::<Head>(store, &layout::numbered_head(timeline, last + 1)) {
+            Ok(None) => break,
+            Ok(Some(_)) | Err(Error::Corrupt { .. }) => last += 1,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(last)
+}
+
 /// Returns the timelines in ascending order of number.
 pub fn timelines(store: &dyn Store) -> Result<Vec<(u32, Timeline)>, Error> {
     let mut found = Vec::new();
@@ -81,7 +99,8 @@ impl Catalog {
         let (mut problems, mut bases, mut base_files) = (Vec::new(), Vec::new(), Vec::new());
         let foreign = |path: &str| Error::corrupt(path, "it belongs to another cluster or timeline");
         // Read the head first, so that the listing includes everything that it describes.
-        let mut path = layout::head(number);
+        let last_head = last_head(store, number, 0, true)?;
+        let path = layout::current_head(number, last_head);
         let mut head = tolerate(records::read::<Head>(store, &path), &mut problems)?;
         // Read the manifests after listing the log. Retention deletes them first, so it cannot cause a false gap.
         let (mut chunks, mut stored_ms, mut heads, mut modified_ms) = (Vec::new(), BTreeMap::new(), Vec::new(), 0);
@@ -90,7 +109,7 @@ impl Catalog {
             if let Some(name) = ChunkName::parse(number, &object.path) {
                 chunks.push((name, object.bytes));
                 stored_ms.insert(name, object.modified_ms);
-            } else if layout::is_numbered_head(number, &object.path) {
+            } else if layout::parse_numbered_head(number, &object.path).is_some() {
                 heads.push(object);
                 continue;
             }
@@ -104,11 +123,6 @@ impl Catalog {
                 }
             }
             base_files.push((name, object));
-        }
-        // Numbered heads are listed before the log.
-        if let Some(newest) = heads.last() {
-            path.clone_from(&newest.path);
-            head = tolerate(records::read::<Head>(store, &path), &mut problems)?.or(head);
         }
         problems.extend(head.take_if(|head| head.timeline_id != timeline.id).map(|_| foreign(&path)));
         bases.retain(|Base { name, manifest }| {

@@ -3,7 +3,7 @@
 //! ```text
 //! timelines/00000001.json                       a Timeline, claimed by conditional create
 //! 00000001/head.json                            a Head, the only object that is ever replaced
-//! 00000001/heads/INDEX-TERM-COUNT.json          the Heads, if the store does not allow that
+//! 00000001/heads/NUMBER.json                    the Heads, if the store does not allow that
 //! 00000001/bases/INDEX-ID/snapshot.db.zst       etcd's snapshot file
 //! 00000001/bases/INDEX-ID/tables.zst            the state that etcd's format omits
 //! 00000001/bases/INDEX-ID/manifest.json         a Manifest, written last and deleted first
@@ -39,15 +39,19 @@ pub fn heads(timeline: u32) -> String {
     format!("{timeline:08}/heads")
 }
 
-/// Names the head at `index` that the leader of `term` writes after `count` others. Later heads sort last.
-pub fn numbered_head(timeline: u32, index: u64, term: u64, count: u64) -> String {
-    format!("{}/{index:020}-{term:020}-{count:020}.json", heads(timeline))
+/// Numbers are consecutive from 1, so that the last head can be found by reading if a listing omits it.
+pub fn numbered_head(timeline: u32, number: u64) -> String {
+    format!("{}/{number:020}.json", heads(timeline))
 }
 
-pub fn is_numbered_head(timeline: u32, path: &str) -> bool {
-    let name = path.strip_prefix(&heads(timeline)).and_then(|name| name.strip_prefix('/')?.strip_suffix(".json"));
-    let is_number = |part: &str| part.len() == 20 && part.bytes().all(|byte| byte.is_ascii_digit());
-    name.is_some_and(|name| name.split('-').map(is_number).eq([true; 3]))
+/// Returns the path of the head, given the number of the last numbered head or 0.
+pub fn current_head(timeline: u32, numbered: u64) -> String {
+    if numbered == 0 { head(timeline) } else { numbered_head(timeline, numbered) }
+}
+
+pub fn parse_numbered_head(timeline: u32, path: &str) -> Option<u64> {
+    let number = path.rsplit_once('/')?.1.strip_suffix(".json")?.parse().ok()?;
+    (number < u64::MAX && numbered_head(timeline, number) == path).then_some(number)
 }
 
 pub fn bases(timeline: u32) -> String {

@@ -54,20 +54,24 @@ pub struct Restored {
 
 /// Restores `target` from `timeline`, or from the only timeline that can be meant.
 pub fn restore(reader: &Reader, archive: &Archive, timeline: Option<u32>, target: Target) -> Result<Restored, Error> {
-    let restored = select::plan(archive, timeline, target, reader.observer).and_then(|plan| run(reader, &plan));
+    let restored =
+        select::plan(archive, timeline, target, reader.observer).and_then(|plan| run(reader, &plan, u64::MAX));
     // The export keeps its files open.
     reader.clear_scratch();
     restored
 }
 
-fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
+/// Restores the plan's target from the entries through `limit`.
+fn run(reader: &Reader, plan: &Plan, limit: u64) -> Result<Restored, Error> {
     let Plan { archive, catalog, window, target, .. } = *plan;
     let (base, state) = import_newest(reader, plan)?;
     let mut counts = Counts { bases: 1, ..Counts::default() };
     let mut replay = Replay::new(reader, catalog, state, &base.manifest, window.to.index, &mut counts);
     let mut found = None;
-    let ended =
-        replay.run(plan.estimated_end(), &mut |state, passed, next| seek(target, state, passed, next, &mut found));
+    let ended = replay.run(plan.estimated_end(), &mut |state, passed, next| {
+        let flow = seek(target, state, passed, next, &mut found)?;
+        Ok(if state.applied_index() >= limit { ControlFlow::Break(()) } else { flow })
+    });
     for error in &replay.bypassed {
         reader.observer.warn(format!("{error}; other chunks have the same entries"));
     }
@@ -79,7 +83,13 @@ fn run(reader: &Reader, plan: &Plan) -> Result<Restored, Error> {
         (Ok(()), _) => found,
         (Err(Halt { error, good: None }), _) => return Err(error),
         (Err(Halt { error, good: Some(good) }), _) => {
-            if found.is_none() || !target.is_reached_by(good) {
+            let is_sound = found.as_ref().is_some_and(|(state, _)| state.applied_index <= good.index);
+            // The last sound state may have the same revision as the one that was found.
+            if !is_sound && target == Target::Revision(good.revision) && good.index < limit {
+                drop((found, replay));
+                return run(reader, plan, good.index);
+            }
+            if !is_sound || !target.is_reached_by(good) {
                 return Err(plan.failure(&error, Some(good), replay.state.applied_index(), reader));
             }
             reader.observer.warn(format!("the log cannot be read after the restored point: {error}"));

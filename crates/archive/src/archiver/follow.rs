@@ -57,16 +57,21 @@ impl Archiver {
         Ok(())
     }
 
-    /// Returns the newest head that belongs to this member's log.
+    /// Returns the head that reaches furthest into this member's log. A newer timeline may belong to a copy of the
+    /// cluster that has written nothing since.
     fn find_head(&self, known: Option<&HeadFile>, published: &Published) -> Result<Option<(HeadFile, Head)>, Failure> {
+        let mut best: Option<(HeadFile, Head)> = None;
         for (number, timeline) in survey(&*self.store, published)?.own() {
-            let id = (*number, timeline.id);
+            let (id, reached) = ((*number, timeline.id), best.as_ref().map(|(_, head)| head.mark.index));
+            if reached >= Some(published.applied_index) {
+                break;
+            }
             let mut file = known.filter(|file| file.timeline == id).cloned().unwrap_or_else(|| HeadFile::new(id));
-            if let Some(head) = self.read_own_head(&mut file, true)? {
-                return Ok(Some((file, head)));
+            if let Some(head) = self.read_own_head(&mut file, true)?.filter(|head| Some(head.mark.index) > reached) {
+                best = Some((file, head));
             }
         }
-        Ok(None)
+        Ok(best)
     }
 
     /// Reads a head, and returns it if it belongs to this member's log.
@@ -75,7 +80,7 @@ impl Archiver {
         let shared = self.shared();
         let before = shared.head.as_ref().filter(|_| shared.timeline == Some(file.timeline));
         let is_unchanged = before.is_some_and(|it| (it.mark.index, it.epoch) == (head.mark.index, head.epoch));
-        let was_own = before.is_some();
+        let before = before.cloned();
         drop(shared);
         let published = self.source.published();
         let is_applied = head.mark.index <= published.applied_index;
@@ -85,12 +90,12 @@ impl Archiver {
         }
         let point = head_point(&*self.store, file.timeline.0, &head)?;
         let is_current = is_applied || (published.leader != 0 && self.source.confirm());
-        let is_own = self.source.export().is_some_and(|state| match is_current {
-            true => self.proves(&state, &point),
-            // A member that is cut off cannot tell, and keeps following the timeline that it knows.
-            false => was_own && !point.has_forked_from(&state),
-        });
-        Ok(is_own.then_some(head))
+        Ok(match self.source.export() {
+            Some(state) if is_current => self.proves(&state, &point).then_some(head),
+            // A member that is cut off cannot tell whose head this is, and keeps the last one that it proved.
+            Some(state) if !point.has_forked_from(&state) => before,
+            _ => None,
+        })
     }
 
     /// Warns once if this member has a key but the leader does not encrypt, which only a follower can notice.

@@ -43,7 +43,8 @@ impl Archiver {
         let index = point.mark.index;
         let has_epoch = point.epoch.zip(Epoch::at(&state.epochs, index)).is_some_and(|(theirs, own)| {
             // An epoch without a request can still have membership changes.
-            let is_same_kind = || own.mark.0 == 0 || index == own.first_index || self.is_membership_change(index);
+            let is_same_kind =
+                || own.mark.0 == 0 || index == own.first_index || self.is_membership_change(index) == Some(true);
             (own.term, own.first_index) == (theirs.term, theirs.first_index)
                 && match theirs.lineage {
                     Some(lineage) => Epoch::lineage_at(&state.epochs, index) == Some(lineage) && is_same_kind(),
@@ -59,9 +60,9 @@ impl Archiver {
         complete.or_else(|| Epoch::at(&self.source.export()?.epochs, index)).or(sampled)
     }
 
-    pub(super) fn is_membership_change(&self, index: u64) -> bool {
-        let stored = self.source.wal().read(index, index + 1, usize::MAX).unwrap_or_default();
-        let entry = stored.into_iter().next().and_then(|entry| Entry::decode(entry.data));
-        entry.is_some_and(|entry| entry.kind != EntryKind::Normal)
+    /// Returns whether the entry at `index` changes the membership, or `None` if this member's log no longer has it.
+    pub(super) fn is_membership_change(&self, index: u64) -> Option<bool> {
+        let stored = self.source.wal().read(index, index + 1, usize::MAX).ok()?;
+        Some(Entry::decode(stored.into_iter().next()?.data)?.kind != EntryKind::Normal)
     }
 }

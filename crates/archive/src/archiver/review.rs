@@ -72,7 +72,7 @@ impl Archiver {
         checked.problem = problem;
         checked.recent = 0;
         let chunks: Vec<_> = catalog.chunks.iter().map(|(name, _)| *name).collect();
-        if self.leave_if_forked(checked, tenure, &chunks)? {
+        if self.leave_if_forked(checked, tenure, &chunks)? || self.leave_if_foreign(checked, tenure, &catalog) {
             return Ok(None);
         }
         checked.damaged.retain(|name| catalog.bases.iter().any(|base| base.name == *name));
@@ -107,14 +107,7 @@ impl Archiver {
             let point = Point { mark: name.end(), epoch: chunk.header.epoch, hash: None };
             let Some(state) = self.current_state() else { return Ok(false) };
             if point.contradicts(&state) {
-                let mut shared = self.shared();
-                shared.leave(tenure.id());
-                shared.forked = tenure.number;
-                shared.warn(format!(
-                    "{} has entries that this cluster does not have, so its timeline ends; a copy of this cluster may \
-                     be using the same --backup-url",
-                    chunk.path
-                ));
+                self.leave_to_copy(tenure, &chunk.path);
                 return Ok(true);
             }
             if checked.own_chunks.len() >= OWN_CHUNKS_MAX {
@@ -124,6 +117,28 @@ impl Archiver {
         }
         checked.recent = chunks.iter().rfind(|name| name.last <= end).map_or(checked.recent, |name| name.first);
         Ok(false)
+    }
+
+    /// Ends the tenure if the newest base comes from a copy of the cluster, so that this log does not continue it.
+    fn leave_if_foreign(&self, checked: &Checked, tenure: &Tenure, catalog: &Catalog) -> bool {
+        let is_unknown = |base: &&Base| checked.intact.is_none_or(|(name, _)| name != base.name);
+        let Some(Base { name, manifest }) = catalog.bases.last().filter(is_unknown) else { return false };
+        let point = Point { mark: manifest.mark, epoch: manifest.epoch, hash: None };
+        let is_foreign = self.current_state().is_some_and(|state| point.contradicts(&state));
+        if is_foreign {
+            self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));
+        }
+        is_foreign
+    }
+
+    fn leave_to_copy(&self, tenure: &Tenure, path: &str) {
+        let mut shared = self.shared();
+        shared.leave(tenure.id());
+        shared.forked = tenure.number;
+        shared.warn(format!(
+            "{path} has entries that this cluster does not have, so its timeline ends; a copy of this cluster may be \
+             using the same --backup-url"
+        ));
     }
 
     pub(super) fn note_damage(&self, checked: &mut Checked, name: BaseName, error: &Error) {
@@ -163,6 +178,9 @@ impl Archiver {
         let before = current.next_head();
         let is_broken = current.restorable_from.is_some() && restorable_from.is_none();
         let has_new_gap = is_broken || ended as u32 > before.gaps;
+        // The tenure may have begun with a listing that omitted the last heads.
+        let listed = catalog.heads.last().and_then(|it| layout::parse_numbered_head(catalog.number, &it.path));
+        current.file.numbered = current.file.numbered.max(listed.unwrap_or(0));
         (current.restorable_from, current.log_bytes) = (restorable_from, log_bytes);
         let head = &mut current.head;
         (head.base, head.verified_ms) = newest.unzip();

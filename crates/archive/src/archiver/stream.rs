@@ -32,8 +32,7 @@ pub(super) struct Stream {
     /// The last term in which this member lacked the entries after the head, and the elapsed time until which it waits
     /// for another member to upload them.
     handover: (u64, u64),
-    /// The number of attempts to write a head, and the last of them if it failed. It may still have taken effect.
-    heads: u64,
+    /// The last head that this member tried to write. A failed attempt may still have taken effect.
     unconfirmed: Option<Head>,
 }
 
@@ -108,9 +107,11 @@ impl Archiver {
         if !is_own {
             shared.tenure = None;
         } else if stored.is_some() {
-            let timeline = file.timeline;
-            tenure.file = file;
-            shared.set_head(Some(timeline), stored);
+            let uploaded = tenure.head.mark.index;
+            tenure.file.numbered = tenure.file.numbered.max(file.numbered);
+            shared.set_head(Some(file.timeline), stored);
+            // The chunks may reach past the stored head.
+            shared.archived = uploaded;
         }
         Ok(())
     }
@@ -246,12 +247,12 @@ impl Archiver {
     fn write_head(&self, stream: &mut Stream) -> Result<(), Error> {
         let Some(tenure) = self.shared().tenure.clone() else { return Ok(()) };
         let (head, mut file) = (tenure.next_head(), tenure.file.clone());
-        (stream.heads, stream.unconfirmed) = (stream.heads + 1, Some(head.clone()));
-        let bytes = file.write(&*self.store, &head, tenure.term, stream.heads)?;
+        stream.unconfirmed = Some(head.clone());
+        let bytes = file.write(&*self.store, &head)?;
         let mut shared = self.shared();
         // A review may have left the timeline in the meantime.
         let Some(current) = shared.tenure.as_mut().filter(|current| current.id() == tenure.id()) else { return Ok(()) };
-        current.file = file;
+        current.file.numbered = current.file.numbered.max(file.numbered);
         stream.written_at = shared.clock.elapsed_ms;
         if shared.head.as_ref().is_none_or(|before| before.mark.index != head.mark.index) {
             stream.advanced_at = stream.written_at;

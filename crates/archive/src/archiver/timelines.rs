@@ -169,7 +169,7 @@ impl Archiver {
             let (is_relevant, reach) = (*relation != Relation::Unrelated && !is_settled, end.reach());
             is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some());
             // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
-            let is_continued = || self.continues(state, end) && !self.is_membership_change(reach.index);
+            let is_continued = || self.continues(state, end) && self.is_membership_change(reach.index) == Some(false);
             let is_ahead = is_relevant && (*relation == Relation::Own || !is_continued());
             Earlier { timeline_id: end.timeline.id, end: reach, is_ahead }
         };

@@ -75,6 +75,8 @@ pub(super) struct Replay<'a> {
     /// The first hash mismatch since `matched`. A leader can archive the hash of a corrupt state before it is fenced.
     /// Its log is still sound, so the replay continues, but fails unless a later hash matches.
     disputed: Option<Error>,
+    /// The marks around the point at which the visitor stopped.
+    stop: Option<Seen>,
     overlaps: Overlaps,
     /// The annotation for entries that an older release archived without one.
     assumed: Bytes,
@@ -111,6 +113,7 @@ impl<'a> Replay<'a> {
             highest: start,
             matched: start,
             disputed: None,
+            stop: None,
             assumed: EtcdFlags { max_learners: Some(max_learners), lease_ttl_min }.annotation(),
         };
         let bases = catalog.bases.iter().map(|base| base.manifest.mark);
@@ -119,6 +122,8 @@ impl<'a> Replay<'a> {
     }
 
     /// Replays until `visit` breaks or the window ends. Progress is reported relative to index `goal`.
+    ///
+    /// After a break, it continues to the next hash, which shows that the base and the chunks belong to the same log.
     pub(super) fn run(&mut self, goal: u64, visit: &mut Visit) -> Result<(), Halt> {
         let (number, chunks) = (self.catalog.number, std::mem::take(&mut self.chunks));
         self.reader.observer.upcoming(chunks.iter().map(|(name, bytes)| (name.path(number), *bytes)).collect());
@@ -155,6 +160,9 @@ impl<'a> Replay<'a> {
 
     /// Describes the marks around `found`, at which the replay has stopped.
     pub(super) fn seen(&self, found: Mark) -> Seen {
+        if let Some(stop) = &self.stop {
+            return Seen { found, ..stop.clone() };
+        }
         let later: Vec<_> = self.marks.values().copied().collect();
         let is_coarse = later.first().is_some_and(|next| self.coarse.contains(&next.index));
         Seen { found, highest: self.highest, later, is_coarse }
@@ -185,12 +193,21 @@ impl<'a> Replay<'a> {
         self.add_marks(chunk.header.marks.iter().copied());
         self.coarse.extend(&chunk.header.coarse);
         loop {
-            if self.state.applied_index() == name.last {
+            let applied = self.state.applied_index();
+            if applied == name.last {
+                let epoch = chunk.header.epoch;
+                if epoch.is_some_and(|epoch| self.state.epochs().contradict(applied, &epoch.into(), applied)) {
+                    return Err(self.mismatch(&chunk.path, "it continues another log than the one before it"));
+                }
                 self.compare_hash(&chunk);
                 // Bounds the records that the log buffers if the disk is full.
                 self.state.view().map_err(local)?;
             }
-            if self.visit(name.last, visit).map_err(Fault::Halt)?.is_break() {
+            if self.stop.is_none() && self.visit(name.last, visit).map_err(Fault::Halt)?.is_break() {
+                self.stop = Some(self.seen(self.passed));
+            }
+            let is_compared = applied == self.matched.index || (applied == name.last && chunk.header.hash.is_some());
+            if self.stop.is_some() && (is_compared || self.disputed.is_some()) {
                 return Ok(ControlFlow::Break(()));
             }
             let Some(entry) = entries.next() else { return Ok(ControlFlow::Continue(())) };

@@ -20,6 +20,7 @@ const STORE_SKEW_MS: u64 = 60_000;
 const CANDIDATES_MAX: usize = 8;
 
 /// What a replay has learned about the marks around its target.
+#[derive(Clone)]
 pub(super) struct Seen {
     /// The mark at which the restore stops.
     pub(super) found: Mark,

@@ -60,7 +60,7 @@ fn doubt(chosen: &Catalog, other: &Catalog, target: Target) -> Option<String> {
         if other.number == new {
             let is_lost = has_lost_its_bases(newer);
             return is_lost.then(|| format!("timeline {new} is newer, but its bases are missing or corrupt"));
-        } else if !contains(older, target) {
+        } else if !contains(older, target) && !has_lost_its_bases(older) {
             return None;
         } else if newer.timeline.cause == Cause::Bootstrap {
             return Some(format!("timeline {new} is the newest, but it began with a new cluster instead of a restore"));
@@ -75,6 +75,9 @@ fn doubt(chosen: &Catalog, other: &Catalog, target: Target) -> Option<String> {
         let cause = if is_lost { "is in one of its gaps" } else { "is before its oldest base" };
         return Some(format!("timeline {} is {age}, but {target} {cause}", other.number));
     }
+    if target != Target::Latest && is_incomplete(other) {
+        return Some(format!("objects of timeline {} are missing, so it may also contain {target}", other.number));
+    }
     // A cluster that ran at the same time may have had the target without uploading it.
     (are_concurrent(older, newer) && has_begun(newer, target, SKEW_MS_MAX))
         .then(|| format!("timeline {old} was still written after timeline {new} began"))
@@ -82,6 +85,14 @@ fn doubt(chosen: &Catalog, other: &Catalog, target: Target) -> Option<String> {
 
 fn contains(catalog: &Catalog, target: Target) -> bool {
     catalog.windows().iter().any(|window| target.is_in(window))
+}
+
+/// Returns whether the listing lacks points that the head describes as restorable.
+fn is_incomplete(catalog: &Catalog) -> bool {
+    let Some((head, oldest)) = catalog.head.as_ref().and_then(|head| Some((head, head.oldest?))) else { return false };
+    let windows = catalog.windows();
+    let ended = windows.iter().filter(|window| window.to.index < head.mark.index).count();
+    ended > head.gaps as usize || windows.first().is_none_or(|first| first.from.index > oldest.index)
 }
 
 /// Returns whether a timeline began no later than the target, if its clock may be `skew_ms` ahead.

@@ -105,3 +105,17 @@ fn a_clock_that_the_store_shares_expires_nothing_by_jumping() {
         assert!(world.catalog().bases[0].name > oldest);
     }
 }
+
+#[test]
+fn unlisted_numbered_heads_are_found() {
+    let world = World::running(Options::default());
+    let faults = Faults { write_once: true, unlisted: Some("heads/"), ..Faults::default() };
+    world.store.set_faults(faults);
+    world.write(1);
+    world.settle();
+    world.cluster.elect(2);
+    world.settle();
+    world.assert_caught_up(0);
+    let catalog = Catalog::load(&world.store, 1, world.catalog().timeline).unwrap();
+    assert_eq!((catalog.heads.len(), catalog.head.unwrap().mark.index), (0, world.cluster.index()));
+}

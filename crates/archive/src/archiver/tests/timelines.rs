@@ -26,8 +26,8 @@ fn a_new_leader_resumes_in_a_few_calls() {
     assert!(world.archiver(2).is_due());
     let calls = world.store.calls();
     world.archiver(2).sync();
-    // The timelines, two records, two kinds of head, the later chunks, the bases, and then a chunk and the head.
-    assert_eq!(world.store.calls() - calls, 9);
+    // The timelines, two records, three for the head, the later chunks, the bases, and then a chunk and the head.
+    assert_eq!(world.store.calls() - calls, 10);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!((world.chunks().len(), world.catalog().bases.len()), (52, 1));
@@ -315,4 +315,51 @@ fn a_forced_cluster_that_is_older_than_the_archive_says_so() {
         let is_ahead = next.catalog().timeline.start.unwrap().earlier[0].is_ahead;
         assert_eq!((is_warned, is_ahead), (writes == 0, writes == 0));
     }
+}
+
+#[test]
+fn a_member_that_is_cut_off_does_not_report_the_head_of_a_copy() {
+    let world = World::running(Options::default());
+    let (copy, before) = (copy_of(&world), world.archiver(3).status().head);
+    world.member(3).partition();
+    copy.write(1);
+    copy.settle();
+    world.archiver(3).sync();
+    assert_eq!(world.archiver(3).status().head, before);
+}
+
+#[test]
+fn followers_ignore_the_newer_timeline_of_an_idle_original() {
+    let world = World::running(Options::default());
+    let copy = copy_of(&world);
+    copy.write(1);
+    copy.settle();
+    world.settle();
+    copy.step(60_000);
+    assert_eq!((timeline_of(&copy), timeline_of(&world)), ([Some(1); 3], [Some(2); 3]));
+}
+
+#[test]
+fn a_base_from_a_copy_ends_the_timeline() {
+    let world = World::running(Options::default());
+    let copy = copy_of(&world);
+    copy.write(1);
+    let (timeline, label) = ((1, world.catalog().timeline.id), crate::base::Label::default());
+    crate::base::write(&world.store, None, timeline, &copy.cluster.export(), label, &mut || Ok(())).unwrap();
+    world.write(3);
+    world.step(600_000);
+    world.settle();
+    world.step(60_000);
+    world.assert_caught_up(0);
+    assert_eq!(world.catalog().number, 2);
+}
+
+#[test]
+fn a_forced_cluster_cannot_rule_out_a_loss_without_its_log() {
+    let world = World::running(Options::default());
+    world.cluster.lock().history.branch = 5;
+    world.cluster.elect(2);
+    world.member(2).forget_log();
+    world.settle();
+    assert!(world.catalog().timeline.start.unwrap().earlier[0].is_ahead);
 }

@@ -3,7 +3,7 @@
 use super::fixture::Fixture;
 use crate::Store as _;
 use crate::layout;
-use crate::records::{self, Head, Manifest};
+use crate::records::{self, Epoch, Head, Manifest};
 use crate::restore::Target::{Latest, Revision, Time};
 use crate::restore::{self, Archive};
 use crate::retention::prune;
@@ -206,4 +206,25 @@ fn verify_warns_if_the_oldest_base_is_gone() {
     fixture.store.list(dir, None).unwrap().iter().for_each(|file| fixture.store.delete(&file.path).unwrap());
     fixture.assert_problems(&[]);
     fixture.assert_warned("a base was lost");
+}
+
+#[test]
+fn a_base_is_never_combined_with_the_log_of_a_copy() {
+    for has_hash in [true, false] {
+        let (mut original, _) = Fixture::with_three_chunks();
+        let (mut copy, _) = Fixture::with_three_chunks();
+        copy.store = original.store.clone();
+        original.cluster.put("original", "");
+        original.base();
+        copy.cluster.put("copy", "");
+        (0..2).for_each(|_| copy.cluster.elect(1));
+        (0..2).for_each(|_| _ = copy.cluster.put("copy", ""));
+        copy.mark();
+        // Without a hash, the epochs differ.
+        let epoch = copy.cluster.export().epochs.current().map(|it| Epoch { first_index: 12, ..it.into() });
+        copy.chunk(12, 16, |header, _| {
+            (header.hash, header.epoch) = if has_hash { (header.hash, None) } else { (None, epoch) };
+        });
+        original.assert_fails(Revision(12), &["--to-revision 11)"]);
+    }
 }

@@ -1,10 +1,10 @@
 //! Tests the choice of the point and timeline to restore.
 
 use super::fixture::Fixture;
-use crate::records::{Cause, Mark};
+use crate::records::{self, Cause, Head, Mark};
 use crate::restore::Target::{Latest, Revision, Time};
 use crate::restore::{Archive, BUMP_MARGIN};
-use crate::store::MemoryStore;
+use crate::store::{Faults, MemoryStore};
 use crate::testing::START_MS;
 use crate::{Store as _, layout};
 
@@ -271,4 +271,21 @@ fn an_expired_revision_is_not_taken_from_another_timeline() {
     second.puts(8);
     second.base();
     first.assert_fails(Revision(5), &["timeline 2 is newer, but revision 5 is before its oldest base"]);
+}
+
+#[test]
+fn a_timeline_that_is_incompletely_listed_remains_a_candidate() {
+    let (first, _) = Fixture::with_three_chunks();
+    let mut second = Fixture::timeline(first.store.clone(), 2, Cause::ForceNewCluster, 0);
+    let archive = Archive::load(&*first.store).unwrap();
+    let (head, base) = (archive.catalogs[0].head.clone().unwrap(), Some(archive.catalogs[0].bases[0].manifest.mark));
+    // The first cluster's clock ran backwards before its last head.
+    let head = Head { base, oldest: base, mark: Mark { time_ms: 0, ..head.mark }, ..head };
+    first.store.put(&layout::head(1), records::encode(&head)).unwrap();
+    second.record_start(&first, true);
+    second.base();
+    second.puts(20);
+    first.store.set_faults(Faults { unlisted: Some("00000001/"), ..Faults::default() });
+    first.assert_fails(Latest, &["timeline 1 may have writes that it lacks"]);
+    first.assert_fails(Time(START_MS + 5_000), &["objects of timeline 1 are missing"]);
 }
