@@ -33,7 +33,6 @@ const RETENTIONS_MS: [u64; 4] = [0, 7 * DAY_MS, 3_000, 20_000];
 pub(crate) struct Flags {
     pub(crate) options: Options,
     pub(crate) keys: Option<Keys>,
-    pub(crate) allows_plaintext: bool,
 }
 
 pub(crate) struct Backup {
@@ -60,6 +59,8 @@ pub(crate) struct Backup {
     /// When an outage begins that lasts until the cluster has passed its own checks.
     last_outage_us: u64,
     is_healed: bool,
+    /// Whether listings are incomplete at the moment.
+    omits_objects: bool,
     pub(crate) clocks: Clocks,
     pub(crate) truth: Truth,
     /// By timeline number.
@@ -88,7 +89,7 @@ impl Backup {
         Self {
             store: MemoryStore::new(rng.bits()),
             is_varied,
-            usual: Flags { options, keys: rng.chance(500).then_some(USUAL_KEY), allows_plaintext: false },
+            usual: Flags { options, keys: rng.chance(500).then_some(USUAL_KEY) },
             flags: vec![None; machines],
             unusual_per_mille: if is_varied { rng.pick(&[0, 100, 400]) } else { 0 },
             jumps_per_mille: if is_varied { rng.pick(&[0, 300, 1_000]) } else { 0 },
@@ -99,6 +100,7 @@ impl Backup {
             lasting,
             last_outage_us: if !is_varied && rng.chance(200) { rng.within(0, 50_000_000) } else { u64::MAX },
             is_healed: false,
+            omits_objects: false,
             clocks: Clocks::new(machines, &mut rng),
             truth: Truth::default(),
             ledgers: BTreeMap::new(),
@@ -116,7 +118,7 @@ impl Backup {
         if is_on && !self.is_healed && rng.chance(self.unusual_per_mille) {
             match (rng.below(8), flags.keys) {
                 (0, _) => is_on = false,
-                (1..=3, Some(_)) => (flags.keys, flags.allows_plaintext) = (None, rng.chance(200)),
+                (1..=3, Some(_)) => (flags.keys, flags.options.allows_plaintext) = (None, rng.chance(200)),
                 (4, Some(_)) => flags.keys = Some(OTHER_KEY),
                 _ => {
                     flags.options.interval_ms = rng.pick(&INTERVALS_MS);
@@ -157,6 +159,7 @@ impl Backup {
             _ => ("store-healthy", none),
         };
         self.store.set_faults(faults);
+        self.omits_objects = faults.unlisted_percent > 0;
         self.count(name, 1);
         (name, lasts_us)
     }
@@ -179,7 +182,7 @@ impl Backup {
 
     /// Suspends the faults of the store, the jumps of clocks and unusual flags, or lets them resume.
     pub(crate) fn set_healed(&mut self, is_healed: bool) {
-        self.is_healed = is_healed;
+        (self.is_healed, self.omits_objects) = (is_healed, false);
         self.store.set_faults(self.lasting);
     }
 

@@ -56,6 +56,11 @@ impl Clocks {
         self.readings(machine, from_ms, u64::MAX).map(|(first, _)| first).min().unwrap_or(u64::MAX)
     }
 
+    /// Returns the latest time that a machine's clock showed between two true times.
+    pub(crate) fn latest_between(&self, machine: usize, (from_ms, to_ms): (u64, u64)) -> u64 {
+        self.readings(machine, from_ms, to_ms).map(|(_, last)| last).max().unwrap_or(0)
+    }
+
     /// Returns the ranges through which a clock ran between two true times.
     fn readings(&self, machine: usize, from_ms: u64, to_ms: u64) -> impl Iterator<Item = (u64, u64)> {
         let errors = &self.errors[machine];

@@ -21,12 +21,15 @@ pub(crate) struct Ledger {
     /// When each history last wrote to it.
     pub(crate) writers: BTreeMap<usize, u64>,
     pub(crate) machines: BTreeSet<usize>,
+    /// The histories that joined it after a listing that may have omitted another history's objects.
+    misinformed: BTreeSet<usize>,
     /// The first and last entry of every chunk, including deleted ones.
     pub(crate) chunks: Vec<(u64, u64)>,
     /// The last entry that a member of each history has reported as restorable.
     pub(crate) promised: BTreeMap<usize, u64>,
     /// Counts the changes that can affect a restore of the latest state.
     pub(crate) version: u64,
+    /// The index of the head that was written last, and whether it is restorable.
     head: Option<(u64, bool)>,
     /// Since when its uploads have been encrypted. The outer value is `None` before the first upload.
     encrypted_ms: Option<Option<u64>>,
@@ -42,14 +45,28 @@ pub(crate) struct Writer {
 }
 
 impl Backup {
-    /// Returns whether another cluster has written to a timeline while this history was using it. No member can prevent
-    /// that: to a cluster that starts on copied directories, the original looks like its own past.
+    /// Returns whether another history has written to a timeline since this one began.
+    pub(crate) fn has_rival(&self, timeline: u32, history: usize) -> bool {
+        let began_ms = self.truth.histories.get(&history).map_or(u64::MAX, |it| it.began_ms);
+        let mut writers = self.ledgers.get(&timeline).into_iter().flat_map(|ledger| &ledger.writers);
+        writers.any(|(other, wrote_ms)| *other != history && *wrote_ms > began_ms)
+    }
+
+    /// Returns whether this history shares a timeline with another in a way that no member could have prevented. To a
+    /// cluster that starts on copied directories, the original looks like its own past.
     pub(crate) fn is_contested(&self, timeline: u32, history: usize) -> bool {
-        let (Some(ledger), Some(own)) = (self.ledgers.get(&timeline), self.truth.histories.get(&history)) else {
-            return false;
-        };
-        let has_rival = ledger.writers.iter().any(|(other, wrote_ms)| *other != history && *wrote_ms > own.began_ms);
-        ledger.was_claimed_twice || (has_rival && ledger.writers.contains_key(&history))
+        self.ledgers.get(&timeline).is_some_and(|ledger| {
+            let is_unaware = self.has_rival(timeline, history) || ledger.misinformed.contains(&history);
+            ledger.was_claimed_twice || (is_unaware && ledger.writers.contains_key(&history))
+        })
+    }
+
+    /// Records that a member of `history` has listed a directory.
+    pub(crate) fn listed(&mut self, dir: &str, history: usize) {
+        let ledger = dir.split_once('/').and_then(|(number, _)| self.ledgers.get_mut(&number.parse().ok()?));
+        if let Some(ledger) = ledger.filter(|it| self.omits_objects && !it.writers.contains_key(&history)) {
+            ledger.misinformed.insert(history);
+        }
     }
 
     /// Records that an object was written or deleted, and describes the promise that this has broken, if any.
@@ -83,8 +100,6 @@ impl Backup {
         let mut payload = &data[..];
         if let Some(ChunkName { first, last, .. }) = chunk {
             ledger.chunks.push((first, last));
-            let history = self.truth.history(writer.history, now_ms);
-            history.uploaded = history.uploaded.max(last);
             payload = data.splitn(3, |byte| *byte == b'\n').last().unwrap_or_default();
         }
         if payload.starts_with(&PLAINTEXT) {
@@ -102,7 +117,7 @@ impl Backup {
     fn check_plaintext(&mut self, number: u32, writer: Writer) -> Result<(), String> {
         let encrypted_ms = self.ledgers.range(..=number).rev().find_map(|(_, ledger)| ledger.encrypted_ms).flatten();
         self.ledgers.entry(number).or_default().encrypted_ms = Some(None);
-        let is_intended = self.flags[writer.machine].as_ref().is_some_and(|flags| flags.allows_plaintext);
+        let is_intended = self.flags[writer.machine].as_ref().is_some_and(|flags| flags.options.allows_plaintext);
         match encrypted_ms.is_some_and(|since_ms| since_ms < writer.informed_ms) && !is_intended {
             true => Err("the encrypted archive contains plain text".to_owned()),
             false => Ok(()),

@@ -19,6 +19,8 @@ use super::truth::{Fingerprint, History, Point};
 /// The numbers of random revisions and times in an audit.
 const REVISIONS: usize = 2;
 const TIMES: usize = 4;
+/// Members must date a write within this time, or admit that they cannot. It covers the detection of a lost leader.
+const DATING_MS: u64 = 3_000;
 
 /// Restores from a copy of the store, with all keys.
 pub(crate) struct Restorer {
@@ -50,8 +52,8 @@ impl Restorer {
 impl Backup {
     /// Checks the status of a member of `history`, if it says that the archive is restorable.
     ///
-    /// Unless the status `must_be_current`, it may be as old as a member's last look at the store. A member that does
-    /// not archive then vouches only for the revision that it reports.
+    /// Unless the status `must_be_current`, it may be as old as a member's last look at the store. A member that is
+    /// not the timeline's only writer then vouches only for the revision that it reports.
     pub(crate) fn check_status(
         &mut self,
         history: usize,
@@ -77,7 +79,7 @@ impl Backup {
             }
             Err(error) => error,
         };
-        if !must_be_current && !status.archiving {
+        if !must_be_current && (!status.archiving || self.has_rival(number, history)) {
             let (revision, catalog) = (head.mark.revision, self.catalog(number));
             let has_expired =
                 catalog.is_some_and(|it| it.bases.first().is_some_and(|it| it.name.index > head.mark.index));
@@ -120,6 +122,11 @@ impl Backup {
             self.try_restore(&healthy, None, target, &candidates)?;
             if let Some(faulty) = faulty.as_ref().filter(|_| !candidates.is_empty()) {
                 let timeline = self.rng.chance(500).then(|| self.rng.pick(&candidates).0);
+                // Only a listing can reveal the objects that no head describes yet.
+                candidates.retain(|(number, found)| {
+                    let head = healthy.archive.select(Some(*number)).ok().and_then(|it| it[0].head.as_ref());
+                    head.is_some_and(|head| head.base.is_some() && found.index <= head.mark.index)
+                });
                 let tried = self.try_restore(faulty, timeline, target, &candidates);
                 tried.map_err(|what| format!("with incomplete listings, {what}"))?;
             }
@@ -134,10 +141,11 @@ impl Backup {
         let (rng, mut targets) = (&mut self.rng, vec![Target::Latest]);
         for number in (0..REVISIONS + TIMES).filter(|_| !points.is_empty()) {
             let point = rng.pick(&points);
-            let time_ms = if point.dated_ms > 0 && rng.chance(500) { point.dated_ms } else { point.reached_ms };
+            let (machine, reached) = (rng.index(self.flags.len()), (point.reached_ms, point.reached_ms));
+            let time_ms = self.clocks.latest_between(machine, reached);
             targets.push(match number < REVISIONS {
                 true => Target::Revision(point.state.revision),
-                false => Target::Time(time_ms.saturating_add_signed(rng.skewed(0, 5_000) as i64 * rng.pick(&[-1, 1]))),
+                false => Target::Time(time_ms.saturating_add_signed(rng.skewed(0, 15_000) as i64 * rng.pick(&[-1, 1]))),
             });
         }
         targets
@@ -219,15 +227,18 @@ impl Backup {
         let promised = ledger.promised.get(&id).copied().unwrap_or(0);
         let is_archived = |index| index <= promised && ledger.chunks.iter().any(|it| (it.0..=it.1).contains(&index));
         let mut later = history.since(found.revision + 1).peekable();
-        let current = (reached_ms, later.peek().map_or(u64::MAX, |next| next.seen_ms.max(next.reached_ms)));
+        let current = (reached_ms, later.peek().map_or(u64::MAX, |next| next.reached_ms + DATING_MS));
         if ledger.machines.iter().any(|machine| self.clocks.showed(*machine, time_ms, current)) {
             return Ok(());
         }
-        match later.find(|point| (1..time_ms).contains(&point.dated_ms) && is_archived(point.state.index)) {
-            Some(Point { state, dated_ms, .. }) => Err(format!(
-                "every clock dates entry {} with revision {} at {dated_ms} or earlier",
-                state.index, state.revision
-            )),
+        let is_earlier = |Point { reached_ms, .. }: &Point| {
+            let dating = (*reached_ms, reached_ms + DATING_MS);
+            ledger.machines.iter().all(|machine| self.clocks.latest_between(*machine, dating) < time_ms)
+        };
+        match later.find(|point| is_earlier(point) && is_archived(point.state.index)) {
+            Some(Point { state, reached_ms }) => {
+                Err(format!("every clock dates revision {} earlier; it was written at {reached_ms}", state.revision))
+            }
             None => Ok(()),
         }
     }

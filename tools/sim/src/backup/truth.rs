@@ -3,7 +3,6 @@
 //! It is built only from what members publish and from the operator's actions, never from the archive.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included};
 
 use cetera_mvcc::View;
 use cetera_node::{Node, Published};
@@ -35,10 +34,6 @@ pub(crate) struct Point {
     pub(crate) state: Fingerprint,
     /// The true time at which the first member reached it.
     pub(crate) reached_ms: u64,
-    /// The latest true time at which an archiver first saw it unarchived, and the latest time that such an archiver's
-    /// clock showed.
-    pub(crate) seen_ms: u64,
-    pub(crate) dated_ms: u64,
 }
 
 /// The states of one history, including those from before it branched from another.
@@ -49,8 +44,6 @@ pub(crate) struct History {
     pub(crate) began_ms: u64,
     /// The history that `--force-new-cluster` left, and the last revision that the two share.
     pub(crate) forced_from: Option<(usize, i64)>,
-    /// The last entry that its members have uploaded.
-    pub(crate) uploaded: u64,
 }
 
 impl History {
@@ -101,20 +94,8 @@ impl Truth {
         let keys = before.filter(|it| it.revision == revision).map_or_else(|| keys(&state.view), |it| it.keys);
         let state = Fingerprint { index, revision, keys, outline: node.state().outline(), hash: state.state_hash };
         // A lagging member may publish a state that the others passed within one step.
-        let point = match points.range(index..).next() {
-            Some((_, later)) => Point { state, ..*later },
-            None => Point { state, reached_ms: now_ms, seen_ms: 0, dated_ms: 0 },
-        };
-        points.insert(index, point);
-    }
-
-    /// Records that an archiver sees the entries after `after` and through `through` for the first time.
-    pub(crate) fn date(&mut self, history: usize, (after, through): (u64, u64), now_ms: u64, wall_ms: u64) {
-        let history = self.history(history, now_ms);
-        let after = after.max(history.uploaded).min(through);
-        for (_, point) in history.points.range_mut((Excluded(after), Included(through))) {
-            (point.seen_ms, point.dated_ms) = (now_ms, point.dated_ms.max(wall_ms));
-        }
+        let reached_ms = points.range(index..).next().map_or(now_ms, |(_, later)| later.reached_ms);
+        points.insert(index, Point { state, reached_ms });
     }
 
     /// Gives `history` the past of a data directory that continues in it.
@@ -129,7 +110,7 @@ impl Truth {
         }
     }
 
-    pub(crate) fn history(&mut self, history: usize, now_ms: u64) -> &mut History {
+    fn history(&mut self, history: usize, now_ms: u64) -> &mut History {
         self.histories.entry(history).or_insert_with(|| History { began_ms: now_ms, ..History::default() })
     }
 }

@@ -99,6 +99,7 @@ pub(crate) struct Member {
 pub(crate) struct Shared {
     pub(crate) published: Arc<Published>,
     pub(crate) now_ms: u64,
+    pub(crate) true_ms: u64,
     pub(crate) disk_low: bool,
     pub(crate) retain: Option<u64>,
 }
@@ -142,7 +143,7 @@ impl Source for Member {
     }
 
     fn elapsed_ms(&self) -> u64 {
-        self.lock().now_ms
+        self.lock().true_ms
     }
 }
 

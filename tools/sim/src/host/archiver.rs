@@ -37,8 +37,6 @@ pub(super) struct Archiving {
     /// Whether the process is shutting down, and whether its final upload has ended.
     is_stopping: bool,
     has_flushed: bool,
-    /// The applied index at the last sample.
-    sampled: u64,
     /// The member's term, and the true times at which it began and at which each worker began its job.
     term: (u64, u64),
     job_began_ms: [Option<u64>; 3],
@@ -57,7 +55,13 @@ impl Archiving {
     pub(super) fn new(wal: WalReader, published: Arc<Published>, host: usize, core: &Core) -> Option<Self> {
         let backup = core.backup.as_ref()?;
         let (flags, now_ms) = (backup.flags[host].clone()?, backup.clocks.wall_ms(host, core.now_us));
-        let shared = Mutex::new(Shared { published, now_ms, disk_low: false, retain: None });
+        let shared = Mutex::new(Shared {
+            published,
+            now_ms,
+            true_ms: backup.clocks.true_ms(core.now_us),
+            disk_low: false,
+            retain: None,
+        });
         let member = Arc::new(Member { wal, shared });
         let (store, interval_ms) = (Arc::new(Remote(backup.store.clone())), flags.options.interval_ms);
         let cipher = flags.keys.map(|keys| Arc::new(keys) as Arc<dyn Cipher>);
@@ -75,7 +79,6 @@ impl Archiving {
             interval_ms,
             is_stopping: false,
             has_flushed: false,
-            sampled: 0,
             term: (0, 0),
             job_began_ms: [None; 3],
             check_at_us: 0,
@@ -122,12 +125,10 @@ impl Host {
 
     pub(super) fn sample(&mut self, core: &mut Core) {
         let now_us = core.now_us;
-        let syncs =
-            self.run_archiver(core, |Archiving { archiver, member, sampled, sync_at_us, is_stopping, .. }| {
-                archiver.sample();
-                *sampled = member.lock().published.applied_index;
-                !*is_stopping && sync_at_us.take_if(|at_us| *at_us <= now_us || archiver.is_due()).is_some()
-            });
+        let syncs = self.run_archiver(core, |Archiving { archiver, sync_at_us, is_stopping, .. }| {
+            archiver.sample();
+            !*is_stopping && sync_at_us.take_if(|at_us| *at_us <= now_us || archiver.is_due()).is_some()
+        });
         if syncs == Some(true) {
             self.schedule(0, Thread::Archiver(SYNC), core);
         }
@@ -171,6 +172,10 @@ impl Host {
         let after_us = match wait {
             Wait::Read => return self.send(Event::Read(vec![ticket]), core),
             Wait::Export => return self.send(Event::ExportLogged(ticket), core),
+            Wait::Response { verb: "list", path, .. } => {
+                backup.listed(&path, core.checks.history_of(machine));
+                backup.delay_us()
+            }
             Wait::Request | Wait::Response { changed: false, .. } => backup.delay_us(),
             Wait::Response { verb, path, ok, .. } => {
                 backup.count("ambiguous-failures", u64::from(!ok));
@@ -206,16 +211,14 @@ impl Host {
 
     fn run_archiver<T>(&mut self, core: &mut Core, run: impl FnOnce(&mut Archiving) -> T) -> Option<T> {
         let name = self.name();
-        let (process, backup) = (self.process.as_mut()?, core.backup.as_mut()?);
+        let (process, backup) = (self.process.as_mut()?, core.backup.as_ref()?);
         let (true_ms, now_ms) = (backup.clocks.true_ms(core.now_us), backup.clocks.wall_ms(self.index, core.now_us));
         let archiving = process.archiving.as_mut()?;
         let (published, disk_low) = (process.access.published(), process.access.disk_low());
-        let unsampled = (archiving.sampled, published.applied_index);
-        backup.truth.date(core.checks.history_of(self.index), unsampled, true_ms, now_ms);
         if archiving.term.0 != published.term {
             archiving.term = (published.term, true_ms);
         }
-        *archiving.member.lock() = Shared { published, now_ms, disk_low, retain: None };
+        *archiving.member.lock() = Shared { published, now_ms, true_ms, disk_low, retain: None };
         backup.store.set_now_ms(true_ms);
         let result = run(archiving);
         for notice in archiving.archiver.take_notices() {

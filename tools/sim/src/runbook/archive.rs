@@ -109,6 +109,7 @@ impl Runbook {
         self.detach(&[survivor]);
         self.stop(&[survivor]);
         self.write_slowly()?;
+        self.shut_down(&self.cluster.machines.clone());
         self.release(&self.cluster.machines.clone());
         self.force(survivor);
         self.cluster = Cluster { machines: vec![survivor], absent: Vec::new(), model };
@@ -221,6 +222,7 @@ impl Runbook {
             self.await_archive(&[&self.cluster.machines[..], &second.machines].concat())?;
         }
         self.audit()?;
+        self.shut_down(&second.machines);
         self.release(&second.machines);
         // Messages in flight die with their connections.
         self.script.wait_us(100_000);

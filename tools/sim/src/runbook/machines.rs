@@ -105,8 +105,19 @@ impl Runbook {
         free
     }
 
-    /// Kills the processes or cuts their power. With a backup, they sometimes make a final upload first.
+    /// Kills the processes or cuts their power.
     pub(super) fn stop(&mut self, machines: &[usize]) {
+        for &machine in machines {
+            if self.rng.chance(500) {
+                self.script.kill(machine);
+            } else {
+                self.script.lose_power(machine);
+            }
+        }
+    }
+
+    /// Like [`Runbook::stop`], but with a backup, the members sometimes make a final upload first.
+    pub(super) fn shut_down(&mut self, machines: &[usize]) {
         if self.plan.backup && self.rng.chance(300) {
             let World { core, hosts, .. } = &mut self.script.world;
             machines.iter().for_each(|machine| hosts[*machine].begin_flush(core));
@@ -115,13 +126,7 @@ impl Runbook {
                 self.script.wait_us(POLL_US);
             }
         }
-        for &machine in machines {
-            if self.rng.chance(500) {
-                self.script.kill(machine);
-            } else {
-                self.script.lose_power(machine);
-            }
-        }
+        self.stop(machines);
     }
 
     /// Starts members in random order: simultaneously, in quick succession or several election timeouts apart. Some
@@ -143,7 +148,7 @@ impl Runbook {
 
     pub(super) fn restart(&mut self, machines: &[usize]) {
         self.note("restart", machines);
-        self.stop(machines);
+        self.shut_down(machines);
         self.start(machines);
     }
 

@@ -40,7 +40,7 @@ impl Runbook {
         }
 
         self.note("go-back", &machines);
-        self.stop(&machines);
+        self.shut_down(&machines);
         // Messages in flight die with their connections.
         self.script.wait_us(100_000);
         let history = self.script.world.core.checks.begin_history(committed);

@@ -140,7 +140,7 @@ impl Runbook {
         let committed = self.script.world.core.checks.committed(before.machines[0]);
         let backups = self.back_up(&before.machines);
         self.interlude()?;
-        self.stop(&before.machines);
+        self.shut_down(&before.machines);
         // Messages in flight die with their connections.
         self.script.wait_us(100_000);
         let history = self.script.world.core.checks.begin_history(committed);
