@@ -68,7 +68,11 @@ impl World {
         };
         let watched = watched(&self.core.connections.history);
         for target in choose_targets(backup, catalog) {
-            let state = restored(target)?;
+            let state = match restored(target) {
+                // Skewed clocks and restarts can make a time ambiguous.
+                Err(error) if matches!(target, Target::Time(_)) && error.contains("is ambiguous") => continue,
+                state => state?,
+            };
             backup.check_restored(catalog.number, target, &Fingerprint::of(&state))?;
             compare_values(&state, &watched)?;
         }
