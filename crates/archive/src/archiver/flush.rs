@@ -52,16 +52,17 @@ impl Archiver {
         let Some((newest, _)) = survey.own().next() else {
             return Err(Error::other("the archive has no timeline for this cluster yet").into());
         };
-        let forked = self.shared().forked;
+        let (forked, mut given_up) = (self.shared().forked, None);
         for (number, timeline) in survey.own().take_while(|(number, _)| *number > forked) {
             let end = End::read(&*self.store, *number, timeline.clone())?;
             let Some(state) = self.source.export() else { break };
-            if self.continues(&state, &end) {
+            if Some(end.reach().index) > given_up && self.continues(&state, &end) {
                 return Ok(Some(end));
             }
             if !end.has_forked_from(&state) && end.reach().index > state.applied_index {
                 return Ok(None);
             }
+            given_up = given_up.max(self.began_at(&state, timeline));
         }
         Err(Error::other(format!("this member's log does not continue timeline {newest}")).into())
     }

@@ -60,15 +60,17 @@ impl Archiver {
     /// Returns the head that reaches furthest into this member's log. A newer timeline may belong to a copy of the
     /// cluster that has written nothing since.
     fn find_head(&self, known: Option<&HeadFile>, published: &Published) -> Result<Option<(HeadFile, Head)>, Failure> {
-        let mut best: Option<(HeadFile, Head)> = None;
+        let (mut best, mut reached) = (None, None);
         for (number, timeline) in survey(&*self.store, published)?.own() {
-            let (id, reached) = ((*number, timeline.id), best.as_ref().map(|(_, head)| head.mark.index));
             if reached >= Some(published.applied_index) {
                 break;
             }
+            let id = (*number, timeline.id);
             let mut file = known.filter(|file| file.timeline == id).cloned().unwrap_or_else(|| HeadFile::new(id));
             if let Some(head) = self.read_own_head(&mut file, true)?.filter(|head| Some(head.mark.index) > reached) {
-                best = Some((file, head));
+                (reached, best) = (Some(head.mark.index), Some((file, head)));
+            } else {
+                reached = reached.max(self.source.export().and_then(|state| self.began_at(&state, timeline)));
             }
         }
         Ok(best)

@@ -44,7 +44,7 @@ pub(super) struct Marks {
     restorable: u64,
     /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
     overdue: Option<(u64, u64)>,
-    /// The elapsed time at which the member last had a leader and a sound state.
+    /// The elapsed time at which the member last had a leader and a sound, current state.
     observed_at: Option<u64>,
 }
 
@@ -58,7 +58,9 @@ impl Marks {
             let is_coarse = self.observed_at.is_none_or(|at| clock.elapsed_ms - at > UNOBSERVED_MS);
             self.samples.push_back(Sample { is_coarse, ..Sample::of(published, clock) });
         }
-        if published.leader != 0 && !published.fenced {
+        // Until a member has caught up in the current term, it may apply entries that were committed long ago.
+        let is_current = published.epoch.is_none_or(|epoch| epoch.term == published.term);
+        if published.leader != 0 && !published.fenced && is_current {
             self.observed_at = Some(clock.elapsed_ms);
         }
         // The revisions and hashes of a corrupt state must not reach the archive.

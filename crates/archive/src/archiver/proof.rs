@@ -8,7 +8,7 @@ use cetera_raft::{Entry, EntryKind};
 use cetera_state::StateExport;
 
 use super::Archiver;
-use crate::records::{Epoch, Hash, Mark};
+use crate::records::{Epoch, Hash, Mark, Timeline};
 
 /// A state that a timeline's cluster is known to have had.
 #[derive(Copy, Clone, Debug)]
@@ -52,6 +52,13 @@ impl Archiver {
                 }
         });
         !point.contradicts(state) && (has_epoch || point.hash == Some(state.hash.into()))
+    }
+
+    /// Returns the index at which this log began `timeline`, if it did. The cluster has given up any older
+    /// timeline that ends there or earlier, for example because a copy had also written to it.
+    pub(super) fn began_at(&self, state: &StateExport, timeline: &Timeline) -> Option<u64> {
+        let start = timeline.start.as_ref().map(|start| Point { mark: start.mark, epoch: start.epoch, hash: None });
+        start.filter(|start| self.proves(state, start)).map(|start| start.mark.index)
     }
 
     /// Returns the epoch that proves the entry at `index`, starting from the one that was sampled.

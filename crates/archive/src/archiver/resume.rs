@@ -57,14 +57,15 @@ impl Archiver {
 
     /// Returns the newest timeline that this member's log continues. A newer one may belong to a copy of the cluster.
     fn search(&self, survey: &Survey) -> Result<Search, Error> {
-        let forked = self.shared().forked;
+        let (forked, mut given_up) = (self.shared().forked, None);
         for (number, timeline) in survey.own().take_while(|(number, _)| *number > forked) {
             let end = End::read(&*self.store, *number, timeline.clone())?;
             // The archive was read first, so after this the member has applied all of it, even if a successor wrote it.
             let Some(state) = self.current_state() else { return Ok(Search::Undecided) };
-            if self.continues(&state, &end) {
+            if Some(end.reach().index) > given_up && self.continues(&state, &end) {
                 return Ok(Search::Found(Box::new(end)));
             }
+            given_up = given_up.max(self.began_at(&state, timeline));
         }
         Ok(Search::None)
     }

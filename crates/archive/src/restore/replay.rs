@@ -65,7 +65,7 @@ pub(super) struct Replay<'a> {
     end: u64,
     /// The marks after the applied index, from the bases, the head and the chunks read so far.
     marks: BTreeMap<u64, Mark>,
-    /// The indexes of the coarse marks among them.
+    /// The indexes of the coarse marks among them and `passed`.
     coarse: BTreeSet<u64>,
     passed: Mark,
     /// The passed mark with the highest time.
@@ -164,8 +164,9 @@ impl<'a> Replay<'a> {
             return Seen { found, ..stop.clone() };
         }
         let later: Vec<_> = self.marks.values().copied().collect();
-        let is_coarse = later.first().is_some_and(|next| self.coarse.contains(&next.index));
-        Seen { found, highest: self.highest, later, is_coarse }
+        let next = later.iter().find(|next| next.revision > found.revision);
+        let coarse_next = next.copied().filter(|next| self.coarse.contains(&next.index));
+        Seen { found, highest: self.highest, later, is_coarse: self.coarse.contains(&self.passed.index), coarse_next }
     }
 
     fn chunk(&mut self, name: ChunkName, mode: Mode, goal: u64, visit: &mut Visit) -> Result<ControlFlow<()>, Fault> {
@@ -243,7 +244,7 @@ impl<'a> Replay<'a> {
             }
             self.passed = mark;
             self.highest = std::cmp::max_by_key(self.highest, mark, |mark| mark.time_ms);
-            self.coarse.remove(&mark.index);
+            self.coarse = self.coarse.split_off(&mark.index);
         }
         self.overlaps.applied(&entry, self.position());
         Ok(())

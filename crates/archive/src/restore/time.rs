@@ -13,7 +13,7 @@ use crate::{Error, Store};
 
 /// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
 const JITTER_MS: u64 = 250;
-/// A coarse mark matters if the target is more than this after the mark before it.
+/// A coarse mark matters if the target is more than this after an exact mark before it.
 const PRECISION_MS: u64 = 1_000;
 /// A mark that is this much later than the upload of its chunk shows that one of the two clocks is wrong.
 const STORE_SKEW_MS: u64 = 60_000;
@@ -26,9 +26,11 @@ pub(super) struct Seen {
     pub(super) found: Mark,
     /// The replayed mark with the highest time.
     pub(super) highest: Mark,
-    /// The marks after `found` that have been read, and whether the first of them is coarse.
+    /// The marks after `found` that have been read.
     pub(super) later: Vec<Mark>,
+    /// Whether `found` is coarse, and the first mark with a later revision if that is coarse.
     pub(super) is_coarse: bool,
+    pub(super) coarse_next: Option<Mark>,
 }
 
 /// Fails with a list of the candidates if `time_ms` could also mean another point than the one that was found.
@@ -62,8 +64,8 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         candidates.extend(stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision));
         "the leader's clock was ahead of the store's"
     } else {
-        let is_uncertain = seen.is_coarse && time_ms > found.time_ms + PRECISION_MS;
-        candidates.extend(next.filter(|next| is_uncertain && next.revision > found.revision));
+        let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
+        candidates.extend(seen.coarse_next.filter(|_| is_uncertain));
         "the exact times of the revisions between these points were not recorded"
     };
     candidates.sort_by_key(|mark| mark.index);

@@ -239,3 +239,15 @@ fn faults_and_elections_lose_no_entry() {
         }
     }
 }
+
+#[test]
+fn the_first_entries_after_an_election_have_a_coarse_mark() {
+    let world = World::running(Options::default());
+    let restarted = World::with(world.cluster.clone(), world.store.clone(), Options::default());
+    // The member knows its leader before it learns which entries are committed.
+    restarted.cluster.lock().term += 1;
+    restarted.archiver(1).sample();
+    restarted.write(2);
+    restarted.settle();
+    assert_eq!(restarted.chunks().last().unwrap().header.coarse, [restarted.cluster.index()]);
+}

@@ -363,3 +363,21 @@ fn a_forced_cluster_cannot_rule_out_a_loss_without_its_log() {
     world.settle();
     assert!(world.catalog().timeline.start.unwrap().earlier[0].is_ahead);
 }
+
+#[test]
+fn a_timeline_that_was_given_up_is_not_resumed() {
+    let world = World::running(Options::default());
+    let copy = copy_of(&world);
+    copy.cluster.put("copy", "");
+    world.before("put 00000001/log", move |_| _ = copy.archiver(2).sync());
+    world.write(3);
+    (0..2).for_each(|_| world.settle());
+    // The second timeline ends at a point that the restarted members do not have.
+    let head = world.catalog().head.unwrap();
+    let ahead = Head { mark: records::Mark { index: 99, ..head.mark }, ..head };
+    world.store.put(&layout::head(2), records::encode(&ahead)).unwrap();
+    let restarted = World::with(world.cluster.clone(), world.store.clone(), Options::default());
+    restarted.cluster.elect(1);
+    [2, 1].into_iter().for_each(|id| _ = restarted.archiver(id).sync());
+    assert_eq!([2, 1].map(|id| restarted.archiver(id).status().timeline), [None, Some(3)]);
+}

@@ -289,3 +289,10 @@ fn a_timeline_that_is_incompletely_listed_remains_a_candidate() {
     first.assert_fails(Latest, &["timeline 1 may have writes that it lacks"]);
     first.assert_fails(Time(START_MS + 5_000), &["objects of timeline 1 are missing"]);
 }
+
+#[test]
+fn a_time_between_coarse_marks_needs_a_choice() {
+    let (fixture, _) = Fixture::with_three_chunks();
+    fixture.chunk(6, 8, |header, _| header.coarse = vec![6, 7]);
+    fixture.assert_fails(Time(START_MS + 5_500), &["were not recorded", "--to-revision 5)", "--to-revision 6)"]);
+}
