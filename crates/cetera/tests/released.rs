@@ -229,6 +229,39 @@ fn an_archive_restores_although_the_learner_limit_changed_after_its_base() {
     assert!(keys.contains("\"before\"") && keys.contains("\"after\""), "{keys}");
 }
 
+#[test]
+fn an_archive_is_continued() {
+    let (_lock, folder) = unpack("continued");
+    let (url, key) = (format!("file://{}/encrypted", folder.path().display()), folder.path().join("key"));
+    let cetera = |arguments: &[&str]| {
+        let output = Command::new(CETERA).args(arguments).current_dir(&folder).output().expect("the binary runs");
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned()).ok_or(output)
+    };
+    let backup = |arguments: &[&str]| cetera(&[&["backup"], arguments, &[&url, "--key-file=key"]].concat());
+    backup(&["verify"]).expect("the old archive is intact");
+    let flags = [
+        &format!("--backup-url={url}")[..],
+        &format!("--backup-key-file={}", key.display()),
+        "--backup-interval=200ms",
+    ];
+    let members =
+        [1, 2, 3].map(|n| Member::start_with(folder.path(), &format!("a{n}"), &format!("127.0.77.{n}"), &flags));
+    // Only the unchanged state can prove the old release's last term, so the write waits until a new head is stored.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let head = folder.path().join("encrypted/00000001/head.json");
+    while !std::fs::read_to_string(&head).expect("a head").contains("\"encrypted\": true") {
+        assert!(Instant::now() < deadline, "the timeline was not continued: {:?}", backup(&["list"]));
+        members[0].run(&["get", "before"]);
+    }
+    members[0].until(&["put", "after", "the upgrade"], "OK");
+    while let Err(output) = backup(&["restore", "--timeline=1", "--to-revision=3", "--output=latest.db"]) {
+        assert!(Instant::now() < deadline, "{output:?}");
+    }
+    let keys = cetera(&["ctl", "export", "", "--snapshot", "latest.db"]).expect("an export");
+    assert!(keys.contains("\"before\"") && keys.contains("\"after\""), "{keys}");
+    assert!(!backup(&["verify"]).expect("the archive is intact").contains("Timeline 2"));
+}
+
 /// The old release granted a range for that permission. Its writes remain, but the permission now grants nothing.
 #[test]
 fn a_restored_permission_with_an_empty_key_grants_nothing() {

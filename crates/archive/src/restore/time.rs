@@ -47,6 +47,7 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         later.windows(2).find(|pair| pair[1].index >= next.index && pair[1].time_ms + JITTER_MS < next.time_ms)
     });
     let last = next.unwrap_or(found);
+    // A copy of an archive may have no modification times.
     let stored_ms = catalog.stored_ms.iter().find(|(name, _)| (name.first..=name.last).contains(&last.index));
 
     let mut candidates = vec![found];
@@ -59,7 +60,7 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
             candidates.push(refine(store, plan, later[at], time_ms)?);
         }
         "the leader's clock ran backwards"
-    } else if stored_ms.is_some_and(|(_, stored_ms)| last.time_ms > stored_ms + STORE_SKEW_MS) {
+    } else if stored_ms.is_some_and(|(_, stored_ms)| *stored_ms > 0 && last.time_ms > stored_ms + STORE_SKEW_MS) {
         let stored = catalog.stored_ms.iter().rfind(|(_, stored_ms)| **stored_ms <= time_ms);
         candidates.extend(stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision));
         "the leader's clock was ahead of the store's"

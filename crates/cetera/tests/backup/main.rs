@@ -20,6 +20,7 @@ mod faults;
 mod flags;
 mod history;
 mod load;
+mod mistakes;
 mod outage;
 mod recovery;
 mod shutdown;

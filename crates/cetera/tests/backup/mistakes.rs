@@ -1,0 +1,83 @@
+//! Tests operator actions and misconfigurations that must not corrupt, hide or expose an archive.
+
+use std::process::Command;
+
+use crate::archive::{Archive, FAST, await_archived, await_metric};
+use crate::fixture::Implementation::{Cetera, Etcd};
+use crate::fixture::{Cluster, Member, cetera};
+use crate::history::{Snapshot, assert_same, read_keys};
+
+#[test]
+#[ignore = "needs REAL_ETCD"]
+fn a_second_migration_starts_a_timeline() {
+    let (archive, mut cluster) = (Archive::new(), Cluster::start(Etcd, 1, &FAST[..2]));
+    let member = &mut cluster.members[0];
+    member.stop();
+    let (etcd_flags, dir, copy) =
+        (member.launch.flags.clone(), member.launch.data_dir.clone(), archive.dir.path().join("copy"));
+    assert!(Command::new("cp").arg("-a").args([&dir, &copy]).status().unwrap().success());
+    let migrate = |cluster: &mut Cluster| {
+        let member = &mut cluster.members[0];
+        member.launch.flags.push(FAST[2].to_owned());
+        archive.attach(member);
+        member.restart(Cetera);
+        await_archived(cluster)
+    };
+    migrate(&mut cluster);
+
+    let member = &mut cluster.members[0];
+    member.stop();
+    std::fs::remove_dir_all(&dir).unwrap();
+    assert!(Command::new("cp").arg("-a").args([&copy, &dir]).status().unwrap().success());
+    member.launch.flags = etcd_flags;
+    member.restart(Etcd);
+    (0..20).for_each(|number| _ = member.client().put(&format!("kept/{number}"), "").unwrap());
+    let revision = migrate(&mut cluster);
+    let restored = Snapshot::read(&archive.restore(&["--timeline=2"]).0);
+    assert_same(&restored.keys, &read_keys(&cluster.members[0].client(), revision), "the second attempt");
+    archive.json("verify", &[]);
+}
+
+#[test]
+fn a_survivor_that_is_older_than_the_archive_does_not_hide_it() {
+    let archive = Archive::new();
+    let mut cluster = archive.cluster(3, &FAST);
+    await_archived(&cluster);
+    let survivor = (cluster.leader() + 1) % 3;
+    cluster.members[survivor].stop();
+    let newest = await_archived(&cluster);
+    cluster.members.iter_mut().for_each(Member::kill);
+    let member = &mut cluster.members[survivor];
+    member.launch.flags.push("--force-new-cluster".to_owned());
+    member.restart(Cetera);
+    member.await_log("the backup archive may have writes that this cluster lacks");
+    (0..3).for_each(|_| _ = await_archived(&cluster));
+
+    let output = archive.dir.path().join("latest.db").display().to_string();
+    let error = archive.run("restore", &["--output", &output]).unwrap_err();
+    assert!(error.contains("--timeline 1") && error.contains("--timeline 2"), "{error}");
+    assert_eq!(Snapshot::read(&archive.restore(&["--timeline=1"]).0).revision, newest);
+}
+
+#[test]
+fn a_member_without_the_key_refuses_to_archive_unless_it_is_allowed_to() {
+    let mut archive = Archive::new();
+    let key = archive.dir.path().join("key");
+    cetera(&["backup", "keygen", "--output", &key.display().to_string()]).unwrap();
+    archive.key_file = Some(key);
+    let mut cluster = archive.cluster(1, &FAST);
+    await_archived(&cluster);
+    let member = &mut cluster.members[0];
+    member.launch.flags.retain(|flag| !flag.starts_with("--backup-key-file"));
+    member.restart(Cetera);
+    await_metric(member, "failing{cause=\"unencrypted\"}", |failing| failing == 1.0);
+    member.await_log("--backup-allow-plaintext");
+    assert!(!archive.run("list", &[]).unwrap().contains("not encrypted"));
+
+    member.launch.flags.push("--backup-allow-plaintext".to_owned());
+    member.restart(Cetera);
+    member.await_log("because the encryption keys changed");
+    let revision = await_archived(&cluster);
+    archive.key_file = None;
+    assert_eq!(Snapshot::read(&archive.restore(&[]).0).revision, revision);
+}
