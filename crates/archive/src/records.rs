@@ -117,6 +117,11 @@ pub struct Epoch {
 }
 
 impl Epoch {
+    /// Returns whether no other log can have this epoch.
+    pub fn is_identified(self) -> bool {
+        self.mark.0 != 0 || self.lineage.is_some()
+    }
+
     /// Returns the epoch of the entry at `index`, if it is recent enough to be known.
     pub fn at(epochs: &Epochs, index: u64) -> Option<Self> {
         let epoch = Self::from(*epochs.through(index).last()?);

@@ -246,13 +246,7 @@ fn an_archive_is_continued() {
     ];
     let members =
         [1, 2, 3].map(|n| Member::start_with(folder.path(), &format!("a{n}"), &format!("127.0.77.{n}"), &flags));
-    // Only the unchanged state can prove the old release's last term, so the write waits until a new head is stored.
     let deadline = Instant::now() + Duration::from_secs(60);
-    let head = folder.path().join("encrypted/00000001/head.json");
-    while !std::fs::read_to_string(&head).expect("a head").contains("\"encrypted\": true") {
-        assert!(Instant::now() < deadline, "the timeline was not continued: {:?}", backup(&["list"]));
-        members[0].run(&["get", "before"]);
-    }
     members[0].until(&["put", "after", "the upgrade"], "OK");
     while let Err(output) = backup(&["restore", "--timeline=1", "--to-revision=3", "--output=latest.db"]) {
         assert!(Instant::now() < deadline, "{output:?}");

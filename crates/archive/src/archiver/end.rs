@@ -39,13 +39,13 @@ impl End {
         end.head = end.file.read(store, true)?;
         if let Some(head) = &end.head {
             end.log = Some((head.mark, head.chunk.clone()));
-            end.points.push(head_point(store, number, head)?);
+            end.points.push(Point::of_head(store, number, head)?);
             end.is_encrypted = head.encrypted == Some(true);
         }
         end.read_chunks(store)?;
         end.read_base(store)?;
         if let Some(start) = end.timeline.start.as_ref().filter(|_| end.points.is_empty()) {
-            end.points.push(Point { mark: start.mark, epoch: start.epoch, hash: None });
+            end.points.push(Point::new(start.mark, start.epoch, None));
             end.is_encrypted |= start.encrypted;
         }
         Ok(end)
@@ -79,7 +79,7 @@ impl End {
         let Some(name) = last else { return Ok(()) };
         // A damaged chunk proves nothing, so no member continues it.
         let header = Chunk::find(store, self.file.timeline, name)?.map(|chunk| chunk.header).unwrap_or_default();
-        self.points.push(Point { mark: name.end(), epoch: header.epoch, hash: header.hash });
+        self.points.push(Point::new(name.end(), header.epoch, header.hash).completed(store, self.file.timeline)?);
         self.is_encrypted |= !header.recipients.is_empty();
         self.log = Some((name.end(), Some(name.path(number))));
         Ok(())
@@ -99,23 +99,11 @@ impl End {
             && let Some(base) = intact(records::read::<Manifest>(store, &newest.path(number, layout::MANIFEST)))?
             && base.timeline_id == id
         {
-            self.points.push(Point { mark: base.mark, epoch: base.epoch, hash: Some(base.hash) });
+            self.points.push(Point::new(base.mark, base.epoch, Some(base.hash)));
             self.log.get_or_insert((base.mark, None));
         }
         Ok(())
     }
-}
-
-/// Returns the point of a head. An older release's head has no hash or lineage, so its chunk may have to prove it.
-pub(super) fn head_point(store: &dyn Store, number: u32, head: &Head) -> Result<Point, Error> {
-    let mut point = Point { mark: head.mark, epoch: head.epoch, hash: head.hash };
-    if head.hash.is_none()
-        && head.epoch.is_none_or(|epoch| epoch.mark.0 == 0 && epoch.lineage.is_none())
-        && let Some(name) = head.chunk.as_ref().and_then(|path| ChunkName::parse(number, path))
-    {
-        point.hash = Chunk::find(store, (number, head.timeline_id), name)?.and_then(|chunk| chunk.header.hash);
-    }
-    Ok(point)
 }
 
 impl Archiver {

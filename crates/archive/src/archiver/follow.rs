@@ -3,8 +3,8 @@
 use cetera_node::Published;
 
 use super::Archiver;
-use super::end::head_point;
 use super::head::HeadFile;
+use super::proof::Point;
 use super::timelines::survey;
 use crate::Error;
 use crate::records::Head;
@@ -90,7 +90,7 @@ impl Archiver {
         if is_applied && (is_unchanged || is_current_epoch) {
             return Ok(Some(head));
         }
-        let point = head_point(&*self.store, file.timeline.0, &head)?;
+        let point = Point::of_head(&*self.store, file.timeline.0, &head)?;
         let is_current = is_applied || (published.leader != 0 && self.source.confirm());
         Ok(match self.source.export() {
             Some(state) if is_current => self.proves(&state, &point).then_some(head),

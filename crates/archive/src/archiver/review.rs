@@ -104,7 +104,7 @@ impl Archiver {
                 continue;
             }
             let Some(chunk) = Chunk::find(&*self.store, tenure.id(), *name)? else { continue };
-            let point = Point { mark: name.end(), epoch: chunk.header.epoch, hash: None };
+            let point = Point::new(name.end(), chunk.header.epoch, None);
             let Some(state) = self.current_state() else { return Ok(false) };
             if point.contradicts(&state) {
                 self.leave_to_copy(tenure, &chunk.path);
@@ -123,7 +123,7 @@ impl Archiver {
     fn leave_if_foreign(&self, checked: &Checked, tenure: &Tenure, catalog: &Catalog) -> bool {
         let is_unknown = |base: &&Base| checked.intact.is_none_or(|(name, _)| name != base.name);
         let Some(Base { name, manifest }) = catalog.bases.last().filter(is_unknown) else { return false };
-        let point = Point { mark: manifest.mark, epoch: manifest.epoch, hash: None };
+        let point = Point::new(manifest.mark, manifest.epoch, None);
         let is_foreign = self.current_state().is_some_and(|state| point.contradicts(&state));
         if is_foreign {
             self.leave_to_copy(tenure, &name.path(tenure.number, layout::MANIFEST));

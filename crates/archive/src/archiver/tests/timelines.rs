@@ -243,14 +243,21 @@ fn a_term_without_requests_is_proven_by_the_terms_before_it() {
 }
 
 #[test]
-fn a_head_without_a_lineage_is_proven_by_its_hash() {
+fn a_head_without_a_lineage_is_proven_by_an_earlier_chunk() {
     let world = World::running(Options::default());
     world.cluster.elect(2);
     world.settle();
     let mut head = world.catalog().head.unwrap();
     assert!(head.epoch.as_mut().unwrap().lineage.take().is_some());
     world.store.put(&layout::head(1), records::encode(&Head { encrypted: None, hash: None, ..head })).unwrap();
+    let twin = successor(&world, |cluster| {
+        cluster.put("other", "");
+        cluster.elect(2);
+    });
+    assert_eq!(twin.catalog().number, 2);
+
     world.cluster.elect(3);
+    world.write(2);
     world.settle();
     world.assert_caught_up(0);
     assert_eq!(world.catalog().number, 1);
