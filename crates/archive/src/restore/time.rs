@@ -53,6 +53,9 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
     let mut candidates = vec![found];
     let cause = if before_step.is_some() || step.is_some() {
         candidates.extend(before_step.into_iter().chain(step.map(|pair| &pair[0])));
+        // A step that separates no revisions still leaves the time of the next one open.
+        let is_empty_step = step.is_some_and(|pair| pair[0].revision == found.revision);
+        candidates.extend(later.iter().find(|mark| is_empty_step && mark.revision > found.revision));
         // The clock may have passed the target again.
         let is_crossing =
             |at: &usize| later[*at].time_ms <= time_ms && later.get(at + 1).is_none_or(|it| it.time_ms > time_ms);

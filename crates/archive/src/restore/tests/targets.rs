@@ -296,3 +296,14 @@ fn a_time_between_coarse_marks_needs_a_choice() {
     fixture.chunk(6, 8, |header, _| header.coarse = vec![6, 7]);
     fixture.assert_fails(Time(START_MS + 5_500), &["were not recorded", "--to-revision 5)", "--to-revision 6)"]);
 }
+
+#[test]
+fn a_wrong_mark_without_a_new_revision_does_not_hide_later_writes() {
+    let (mut fixture, _) = Fixture::with_three_chunks();
+    fixture.cluster.lock().now_ms += 30_000;
+    fixture.cluster.elect(1);
+    fixture.flush();
+    fixture.cluster.lock().now_ms -= 30_000;
+    fixture.puts(5);
+    fixture.assert_fails(Time(START_MS + 14_500), &["ran backwards", "--to-revision 10)", "--to-revision 15)"]);
+}
