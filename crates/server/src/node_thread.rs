@@ -159,9 +159,7 @@ impl NodeThreads {
             }
         })?;
         let (handle, log) = (self.handle.clone(), Arc::clone(&self.log));
-        // The log thread steps the node only if no more writes are waiting.
-        let report = move |event, is_idle| if is_idle { handle.send_and_step(event) } else { handle.send(event) };
-        self.spawn_helper("cetera-log", move || log.run(Awake::new(stay_awake), report))?;
+        self.spawn_helper("cetera-log", move || log.run(Awake::new(stay_awake), &handle))?;
         let handle = self.handle.clone();
         self.node =
             Some(thread::Builder::new().name("cetera-node".into()).spawn(move || handle.run(stepper, process))?);

@@ -3,6 +3,9 @@
 //! When the node is idle, the thread that delivers a small event steps the node itself. Waking the node thread would
 //! cost more than the step and add latency to every write, because a Put in a three-member cluster takes five steps.
 //! Large events go to the node thread.
+//!
+//! A sole member has no one to replicate to, so its proposals can do nothing until the log thread has finished its
+//! current write. They wait for that thread, which steps them as one batch. Any other event or timer takes them along.
 
 use std::time::Duration;
 
@@ -42,6 +45,9 @@ pub struct Inbox {
     peer_bytes: usize,
     /// Whether some event requires the node thread, because it may take long.
     needs_node_thread: bool,
+    /// Whether the log thread of a sole member is writing, and the number of `events` that wait for it.
+    is_log_busy: bool,
+    deferred: usize,
     /// Whether the node thread is waiting for the node. Other threads yield, or they would always beat a thread that
     /// sleeps on the lock.
     is_next: bool,
@@ -63,6 +69,10 @@ impl Inbox {
     /// Queues an event that the calling thread may step itself if it is small. Returns the caller's turn limit.
     pub fn submit(&mut self, event: Event) -> usize {
         let (is_short, turns_max) = match &event {
+            Event::Propose(_) if self.is_log_busy => {
+                self.deferred += 1;
+                (true, 0)
+            }
             Event::Propose(proposals) => (proposals.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
             Event::Read(tickets) => (tickets.len() <= STEPPED_REQUESTS_MAX, STEPPED_TURNS_MAX),
             // The log thread must get back to the next write.
@@ -72,6 +82,13 @@ impl Inbox {
         self.events.push(event);
         self.needs_node_thread |= !is_short;
         turns_max
+    }
+
+    /// Sets whether the log thread of a sole member is writing. After clearing this, that thread must act on
+    /// [`Inbox::next`].
+    pub fn set_log_busy(&mut self, is_busy: bool) {
+        self.is_log_busy = is_busy;
+        self.deferred *= usize::from(is_busy);
     }
 
     /// Queues peer messages with a total size of `bytes`. Returns the caller's turn limit.
@@ -89,7 +106,7 @@ impl Inbox {
 
     /// Returns what a delivering thread should do after running `turns` of its `turns_max` turns.
     pub fn next(&self, turns: usize, turns_max: usize) -> Next {
-        if self.events.is_empty() {
+        if self.is_empty() {
             Next::Nothing
         } else if self.needs_node_thread || self.is_next || turns >= turns_max {
             Next::Wake
@@ -101,11 +118,12 @@ impl Inbox {
     pub fn take(&mut self, events: &mut Vec<Event>) {
         events.append(&mut self.events);
         self.needs_node_thread = false;
-        self.peer_bytes = 0;
+        (self.peer_bytes, self.deferred) = (0, 0);
     }
 
+    /// Returns whether no event needs a step now.
     pub fn is_empty(&self) -> bool {
-        self.events.is_empty()
+        self.events.len() == self.deferred
     }
 
     /// Returns whether [`Event::Stop`] has been sent.
@@ -115,7 +133,7 @@ impl Inbox {
 
     /// Returns the time until which the node thread may sleep, or `None` if it has work to do.
     pub fn sleeps_until(&self, now: Duration) -> Option<Duration> {
-        let sleeps = self.events.is_empty() && !self.is_stopping && now < self.alarm;
+        let sleeps = self.is_empty() && !self.is_stopping && now < self.alarm;
         sleeps.then_some(self.alarm)
     }
 

@@ -341,3 +341,22 @@ fn writes_wait_for_space_and_stop_after_a_failure() {
     let written = log.write(&mut all, &space, 0);
     assert!(all.is_empty() && written.event.is_none() && log.has_failed());
 }
+
+#[test]
+fn a_busy_log_defers_proposals_but_no_other_event() {
+    let mut inbox = Inbox::default();
+    inbox.set_log_busy(true);
+    let turns_max = inbox.submit(propose(1));
+    assert_eq!(inbox.next(0, turns_max), Next::Nothing);
+    inbox.set_log_busy(false);
+    assert_eq!(inbox.next(0, 1), Next::Step);
+
+    inbox.take(&mut Vec::new());
+    inbox.set_log_busy(true);
+    inbox.submit(propose(2));
+    let turns_max = inbox.submit(Event::Read(Vec::new()));
+    assert_eq!(inbox.next(0, turns_max), Next::Step);
+    let mut events = Vec::new();
+    inbox.take(&mut events);
+    assert!(matches!(events[..], [Event::Propose(_), Event::Read(_)]) && inbox.is_empty());
+}

@@ -125,6 +125,14 @@ impl NodeHandle {
         self.step_or_wake(turns_max);
     }
 
+    /// See [`Inbox::set_log_busy`].
+    pub(super) fn set_log_busy(&self, is_busy: bool) {
+        lock(&self.0.input).inbox.set_log_busy(is_busy);
+        if !is_busy {
+            self.step_or_wake(1);
+        }
+    }
+
     /// Runs up to `turns_max` turns on this thread, and wakes the node thread for whatever remains.
     fn step_or_wake(&self, turns_max: usize) {
         for turns in 0.. {

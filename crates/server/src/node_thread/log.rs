@@ -17,7 +17,7 @@ use cetera_node::shell::{DISK_FULL_RETRY, LogSpace, LogWriter, put_back, write_b
 use cetera_storage::wal::{Prepared, Wal};
 
 use super::awake::Awake;
-use super::{ShellJob, lock};
+use super::{NodeHandle, ShellJob, lock};
 use crate::metrics::METRICS;
 use crate::requests::slow::{self, Activity};
 
@@ -123,10 +123,14 @@ impl Log {
         self.seeks_space.store(false, Ordering::Release);
     }
 
-    /// Writes the queue until the log ends. Passes each result to `report`, with whether no more writes are waiting.
-    pub(super) fn run(&self, mut awake: Awake, report: impl Fn(Event, bool)) {
-        let mut full = false;
+    /// Writes the queue until the log ends, and passes each result to the node.
+    pub(super) fn run(&self, mut awake: Awake, node: &NodeHandle) {
+        let (mut full, mut is_busy) = (false, false);
         loop {
+            if is_busy && lock(&self.queue).is_empty() {
+                is_busy = false;
+                node.set_log_busy(false);
+            }
             let mut queue = lock(&self.queue);
             while queue.is_empty() {
                 if self.ended.load(Ordering::Acquire) {
@@ -136,11 +140,15 @@ impl Log {
             }
             // Unlock the queue before waiting for the writer, because the stepping thread needs it.
             drop(queue);
+            let is_alone = self.is_alone.load(Ordering::Relaxed);
+            if std::mem::replace(&mut is_busy, is_alone) != is_alone {
+                node.set_log_busy(is_alone);
+            }
             let mut writer = lock(&self.writer);
             let mut writes = std::mem::take(&mut *lock(&self.queue));
             let bytes: u64 = writes.iter().map(write_bytes).sum();
             let entries = writes.iter().map(|write| write.batch.entries.len()).sum();
-            awake.write_begins(if self.is_alone.load(Ordering::Relaxed) { usize::MAX } else { entries });
+            awake.write_begins(if is_alone { usize::MAX } else { entries });
             let event = self.write(&mut writer, &mut writes);
             awake.write_ends();
             let left: u64 = writes.iter().map(write_bytes).sum();
@@ -152,8 +160,9 @@ impl Log {
             }
             drop(writer);
             if let Some(event) = event {
+                // This thread steps the node only if no more writes are waiting.
                 let is_idle = lock(&self.queue).is_empty();
-                report(event, is_idle);
+                if is_idle { node.send_and_step(event) } else { node.send(event) }
             }
             if full && !was_full {
                 log::warning!("the disk is full; the write-ahead log is waiting for free space");

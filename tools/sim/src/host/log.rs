@@ -90,6 +90,7 @@ impl Host {
             return;
         }
         let writes = std::mem::take(&mut process.log.queue);
+        self.set_log_busy(true, core);
         if let Some(early) = self.begin_write(writes, core) {
             self.send(early, core);
         }
@@ -179,6 +180,9 @@ impl Host {
             None => {}
         }
         self.log_kick(core);
+        if self.process.as_ref().is_some_and(|process| process.log.write.is_none() && process.log.queue.is_empty()) {
+            self.set_log_busy(false, core);
+        }
         self.jobs_kick(core);
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cetera_node::event::{Event, Fatal};
 use cetera_node::shell::{Next, SteppedBy, Stepper};
 use cetera_proto::ceterapb::PeerMessage;
+use cetera_services::NodeAccess as _;
 use prost::Message as _;
 
 use super::Host;
@@ -33,6 +34,18 @@ impl Host {
         let Some(process) = &mut self.process else { return };
         let turns_max = process.turns.inbox.submit(event);
         self.try_step(0, turns_max, core);
+    }
+
+    /// Tells the inbox whether the log thread is writing, which matters only for a sole member.
+    pub(super) fn set_log_busy(&mut self, is_writing: bool, core: &mut Core) {
+        let Some(process) = &mut self.process else { return };
+        let was_empty = process.turns.inbox.is_empty();
+        process.turns.inbox.set_log_busy(is_writing && process.access.published().is_alone);
+        match was_empty && !process.turns.inbox.is_empty() {
+            true if is_writing => self.wake_node(core),
+            true => self.try_step(0, 1, core),
+            false => {}
+        }
     }
 
     /// Submits a peer message. The simulator never queues enough to need backpressure.
