@@ -65,13 +65,15 @@ impl Retention {
         let bytes = |is_active| if is_active { following_bytes } else { silent_bytes };
         let needed = sent.map(|index| (index, following_bytes));
         let needed = needed.chain(others.map(|it| (it.matched, bytes(it.is_active))));
-        let needed = needed.chain(self.unarchived.map(|it| {
-            let bytes = it.max_bytes.min(following_bytes);
-            // Until the archive's position is known, as after a restart, any part of the log may be enough for it.
-            (if it.after == 0 { self.longest_tail(lowest, covered, bytes) } else { it.after }, bytes)
-        }));
         // A new leader has a matched index of 0 for a member that has not responded yet.
         let needed = needed.map(|(from, bytes)| (from.max(lowest), bytes));
+        let needed = needed.chain(self.unarchived.map(|it| {
+            // Unlike a member, the archive can use the log's first entry without the term of the one before it.
+            let (lowest, bytes) =
+                (lowest - u64::from(lowest > 0 && lowest == self.wal.range().0), it.max_bytes.min(following_bytes));
+            // Until the archive's position is known, as after a restart, any part of the log may be enough for it.
+            (if it.after == 0 { self.longest_tail(lowest, covered, bytes) } else { it.after.max(lowest) }, bytes)
+        }));
         let fits = needed.filter(|(from, bytes)| self.wal.bytes_from(*from + 1) <= *bytes);
         fits.map(|(from, _)| from).fold(covered, u64::min)
     }
