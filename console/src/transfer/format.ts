@@ -40,6 +40,7 @@ export type Fault =
   | "pairs"
   | "ambiguous"
   | "mixed"
+  | "half"
   | "keysOnly"
   | "partial"
   | "countOnly"

@@ -19,10 +19,16 @@ export const numericLease = ({ sources }: JsonPair) => readDecimal(sources.get("
 
 /** Returns the decoded key if the pair could come from `etcdctl get`. */
 export function keyIfBase64(pair: JsonPair): Bytes | undefined {
+  const [key, value] = fieldsIfBase64(pair);
+  return value === undefined ? undefined : key;
+}
+
+/** Returns the decoded key and value, each if it is valid base64. A missing value is empty. */
+export function fieldsIfBase64(pair: JsonPair): (Bytes | undefined)[] {
   const { fields } = pair;
+  if ("key_base64" in fields || "value_base64" in fields) return [];
   const read = (field: unknown) => (typeof field === "string" ? readBase64(field) : undefined);
-  const key = "key_base64" in fields || "value_base64" in fields ? undefined : read(fields["key"]);
-  return key !== undefined && (!hasValue(pair) || read(fields["value"]) !== undefined) ? key : undefined;
+  return [read(fields["key"]), hasValue(pair) ? read(fields["value"]) : ""];
 }
 
 /** Decodes a pair. `encoding` does not apply inside a response, which is always base64. */

@@ -200,6 +200,8 @@ export const en = {
       truncated: () => "the file is truncated, or an object is not closed.",
       pairs: () => '"kvs" must be an array of pairs.',
       ambiguous: () => "the keys and values could be text or base64. Select one under Encoding.",
+      half: () =>
+        "only the keys or only the values appear to be base64. Import the unchanged dump, or select an Encoding.",
       mixed: (line: string) =>
         `this pair is not base64, but one on line ${line} appears to be. Split the file, or select an Encoding.`,
       keysOnly: () =>

@@ -8,6 +8,9 @@ use super::record::{Encoding, Order, Place, Record};
 const CHOICE: &str = "pass --encoding base64 if the pairs come from `etcdctl get -w json`, or --encoding text if they \
                       come from `export` or etcdhelper";
 
+const HALF_DECODED: &str = "only the keys or only the values appear to be base64; import the unchanged output of \
+                            `etcdctl get -w json`, or pass --encoding text to import the pairs as they are";
+
 #[derive(Default)]
 pub(super) struct Evidence {
     pairs: u64,
@@ -26,6 +29,8 @@ pub(super) struct Evidence {
     has_encoded_key: bool,
     /// Whether a key decodes to a path, or a pair has a form that `export` never writes.
     has_get_trait: bool,
+    /// For keys and for values: how many could be the base64 of a `get` pair, and whether one is unlikely to be text.
+    fields: [(u64, bool); 2],
 }
 
 impl Evidence {
@@ -37,11 +42,18 @@ impl Evidence {
         if self.pairs == 1 {
             self.first_line = line;
         }
+        if record.has_revisions && record.order != Order::Export {
+            for ((count, is_encoded), field) in self.fields.iter_mut().zip(record.fields_if_base64()) {
+                let Some(field) = field else { continue };
+                *count += 1;
+                *is_encoded |= !field.is_empty() && (is_readable(&field) || !field.len().is_multiple_of(3));
+            }
+        }
         let Some(key) = record.key_if_base64() else {
             self.text_line.get_or_insert(line);
             return;
         };
-        let is_readable = str::from_utf8(&key).is_ok_and(|key| !key.contains(char::is_control));
+        let is_readable = is_readable(&key);
         let (is_path, is_padded) = (is_readable && key.contains(&b'/'), !key.len().is_multiple_of(3));
         let is_dump = !record.has_value() || record.numeric_lease().is_some();
         let is_export = record.place == Place::Top && !is_dump;
@@ -64,6 +76,7 @@ impl Evidence {
                 text,
                 format!("this pair is not base64, but one on line {base64} appears to be; split the file, or {CHOICE}"),
             )),
+            (Some(text), None) if self.fields.contains(&(self.pairs, true)) => Err((text, HALF_DECODED.to_owned())),
             (Some(_), None) => Ok(Encoding::Text),
             _ if self.in_text_order == self.pairs => Ok(Encoding::Text),
             _ if self.in_get_order == self.pairs || self.resembles_get() => Ok(Encoding::Base64),
@@ -86,4 +99,8 @@ impl Evidence {
     fn resembles_get(&self) -> bool {
         self.with_revisions == self.pairs && self.readable * 2 > self.pairs && self.has_get_trait
     }
+}
+
+fn is_readable(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }

@@ -103,9 +103,16 @@ impl Record {
 
     /// Returns the decoded key if the pair could come from `etcdctl get`.
     pub(super) fn key_if_base64(&self) -> Option<Vec<u8>> {
+        let [key, value] = self.fields_if_base64();
+        value.and(key)
+    }
+
+    /// Returns the decoded key and value, each if it is valid base64. A missing value is empty.
+    pub(super) fn fields_if_base64(&self) -> [Option<Vec<u8>>; 2] {
         let decode = |field: &Field| STANDARD.decode(field.plain.as_ref()?.as_str()?).ok();
         let is_plain = self.key.base64.is_none() && self.value.base64.is_none();
-        decode(&self.key).filter(|_| is_plain && (!self.has_value() || decode(&self.value).is_some()))
+        let value = if self.has_value() { decode(&self.value) } else { Some(Vec::new()) };
+        [decode(&self.key), value].map(|field| field.filter(|_| is_plain))
     }
 
     /// Decodes the pair. `encoding` does not apply inside a response, which is always base64.
