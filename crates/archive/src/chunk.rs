@@ -35,6 +35,8 @@ pub struct Header {
     /// running or has thinned its marks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coarse: Vec<u64>,
+    /// When the member wrote the chunk, by the clock that dated the marks. Older releases omit this.
+    pub written_ms: Option<u64>,
     /// The state after entry `last`, if the member had observed it.
     pub hash: Option<Hash>,
     pub epoch: Option<Epoch>,

@@ -61,6 +61,10 @@ impl End {
         Mark { time_ms: self.head.as_ref().map_or(0, |head| head.mark.time_ms), ..last }
     }
 
+    pub(super) fn contradicts(&self, state: &StateExport) -> bool {
+        self.points.iter().any(|point| point.contradicts(state))
+    }
+
     pub(super) fn has_forked_from(&self, state: &StateExport) -> bool {
         self.points.iter().any(|point| point.has_forked_from(state))
     }
@@ -109,7 +113,9 @@ impl End {
 impl Archiver {
     /// Returns whether the log of `state` is proven to continue a timeline.
     pub(super) fn continues(&self, state: &StateExport, end: &End) -> bool {
-        end.points.iter().all(|point| self.proves(state, point))
+        // The writer of the last point had proven the ones before it.
+        let last = end.points.iter().max_by_key(|point| point.mark.index);
+        !end.contradicts(state) && last.is_none_or(|last| self.proves(state, last))
     }
 
     /// Fails if this member would add plain text to an archive that is encrypted at `end`.

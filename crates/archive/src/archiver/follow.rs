@@ -31,7 +31,14 @@ impl Archiver {
         }
         let shared = self.shared();
         let (known, before, now) = (shared.timeline, shared.head.clone(), shared.clock.elapsed_ms);
+        let is_observing = shared.marks.is_observing(shared.clock);
         drop(shared);
+        // After a restart or a partition, only a read shows that this member has caught up.
+        if !is_observing && published.leader != 0 && self.source.confirm() {
+            self.observe();
+            let shared = &mut *self.shared();
+            shared.marks.observe(shared.clock);
+        }
         if follower.file.as_ref().map(|file| file.timeline) != known {
             follower.file = known.map(HeadFile::new);
         }
@@ -42,12 +49,14 @@ impl Archiver {
         if follower.handover.0 != published.term {
             follower.handover = (published.term, now + self.handover_ms());
         }
-        // A leader that joined by snapshot lacks the entries after the head, and waits for another member to upload them.
+        // A leader that joined by snapshot lacks the entries after the head, and one that came from etcd lacks its epoch.
+        // Both wait for another member to extend the archive.
         let is_behind = head.as_ref().is_some_and(|head| head.mark.index < published.applied_index);
         self.warn_of_plaintext(follower, head.as_ref());
         self.shared().set_head(known, head);
-        if is_stuck && is_behind && published.leader != 0 && now < follower.handover.1 && self.flush().is_ok() {
-            follower.handover.1 = 0;
+        if is_stuck && is_behind && published.leader != 0 && now < follower.handover.1 {
+            // After a failure, the leader records a gap or starts a timeline.
+            let _ = self.flush();
         }
         if is_stuck || now >= follower.survey_at {
             let (file, head) = self.find_head(follower.file.as_ref(), published)?.unzip();

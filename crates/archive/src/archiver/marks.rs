@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use cetera_node::Published;
+use cetera_proto::ceterapb;
 
 use super::clock::Clock;
 use crate::records::{Epoch, Hash, Mark};
@@ -44,29 +45,47 @@ pub(super) struct Marks {
     restorable: u64,
     /// The index and elapsed time of the oldest entry that has no sample and is not known to be restorable.
     overdue: Option<(u64, u64)>,
-    /// The elapsed time at which the member last had a leader and a sound, current state.
+    /// The elapsed time at which the member was last known to have a sound, current state.
     observed_at: Option<u64>,
+    /// The elapsed time of the last call to [`Marks::record`].
+    recorded_at: Option<u64>,
 }
 
 impl Marks {
     pub(super) fn record(&mut self, published: &Published, clock: Clock) {
-        let index = published.applied_index;
-        if index > self.samples.back().map_or(self.head, |last| last.mark.index) {
+        let (index, leads) = (published.applied_index, published.leader == published.member_id);
+        let sampled = self.samples.back().map_or(self.head, |last| last.mark.index);
+        let is_awake =
+            self.recorded_at.replace(clock.elapsed_ms).is_some_and(|at| clock.elapsed_ms - at <= UNOBSERVED_MS);
+        if index > sampled {
             if self.samples.len() >= SAMPLES_MAX {
                 self.thin_out();
             }
-            let is_coarse = self.observed_at.is_none_or(|at| clock.elapsed_ms - at > UNOBSERVED_MS);
+            // A member cannot have missed the entries of its own term, unless it was paused.
+            let is_own = |epoch: ceterapb::Epoch| epoch.term == published.term && epoch.first_index <= sampled + 1;
+            let has_seen_all = leads && is_awake && published.epoch.is_some_and(is_own);
+            let is_coarse = !self.is_observing(clock) && !has_seen_all;
             self.samples.push_back(Sample { is_coarse, ..Sample::of(published, clock) });
         }
         // Until a member has caught up in the current term, it may apply entries that were committed long ago.
         let is_current = published.epoch.is_none_or(|epoch| epoch.term == published.term);
-        if published.leader != 0 && !published.fenced && is_current {
-            self.observed_at = Some(clock.elapsed_ms);
+        if published.leader != 0 && !published.fenced && is_current && (leads || self.is_observing(clock)) {
+            self.observe(clock);
         }
         // The revisions and hashes of a corrupt state must not reach the archive.
         if published.fenced {
             self.discard(u64::MAX);
         }
+    }
+
+    /// Returns whether the member has been current until now, so that its samples date their entries.
+    pub(super) fn is_observing(&self, clock: Clock) -> bool {
+        self.observed_at.is_some_and(|at| clock.elapsed_ms - at <= UNOBSERVED_MS)
+    }
+
+    /// Notes that the last sample is current.
+    pub(super) fn observe(&mut self, clock: Clock) {
+        self.observed_at = Some(clock.elapsed_ms);
     }
 
     /// Drops the samples that the head has reached.

@@ -17,19 +17,24 @@ const SILENCE_MS_MAX: u64 = 10 * 60_000;
 /// The outcome of a search for the timeline that a member's log continues.
 enum Search {
     Found(Box<End>),
-    None,
+    /// With `is_unproven`, nothing contradicts the newest timeline, so another member may be able to prove it.
+    None {
+        is_unproven: bool,
+    },
     /// The member cannot confirm that its state is current.
     Undecided,
 }
 
 impl Archiver {
-    /// Starts a tenure for `term`, unless the member turns out not to lead.
-    pub(super) fn resume(&self, claims: &mut Claims, term: u64) -> Result<(), Failure> {
+    /// Starts a tenure for `term`, unless the member turns out not to lead. With `may_wait`, it starts no timeline
+    /// while a follower could still extend the archive to a point that this member can prove.
+    pub(super) fn resume(&self, claims: &mut Claims, term: u64, may_wait: bool) -> Result<(), Failure> {
         for _ in 0..CLAIM_ATTEMPTS {
             let survey = survey(&*self.store, &self.source.published())?;
             let end = match self.search(&survey)? {
                 Search::Found(end) => Some(*end),
-                Search::None => {
+                Search::None { is_unproven: true } if may_wait => return Ok(()),
+                Search::None { .. } => {
                     self.shared().set_head(None, None);
                     self.claim(claims, term, &survey)?
                 }
@@ -57,7 +62,7 @@ impl Archiver {
 
     /// Returns the newest timeline that this member's log continues. A newer one may belong to a copy of the cluster.
     fn search(&self, survey: &Survey) -> Result<Search, Error> {
-        let (forked, mut given_up) = (self.shared().forked, None);
+        let (forked, mut given_up, mut is_unproven) = (self.shared().forked, None, None);
         for (number, timeline) in survey.own().take_while(|(number, _)| *number > forked) {
             let end = End::read(&*self.store, *number, timeline.clone())?;
             // The archive was read first, so after this the member has applied all of it, even if a successor wrote it.
@@ -65,9 +70,10 @@ impl Archiver {
             if Some(end.reach().index) > given_up && self.continues(&state, &end) {
                 return Ok(Search::Found(Box::new(end)));
             }
+            is_unproven.get_or_insert(!end.contradicts(&state));
             given_up = given_up.max(self.began_at(&state, timeline));
         }
-        Ok(Search::None)
+        Ok(Search::None { is_unproven: is_unproven == Some(true) })
     }
 
     fn begin_tenure(&self, term: u64, end: End) {

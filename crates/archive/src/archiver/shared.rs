@@ -151,6 +151,8 @@ impl Shared {
             }
             Err(failure) => {
                 if before != Some(failure.cause) {
+                    let failed =
+                        if failure.cause == FailureCause::Unencrypted { "refusing to back up" } else { failed };
                     self.warn(format!("{failed}: {}", failure.message));
                 }
                 self.errors += 1;

@@ -29,8 +29,8 @@ pub(super) struct Stream {
     /// The elapsed times at which the head last advanced, and was last written.
     advanced_at: u64,
     written_at: u64,
-    /// The last term in which this member lacked the entries after the head, and the elapsed time until which it waits
-    /// for another member to upload them.
+    /// The last term that this member led, and the elapsed time until which it waits for another member to upload the
+    /// entries that it lacks.
     handover: (u64, u64),
     /// The last head that this member tried to write. A failed attempt may still have taken effect.
     unconfirmed: Option<Head>,
@@ -44,8 +44,13 @@ impl Archiver {
         }
         self.check_head(stream)?;
         let is_resuming = self.shared().tenure.is_none();
+        let now = self.shared().clock.elapsed_ms;
+        if stream.handover.0 != term {
+            stream.handover = (term, now + self.handover_ms());
+        }
+        let may_wait = is_resuming && now < stream.handover.1 && !self.source.published().is_alone;
         if is_resuming {
-            self.resume(&mut stream.claims, term)?;
+            self.resume(&mut stream.claims, term, may_wait)?;
         }
         let published = self.observe();
         let Some(tenure) = self.shared().tenure.clone().filter(|it| it.holds(&published)) else { return Ok(false) };
@@ -57,11 +62,7 @@ impl Archiver {
         let wal = self.source.wal();
         let (wal_first, wal_last) = wal.range();
         if wal_first > first {
-            let now = self.shared().clock.elapsed_ms;
-            if stream.handover.0 != term {
-                stream.handover = (term, now + self.handover_ms());
-            }
-            if is_resuming && !published.is_alone && now < stream.handover.1 {
+            if may_wait {
                 // The next attempt lists the chunks again.
                 self.shared().tenure = None;
             } else {
@@ -161,6 +162,7 @@ impl Archiver {
             first,
             last,
             marks: samples[..passed].iter().map(|sample| sample.mark).collect(),
+            written_ms: Some(self.source.now_ms()),
             coarse: samples[..passed].iter().filter(|it| it.is_coarse).map(|it| it.mark.index).collect(),
             hash: samples[..passed].last().filter(|sample| sample.mark.index == last).map(|sample| sample.hash),
             epoch: self.identify(epoch_of(term, samples), last),

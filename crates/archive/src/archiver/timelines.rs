@@ -170,7 +170,8 @@ impl Archiver {
             is_settled |= is_relevant && end.head.as_ref().is_some_and(|head| head.base.is_some());
             // Forcing a new cluster appends membership changes to the last term, where the epochs cannot show them.
             let is_continued = || self.continues(state, end) && self.is_membership_change(reach.index) == Some(false);
-            let is_ahead = is_relevant && (*relation == Relation::Own || !is_continued());
+            let is_ahead =
+                is_relevant && if *relation == Relation::Own { end.contradicts(state) } else { !is_continued() };
             Earlier { timeline_id: end.timeline.id, end: reach, is_ahead }
         };
         survey.recent.iter().zip(ends).map(describe).collect()
@@ -185,18 +186,22 @@ impl Archiver {
         let ignores_conditions = self.store.create(&layout::timeline(number), records::encode(timeline)).is_ok();
         let mut shared = self.shared();
         let started = format!("started backup timeline {number}");
+        let start = timeline.start.as_ref();
+        let ahead = start.and_then(|start| start.earlier.iter().find(|earlier| earlier.is_ahead));
         match timeline.cause {
             Cause::Bootstrap => shared.inform(started),
             Cause::Restore => shared.inform(format!("{started}, because the cluster was restored")),
             Cause::ForceNewCluster => shared.inform(format!("{started}, because of --force-new-cluster")),
+            Cause::Rollback if ahead.is_some() => shared.warn(format!(
+                "{started}, because the cluster's log does not continue its previous timeline; the members may have \
+                 been started on old copies of their data directories"
+            )),
             Cause::Rollback => shared.warn(format!(
-                "{started}, because the cluster's log does not continue its previous timeline, or too many leaders \
-                 have changed since to prove it; the members may have been started on copies of their data directories"
+                "{started}, because no member can prove that the cluster's log continues its previous timeline; this \
+                 is expected if etcd ran on the data directories in between"
             )),
         }
-        if let Some(start) = &timeline.start
-            && let Some(ahead) = start.earlier.iter().find(|earlier| earlier.is_ahead)
-        {
+        if let Some((start, ahead)) = start.zip(ahead) {
             shared.warn(format!(
                 "the backup archive may have writes that this cluster lacks: an earlier timeline reaches revision {}, \
                  and timeline {number} starts at revision {}; compare them with `cetera backup list`",

@@ -7,7 +7,9 @@ use std::fmt::Write as _;
 
 use super::archive::time_text;
 use super::select::Plan;
+use crate::catalog::Base;
 use crate::chunk::Chunk;
+use crate::layout::ChunkName;
 use crate::records::Mark;
 use crate::{Error, Store};
 
@@ -15,7 +17,7 @@ use crate::{Error, Store};
 const JITTER_MS: u64 = 250;
 /// A coarse mark matters if the target is more than this after an exact mark before it.
 const PRECISION_MS: u64 = 1_000;
-/// A mark that is this much later than the upload of its chunk shows that one of the two clocks is wrong.
+/// If the member's clock and the store's differ by this much, one of them is wrong.
 const STORE_SKEW_MS: u64 = 60_000;
 const CANDIDATES_MAX: usize = 8;
 
@@ -67,6 +69,14 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         let stored = catalog.stored_ms.iter().rfind(|(_, stored_ms)| **stored_ms <= time_ms);
         candidates.extend(stored.map(|(name, _)| name.end()).filter(|end| end.revision > found.revision));
         "the leader's clock was ahead of the store's"
+    } else if was_behind(store, plan, found, time_ms)? {
+        let chunks =
+            catalog.stored_ms.iter().filter(|(_, stored_ms)| **stored_ms <= time_ms).map(|(name, _)| name.end());
+        let is_stored =
+            |base: &&Base| catalog.base_files.iter().any(|(name, it)| *name == base.name && it.modified_ms <= time_ms);
+        let stored = chunks.chain(catalog.bases.iter().filter(is_stored).map(|base| base.manifest.mark));
+        candidates.extend(stored.max_by_key(|mark| mark.index));
+        "the leader's clock was behind the store's"
     } else {
         let is_uncertain = seen.is_coarse || time_ms > found.time_ms + PRECISION_MS;
         candidates.extend(seen.coarse_next.filter(|_| is_uncertain));
@@ -82,6 +92,19 @@ pub(super) fn check(store: &dyn Store, plan: &Plan, time_ms: u64, seen: &Seen) -
         let _ = write!(message, "\n  {}", plan.archive.point(catalog.number, mark));
     }
     Err(Error::other(message))
+}
+
+/// Returns whether `found` reached the store after `time_ms`, and much later than its writer's clock said.
+fn was_behind(store: &dyn Store, plan: &Plan, found: Mark, time_ms: u64) -> Result<bool, Error> {
+    let catalog = plan.catalog;
+    let stored = catalog.stored_ms.iter().find(|(name, _)| (name.first..=name.last).contains(&found.index));
+    let is_late = |(name, stored_ms): &(&ChunkName, &u64)| **stored_ms > time_ms.max(name.time_ms + STORE_SKEW_MS);
+    let Some((name, stored_ms)) = stored.filter(is_late) else { return Ok(false) };
+    // An outage also delays a chunk, but not between its encoding and its upload.
+    let chunk = Chunk::find(store, (catalog.number, catalog.timeline.id), *name)?;
+    Ok(chunk
+        .and_then(|chunk| chunk.header.written_ms)
+        .is_some_and(|written_ms| *stored_ms > written_ms + STORE_SKEW_MS))
 }
 
 /// Returns the last mark up to `time_ms` in the chunk that follows `mark`, or `mark` itself.

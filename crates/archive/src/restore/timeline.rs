@@ -40,7 +40,9 @@ pub(super) fn choose<'a>(
     let newer = || allowed.iter().filter(|later| later.number > number);
     // Without a bump, a newer timeline reuses revisions. It may not have uploaded its copy of the target yet.
     if let Target::Revision(_) = target
-        && let Some(later) = newer().rfind(|it| it.reach().is_some_and(|end| target.offset(end) < BUMP_MARGIN.into()))
+        && let Some(later) = newer()
+            .filter(|it| has_begun(it, target, 0))
+            .rfind(|it| it.reach().is_some_and(|end| target.offset(end) < BUMP_MARGIN.into()))
     {
         let doubt = format!("timeline {} is newer, and may have other data at {target}", later.number);
         observer.warn(format!("using timeline {number}; {doubt}"));
@@ -159,6 +161,21 @@ fn outside(archive: &Archive, allowed: &[Catalog], target: Target, observer: &dy
     let after = starts.filter(|(_, from)| target.offset(*from) > 0).min_by_key(|(_, from)| target.offset(*from));
     let mut all_gaps = allowed.iter().flat_map(gaps);
     let gap = all_gaps.rfind(|gap| target.is_lost_in(gap));
+    // Only a wrong clock can date a restorable point before the base that leads to it.
+    let in_window =
+        |it: &Catalog, mark: &Mark| it.windows().iter().any(|it| (it.from.index..=it.to.index).contains(&mark.index));
+    let earlier = |it: &Catalog| {
+        it.marks()
+            .filter(|mark| target.offset(*mark) <= 0)
+            .max_by_key(|mark| mark.index)
+            .filter(|mark| in_window(it, mark))
+    };
+    if let (Target::Time(_), None) = (target, before)
+        && let Some(point) = allowed.iter().rev().find_map(|it| Some((it.number, earlier(it)?)))
+    {
+        let nearest = archive.nearest(Some(point), None);
+        return Error::other(format!("cannot restore {target}: the leader's clock ran backwards; {nearest}"));
+    }
     let cause = match (gap, before, after) {
         (_, None, None) => {
             let others = choices(&archive.catalogs.iter().collect::<Vec<_>>());

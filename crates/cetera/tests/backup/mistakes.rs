@@ -39,6 +39,25 @@ fn a_second_migration_starts_a_timeline() {
 }
 
 #[test]
+#[ignore = "needs REAL_ETCD"]
+fn a_rolling_migration_keeps_one_timeline() {
+    let (archive, mut cluster) =
+        (Archive::new(), Cluster::start(Etcd, 3, &["--heartbeat-interval=50", "--election-timeout=1000"]));
+    for next in 0..2 {
+        cluster.move_leader(2);
+        cluster.on_leader("a write", |client| client.put("etcd", ""));
+        let member = &mut cluster.members[next];
+        member.launch.flags.push("--backup-interval=1s".to_owned());
+        archive.attach(member);
+        member.restart(Cetera);
+        cluster.move_leader(next);
+        await_archived(&cluster);
+        await_metric(&cluster.members[0], "timeline", |number| number == 1.0);
+    }
+    assert_eq!(archive.restore(&[]).1["timeline"], 1);
+}
+
+#[test]
 fn a_survivor_that_is_older_than_the_archive_does_not_hide_it() {
     let archive = Archive::new();
     let mut cluster = archive.cluster(3, &FAST);

@@ -247,7 +247,26 @@ fn the_first_entries_after_an_election_have_a_coarse_mark() {
     // The member knows its leader before it learns which entries are committed.
     restarted.cluster.lock().term += 1;
     restarted.archiver(1).sample();
+    restarted.cluster.lock().term -= 1;
     restarted.write(2);
+    restarted.cluster.elect(1);
     restarted.settle();
     assert_eq!(restarted.chunks().last().unwrap().header.coarse, [restarted.cluster.index()]);
+}
+
+#[test]
+fn a_restarted_member_dates_only_the_entries_that_it_saw_being_written() {
+    for (missed, coarse) in [(0, 0), (2, 1)] {
+        let world = World::running(Options::default());
+        let restarted = World::with(world.cluster.clone(), world.store.clone(), Options::default());
+        // As a follower, the member may still be catching up in the same term.
+        (0..2).for_each(|_| restarted.archiver(2).sample());
+        restarted.write(missed);
+        restarted.archiver(2).sample();
+        restarted.cluster.elect(2);
+        restarted.write(1);
+        restarted.archiver(2).sample();
+        restarted.archiver(2).sync();
+        assert_eq!(restarted.chunks().last().unwrap().header.coarse.len(), coarse);
+    }
 }

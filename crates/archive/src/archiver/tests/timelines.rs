@@ -13,7 +13,8 @@ fn successor(world: &World, prepare: impl FnOnce(&Cluster)) -> Arc<World> {
     cluster.lock().now_ms = world.cluster.now_ms();
     prepare(&cluster);
     let next = World::with(cluster, world.store.fork(), Options::default());
-    next.settle();
+    // The leader may first wait for its followers.
+    (0..2).for_each(|_| next.settle());
     next
 }
 
@@ -61,7 +62,7 @@ fn a_damaged_last_chunk_proves_nothing() {
     world.store.damage(&world.chunks()[0].path, |data| data[20] ^= 1);
     world.delete("head.json");
     world.cluster.elect(2);
-    world.settle();
+    (0..2).for_each(|_| world.settle());
     world.assert_caught_up(0);
     assert_eq!(world.catalog().number, 2);
 }
@@ -216,11 +217,8 @@ fn a_log_that_cannot_be_compared_starts_a_timeline() {
     });
     next.assert_caught_up(0);
     assert_eq!(next.catalog().number, 2);
-    assert!(
-        next.warnings(1)
-            .iter()
-            .any(|warning| warning.contains("reaches revision 2, and timeline 2 starts at revision 10"))
-    );
+    let [warning] = &next.warnings(1)[..] else { panic!("expected one warning") };
+    assert!(warning.contains("no member can prove"), "{warning}");
 }
 
 #[test]

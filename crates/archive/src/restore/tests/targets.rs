@@ -1,5 +1,7 @@
 //! Tests the choice of the point and timeline to restore.
 
+use std::sync::Arc;
+
 use super::fixture::Fixture;
 use crate::records::{self, Cause, Head, Mark};
 use crate::restore::Target::{Latest, Revision, Time};
@@ -126,6 +128,35 @@ fn a_clock_that_stays_ahead_of_the_stores_needs_a_choice() {
     }
     fixture.assert_fails(Time(START_MS + 11_500), &["ahead of the store's", "--to-revision 10)", "--to-revision 11)"]);
     assert_eq!(fixture.restore(Time(START_MS + 9_000)).revision, 9);
+}
+
+#[test]
+fn a_clock_that_is_behind_the_stores_needs_a_choice() {
+    const SKEW_MS: u64 = 3_600_000;
+    for is_outage in [false, true] {
+        let (mut fixture, _) = Fixture::with_three_chunks();
+        fixture.cluster.put("key", "");
+        let mark = fixture.mark();
+        fixture.cluster.advance(if is_outage { SKEW_MS } else { 0 });
+        fixture.store.set_now_ms(mark.time_ms + SKEW_MS);
+        fixture.flush();
+        fixture.cluster.advance(SKEW_MS);
+        fixture.puts(1);
+        let target = Time(mark.time_ms + SKEW_MS - 500);
+        match is_outage {
+            true => assert_eq!(fixture.restore(target).revision, 11),
+            false => fixture.assert_fails(target, &["behind the store's", "--to-revision 10)", "--to-revision 11)"]),
+        }
+    }
+}
+
+#[test]
+fn a_first_base_from_a_fast_clock_is_named_as_the_cause() {
+    let mut fixture = Fixture::timeline(Arc::new(MemoryStore::new(1)), 1, Cause::Bootstrap, 500_000);
+    fixture.base();
+    fixture.cluster.lock().now_ms = START_MS;
+    (0..2).for_each(|_| _ = fixture.puts(2));
+    fixture.assert_fails(Time(START_MS + 2_500), &["clock ran backwards", "--to-revision 3)"]);
 }
 
 #[test]
