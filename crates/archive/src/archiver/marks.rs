@@ -11,7 +11,7 @@ use crate::records::{Epoch, Hash, Mark};
 /// At ten samples a second, this covers an outage of seven minutes at full precision, in less than 400 KiB.
 pub(super) const SAMPLES_MAX: usize = 4_096;
 /// A sample is coarse if the member had not seen the cluster for this long before it.
-const UNOBSERVED_MS: u64 = 1_000;
+const UNOBSERVED_MS: u64 = 500;
 
 #[derive(Copy, Clone, Debug)]
 pub(super) struct Sample {

@@ -16,7 +16,7 @@ use crate::{Error, Store};
 /// Members sample their marks independently, so marks can be out of order by this much without any wrong clock.
 const JITTER_MS: u64 = 250;
 /// A coarse mark matters if the target is more than this after an exact mark before it.
-const PRECISION_MS: u64 = 1_000;
+const PRECISION_MS: u64 = 100;
 /// If the member's clock and the store's differ by this much, one of them is wrong.
 const STORE_SKEW_MS: u64 = 60_000;
 const CANDIDATES_MAX: usize = 8;

@@ -166,8 +166,10 @@ fn a_time_that_no_member_observed_needs_a_choice() {
     fixture.cluster.advance(30_000);
     fixture.puts(1);
     fixture.chunk(12, 13, |header, _| header.coarse = vec![13]);
-    fixture.assert_fails(Time(START_MS + 20_000), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
-    assert_eq!(fixture.restore(Time(START_MS + 10_500)).revision, 10);
+    for ms in [10_400, 20_000] {
+        fixture.assert_fails(Time(START_MS + ms), &["not recorded", "--to-revision 10)", "--to-revision 12)"]);
+    }
+    assert_eq!(fixture.restore(Time(START_MS + 10_100)).revision, 10);
 }
 
 #[test]
