@@ -195,7 +195,9 @@ fn run_phases(plan: &Plan, world: &mut World, report: &mut Report) -> Option<i64
     let was_slow =
         [FaultKind::SlowDisk, FaultKind::StalledDisk].iter().any(|kind| world.nemesis.counts.contains_key(kind.name()));
     let elections = RECOVERY_ELECTIONS + if was_slow { limits::VOTE_ELECTIONS_MAX } else { 0 };
-    let bound_us = elections * election_us + RECOVERY_US + jobs_us(world, SNAPSHOT_JOBS);
+    // With a few kilobytes of retention, the log can outrun a snapshot while it is installed, which takes another.
+    let snapshots = if world.core.options.laggard_log_bytes.is_some() { 3 } else { 1 };
+    let bound_us = elections * election_us + RECOVERY_US + snapshots * jobs_us(world, SNAPSHOT_JOBS);
     // A NOSPACE alarm clears only after the compactor has freed space, and a second alarm may follow.
     let bound_us =
         bound_us + if plan.quota { 2 * (PAUSE_US_MAX + 2 * limits::NOSPACE_CLEAR_DELAY_MS * 1_000) } else { 0 };
