@@ -132,7 +132,9 @@ impl Archiver {
         }
         let read = |((number, timeline), _): &((u32, Timeline), _)| End::read(&*self.store, *number, timeline.clone());
         let ends = survey.recent.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        ends.first().map_or(Ok(()), |newest| self.check_encryption(newest))?;
+        // The newest timeline may belong to another cluster, which says nothing about this one's own.
+        let related = survey.recent.iter().zip(&ends).find(|((_, relation), _)| *relation != Relation::Unrelated);
+        ends.first().into_iter().chain(related.map(|(_, end)| end)).try_for_each(|end| self.check_encryption(end))?;
         let Some(state) = self.current_state().filter(|_| self.leads_in(term)) else { return Ok(None) };
         let earlier = self.compare(&state, survey, &ends);
         let (published, index) = (self.source.published(), state.applied_index);

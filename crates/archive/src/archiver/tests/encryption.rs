@@ -65,3 +65,15 @@ fn encryption_can_be_turned_off_on_purpose() {
     restarted.settle();
     restarted.assert_caught_up(0);
 }
+
+#[test]
+fn another_clusters_plaintext_does_not_end_encryption() {
+    let world = encrypted(Options::default());
+    let (other, history) = (Cluster::new(), world.cluster.lock().history);
+    other.lock().history = History { origin: 999, id: 8, ..history };
+    World::with(other, world.store.clone(), Options { allows_plaintext: true, ..Options::default() }).settle();
+    world.cluster.lock().history = History { branch: 5, ..history };
+    world.cluster.elect(2);
+    world.archiver(2).sync();
+    assert_eq!((world.failure(2), world.catalog().number), (Some(FailureCause::Unencrypted), 2));
+}
