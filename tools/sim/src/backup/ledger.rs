@@ -61,6 +61,11 @@ impl Backup {
         })
     }
 
+    /// Returns whether a listing may have hidden objects of this timeline before this history first wrote to it.
+    pub(crate) fn is_misinformed(&self, timeline: u32, history: usize) -> bool {
+        self.ledgers.get(&timeline).is_some_and(|ledger| ledger.misinformed.contains(&history))
+    }
+
     /// Records that a member of `history` has listed a directory.
     pub(crate) fn listed(&mut self, dir: &str, history: usize) {
         let ledger = dir.split_once('/').and_then(|(number, _)| self.ledgers.get_mut(&number.parse().ok()?));
@@ -82,6 +87,10 @@ impl Backup {
             self.count("deletes", 1);
             return self.check_deletion(number, chunk, base, writer, now_ms);
         };
+        // A member that may stop encrypting does so with its first write, even if that has no data.
+        if self.flags[writer.machine].as_ref().is_some_and(|it| it.keys.is_none() && it.options.allows_plaintext) {
+            ledger.encrypted_ms = Some(None);
+        }
         if claimed.is_none() && chunk.is_none() && base.is_none() {
             let head = records::read::<Head>(&self.store.fork(), path).ok().flatten();
             let position = head.as_ref().map(|head| (head.mark.index, head.restorable));

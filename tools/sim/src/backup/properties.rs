@@ -63,7 +63,9 @@ impl Backup {
         let (Some(number), Some(head)) = (status.timeline, status.head.as_ref().filter(|head| head.restorable)) else {
             return Ok(());
         };
-        if !must_be_current && self.is_contested(number, history) {
+        // A leader can join a timeline on an incomplete listing, and then fail to write to it.
+        let has_joined_blindly = status.archiving && self.is_misinformed(number, history);
+        if !must_be_current && (has_joined_blindly || self.is_contested(number, history)) {
             self.count("contested-claims", 1);
             return Ok(());
         }
