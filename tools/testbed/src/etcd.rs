@@ -46,7 +46,11 @@ impl Etcd {
         for place in Place::group(members, 0).expect("allocate ports") {
             etcd.start_member(place, "new");
         }
-        etcd.client().get("ready").await.expect("etcd serves");
+        for endpoint in &etcd.endpoints {
+            let member = etcd.client();
+            member.set_endpoints(endpoint).expect("a valid endpoint");
+            member.get("ready").await.expect("etcd serves");
+        }
         etcd
     }
 
