@@ -13,8 +13,9 @@ const IMPURE: [&str; 9] = ["tokio", "hyper", "h2", "tonic", "mio", "socket2", "a
 /// Crates that would slow down the build of every project that tests with `cetera-testing`.
 const BACKUP: [&str; 3] = ["cetera-archive", "cetera-backup", "object_store"];
 
-/// Crates, and a crate from a higher layer that each must not depend on.
-const LAYERS: [(&str, &str); 6] = [
+/// Crates, and a crate that each must not depend on.
+const LAYERS: [(&str, &str); 7] = [
+    ("cetera-etcd-plain", "aws-lc-sys"),
     ("cetera-log", "cetera-etcd"),
     ("cetera-args", "cetera-etcd"),
     ("cetera-config", "cetera-etcd"),

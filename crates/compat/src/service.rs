@@ -86,11 +86,26 @@ async fn as_leader(connection: &Connection, leader: LeaderKey, what: TxnOp) -> R
 }
 
 pub(crate) async fn leader(connection: &Connection, request: LeaderRequest) -> Result<LeaderResponse> {
-    let first = GetOptions::new().with_prefix().with_limit(1).with_sort(SortTarget::Create, SortOrder::Ascend);
-    let found = connection.read(MethodId::Range, first.request(line(request.name))).await?;
-    let RangeResponse { header, kvs, .. } = found;
-    let kv = kvs.into_iter().next().ok_or_else(|| failed("election: no leader"))?;
-    Ok(LeaderResponse { header, kv: Some(kv) })
+    let oldest = GetOptions::new().with_sort(SortTarget::Create, SortOrder::Ascend);
+    match first(connection, &line(request.name), oldest).await? {
+        (None, _) => Err(failed("election: no leader")),
+        (kv, header) => Ok(LeaderResponse { header, kv }),
+    }
+}
+
+/// Reads the first key of a wait queue in the given order, skipping the keys of nested names.
+async fn first(
+    connection: &Connection,
+    line: &[u8],
+    order: GetOptions,
+) -> Result<(Option<KeyValue>, Option<ResponseHeader>)> {
+    let is_own = |kv: &KeyValue| kv.key.strip_prefix(line).is_some_and(|rest| !rest.contains(&b'/'));
+    let all = order.with_prefix();
+    let mut found: RangeResponse = connection.read(MethodId::Range, all.clone().with_limit(1).request(line)).await?;
+    if !found.kvs.iter().all(is_own) {
+        found = connection.read(MethodId::Range, all.request(line)).await?;
+    }
+    Ok((found.kvs.into_iter().find(is_own), found.header))
 }
 
 /// Returns the key prefix of the wait queue for a lock or an election.
@@ -117,7 +132,7 @@ async fn change(connection: &Connection, key: Vec<u8>, header: Option<ResponseHe
     let watch = connection.etcd()?.watch(key).from_revision(header.map_or(0, |header| header.revision + 1));
     let changed = async { watch.await?.try_next().await };
     match changed.await {
-        Ok(_) | Err(cetera_etcd::Error::Compacted { .. }) => Ok(()),
+        Ok(_) | Err(cetera_etcd::Error::Compacted { .. } | cetera_etcd::Error::RolledBack) => Ok(()),
         Err(error) => Err(error.into()),
     }
 }

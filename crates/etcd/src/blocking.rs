@@ -55,7 +55,7 @@ impl Wake for Unpark {
 }
 
 /// Returns the background runtime, starting it on first use.
-fn background() -> &'static Handle {
+pub(crate) fn background() -> &'static Handle {
     static HANDLE: OnceLock<Handle> = OnceLock::new();
     HANDLE.get_or_init(|| {
         let runtime =

@@ -15,7 +15,7 @@ use std::time::Duration;
 use std::{fmt, vec};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::debug;
+use tracing::{debug, info, warn};
 
 /// The number of events retained for slow subscribers (Go's `HistoryWindowSize`).
 const MAX_HISTORY: usize = 2048;
@@ -44,11 +44,14 @@ impl Client {
     /// ```
     pub async fn cache(&self, prefix: impl IntoBytes) -> Result<Cache, Error> {
         let prefix = prefix.into_bytes();
-        let (found, watcher) = list(self, &prefix).await?;
-        let state = Arc::new(watch::Sender::new(State::new(found, &watcher)));
+        // On a shared stream, any watch that waits for a future revision would suppress progress notifications.
+        let client = self.with_own_streams();
+        self.start_sync();
+        let (found, watcher) = list(&client, &prefix).await?;
+        let state = Arc::new(watch::Sender::new(State::new(found, &watcher, 0)));
         let alive = watch::Sender::new(());
         let mut ended = alive.subscribe();
-        let following = follow(self.with_timeout(None), prefix.clone(), watcher, Arc::clone(&state));
+        let following = follow(client.with_timeout(None), prefix.clone(), watcher, Arc::clone(&state));
         tokio::spawn(async move {
             tokio::select! {
                 () = following => {}
@@ -61,7 +64,8 @@ impl Client {
 
 /// An in-memory copy of a key prefix, created by [`Client::cache`].
 ///
-/// Clones share the same data. While the cluster is unreachable, the cache serves the last known values.
+/// Clones share the same data. While the cluster is unreachable, the cache serves the last known values, and
+/// [`Cache::is_stale`] returns `true`. If the cluster is restored to an older state, the cache reloads.
 #[derive(Clone)]
 pub struct Cache {
     client: Client,
@@ -79,6 +83,8 @@ struct State {
     /// The first revision for which `history` is complete.
     history_from: i64,
     progress: Progress,
+    /// How often the keys have been reloaded. Revisions from different loads may not be comparable.
+    reloads: u64,
     /// The error that currently prevents updates.
     failure: Option<Error>,
 }
@@ -99,35 +105,60 @@ impl Cache {
         self.state.borrow().revision
     }
 
+    /// Returns `true` while the cache is not receiving updates: it is disconnected or reloading, or its member does not
+    /// respond or has no leader. The last two conditions take about four seconds to detect.
+    ///
+    /// A cache that is not stale still lags slightly behind writes; see [`Cache::catch_up`].
+    pub fn is_stale(&self) -> bool {
+        self.state.borrow().progress.queue.connection().is_none_or(|connection| connection.health.is_stalled())
+    }
+
     /// Waits until the cache has reached `revision`.
     ///
     /// # Errors
     ///
     /// Returns the error that currently prevents updates, if any. The cache keeps retrying in the background.
     pub async fn wait_for(&self, revision: i64) -> Result<(), Error> {
-        let mut state = self.state.subscribe();
-        loop {
-            {
-                let state = state.borrow();
-                if state.revision >= revision {
-                    return Ok(());
-                }
-                // An idle watch only advances its revision when the client requests progress.
-                state.progress.request();
-            }
-            let reached = state.wait_for(|state| state.revision >= revision || state.failure.is_some());
-            if let Ok(Ok(state)) = timeout(PROGRESS_INTERVAL, reached).await
-                && let Some(failure) = &state.failure
-            {
-                return Err(failure.clone());
-            }
+        if self.revision() >= revision && self.client.core.balancer.connections().is_empty() {
+            return Ok(());
         }
+        while !self.reaches(revision).await? {}
+        Ok(())
     }
 
     /// Waits until the cache contains every write that completed before this call.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        let now = self.client.get(&self.prefix).prefix().count_only().await?;
-        self.wait_for(now.revision()).await
+        loop {
+            let (cached, reloads, progress) = {
+                let state = self.state.borrow();
+                (state.revision, state.reloads, state.progress.clone())
+            };
+            let current = self.client.get(&self.prefix).prefix().count_only().await?.revision();
+            if current < cached {
+                // A proxy can keep the watch stream open across a restore.
+                progress.queue.end(Err(Error::RolledBack.into()));
+            }
+            while self.state.borrow().reloads == reloads {
+                if self.reaches(current).await? {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Waits briefly for the cache to reach `revision`, and returns whether it did.
+    async fn reaches(&self, revision: i64) -> Result<bool, Error> {
+        // Until the watch has resumed, the cached revision may belong to the history before a restore.
+        let is_reached = |state: &State| state.revision >= revision && state.progress.queue.connection().is_some();
+        let mut state = self.state.subscribe();
+        if !is_reached(&state.borrow()) {
+            // An idle watch only advances its revision when the client requests progress.
+            state.borrow().progress.request();
+        }
+        match timeout(PROGRESS_INTERVAL, state.wait_for(|state| is_reached(state) || state.failure.is_some())).await {
+            Ok(Ok(state)) => state.failure.clone().map_or(Ok(true), Err),
+            _ => Ok(false),
+        }
     }
 
     /// Returns a stream of all keys that start with `prefix`, followed by each change.
@@ -142,7 +173,8 @@ impl Cache {
     ///
     /// If `revision` is 0 or older than the retained history, the stream starts with all keys.
     pub fn watch_from(&self, prefix: impl IntoBytes, revision: i64) -> CacheWatch {
-        let subscriber = Subscriber { state: self.state.subscribe(), prefix: prefix.into_bytes(), next: revision };
+        let (state, reloads) = (self.state.subscribe(), self.state.borrow().reloads);
+        let subscriber = Subscriber { state, prefix: prefix.into_bytes(), next: revision, reloads };
         CacheWatch { source: SourceStream::Idle(subscriber), changes: Vec::new().into_iter() }
     }
 }
@@ -164,14 +196,17 @@ async fn follow(client: Client, prefix: Bytes, first: Watcher, state: Arc<watch:
                 Err(error) => break error,
             }
         };
-        if !matches!(error, Error::Compacted { .. }) {
+        warn!(?prefix, %error, "cache is stale; reloading it");
+        if !error.needs_reload() {
             state.send_modify(|state| state.failure = Some(error));
             sleep(RETRY_DELAY).await;
         }
         watcher = loop {
             match list(&client, &prefix).await {
                 Ok((found, watcher)) => {
-                    state.send_replace(State::new(found, &watcher));
+                    info!(?prefix, revision = found.revision(), "cache reloaded");
+                    let reloads = state.borrow().reloads + 1;
+                    state.send_replace(State::new(found, &watcher, reloads));
                     break watcher;
                 }
                 Err(error) => {
@@ -185,11 +220,11 @@ async fn follow(client: Client, prefix: Bytes, first: Watcher, state: Arc<watch:
 }
 
 impl State {
-    fn new(found: GetResponse, watcher: &Watcher) -> State {
+    fn new(found: GetResponse, watcher: &Watcher, reloads: u64) -> State {
         let revision = found.revision();
         let kvs = found.into_iter().map(|kv| (kv.key.clone(), kv)).collect();
         let (history, history_from) = (VecDeque::new(), revision + 1);
-        State { kvs, revision, history, history_from, progress: watcher.progress(), failure: None }
+        State { kvs, revision, history, history_from, progress: watcher.progress(), reloads, failure: None }
     }
 
     fn apply(&mut self, events: Vec<Event>, revision: i64) {
@@ -225,6 +260,17 @@ pub struct CacheWatch {
     changes: vec::IntoIter<Change>,
 }
 
+impl CacheWatch {
+    /// Returns all changes of the next revision, so that a copy never shows part of a transaction.
+    ///
+    /// This method is cancel safe.
+    pub async fn batch(&mut self) -> Result<Option<Vec<Change>>, Error> {
+        let Some(first) = self.try_next().await? else { return Ok(None) };
+        let rest = self.changes.as_slice().partition_point(|change| change.revision() == first.revision());
+        Ok(Some(std::iter::once(first).chain(self.changes.by_ref().take(rest)).collect()))
+    }
+}
+
 awaited!(CacheWatch, Change, "change");
 
 impl Stream for CacheWatch {
@@ -254,6 +300,8 @@ struct Subscriber {
     prefix: Bytes,
     /// The next revision to deliver, or 0 before the initial listing.
     next: i64,
+    /// The load of the cache that `next` refers to.
+    reloads: u64,
 }
 
 impl Source for Subscriber {
@@ -273,9 +321,9 @@ impl Source for Subscriber {
 
 impl Subscriber {
     fn changes(&mut self) -> Vec<Change> {
-        let Subscriber { state, prefix, next } = self;
+        let Subscriber { state, prefix, next, reloads } = self;
         let state = state.borrow_and_update();
-        let from = *next;
+        let from = if std::mem::replace(reloads, state.reloads) == state.reloads { *next } else { 0 };
         *next = from.max(state.revision + 1);
         if from < state.history_from {
             return vec![Change::All(state.with_prefix(prefix))];

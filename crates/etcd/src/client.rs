@@ -6,13 +6,14 @@
 mod builder;
 mod call;
 mod endpoints;
+mod failover;
 mod lease_stream;
 mod token;
 mod watch_stream;
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 pub use builder::ClientBuilder;
@@ -29,7 +30,7 @@ pub(crate) use watch_stream::{Command, reason};
 
 use crate::config::{Config, Endpoints};
 use crate::namespace::Namespace;
-use crate::transport::balancer::Balancer;
+use crate::transport::balancer::{Balancer, lock};
 use crate::transport::endpoint::Endpoint;
 use crate::{Error, IntoBytes, Op, OpResponse};
 
@@ -68,6 +69,15 @@ pub(crate) struct Core {
     pub(crate) watches: Hubs,
     pub(crate) leases: Keeper,
     pub(crate) sync_task: SyncTask,
+    /// The core of [`Client::standby`], while it is in use.
+    standby: Mutex<Weak<Core>>,
+}
+
+impl Core {
+    fn new(config: Arc<Config>, balancer: Arc<Balancer>, tokens: Arc<Tokens>) -> Arc<Core> {
+        let (watches, leases, sync_task, standby) = Default::default();
+        Arc::new(Core { config, balancer, tokens, watches, leases, sync_task, standby })
+    }
 }
 
 /// Settings owned by each clone.
@@ -75,6 +85,8 @@ pub(crate) struct Core {
 pub(crate) struct Scope {
     pub(crate) timeout: Option<Duration>,
     pub(crate) require_leader: bool,
+    /// Whether the caller repeats a write whose outcome is unknown, so that it need not wait for a stalled member.
+    pub(crate) caller_retries: bool,
     pub(crate) namespace: Namespace,
     /// The outermost layer that operations pass through.
     pub(crate) layer: Option<Arc<dyn Layer>>,
@@ -119,17 +131,34 @@ impl Client {
     pub(crate) fn assemble(endpoints: Vec<Endpoint>, config: Config, tokens: Arc<Tokens>) -> Client {
         let config = Arc::new(config);
         let balancer = Arc::new(Balancer::new(endpoints, Arc::clone(&config)));
-        let (watches, leases, sync_task) = Default::default();
-        Client::on(Arc::new(Core { config, balancer, tokens, watches, leases, sync_task }))
+        Client::on(Core::new(config, balancer, tokens))
     }
 
     /// Creates a client on existing connections. Syncing the endpoints is left to the client that owns them.
     pub(crate) fn with_balancer(balancer: &Arc<Balancer>, config: Config) -> Client {
         let config = Config { sync_interval: None, ..config };
         let tokens = Arc::new(Tokens::new(&config));
-        let (watches, leases, sync_task) = Default::default();
-        let balancer = Arc::clone(balancer);
-        Client::on(Arc::new(Core { config: Arc::new(config), balancer, tokens, watches, leases, sync_task }))
+        Client::on(Core::new(Arc::new(config), Arc::clone(balancer), tokens))
+    }
+
+    /// Returns a clone with its own watch and lease streams on the same connections.
+    pub(crate) fn with_own_streams(&self) -> Client {
+        let Core { config, balancer, tokens, .. } = &*self.core;
+        let config = Arc::new(Config { sync_interval: None, ..(**config).clone() });
+        Client { core: Core::new(config, Arc::clone(balancer), Arc::clone(tokens)), scope: self.scope.clone() }
+    }
+
+    /// Returns a client for the same namespace whose connections do not depend on this client's runtime.
+    pub(crate) fn standby(&self) -> Client {
+        let Core { config, balancer, tokens, standby, .. } = &*self.core;
+        let mut standby = lock(standby);
+        let core = standby.upgrade().unwrap_or_else(|| {
+            let config = Config { fail_fast: true, sync_interval: None, on_failed_attempt: None, ..(**config).clone() };
+            let config = Arc::new(config);
+            Core::new(Arc::clone(&config), Arc::new(balancer.duplicate(config)), Arc::clone(tokens))
+        });
+        *standby = Arc::downgrade(&core);
+        Client { core, scope: Scope { namespace: self.scope.namespace.clone(), ..Scope::default() } }
     }
 
     /// Returns a handle for a shared background task, without this clone's timeout, namespace or layers.
@@ -143,7 +172,7 @@ impl Client {
         Client { core, scope: Scope::default() }
     }
 
-    /// Returns a clone with a different request timeout, or with no timeout for `None`.
+    /// Returns a clone with a different request timeout, or with no timeout for `None` or `Duration::MAX`.
     ///
     /// The timeout includes connecting and retries.
     ///

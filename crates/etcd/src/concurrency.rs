@@ -9,7 +9,8 @@
 //! ```
 //!
 //! These recipes use the same keys as Go's `concurrency` and `recipe` packages, so Rust and Go programs can share
-//! locks, elections and queues. A recipe stores its keys under `name/`. Do not store other keys there.
+//! locks, elections and queues, except [`WorkQueue`]. A recipe stores its keys under `name/`. Do not store other keys
+//! there. Unlike in Go, nested names such as `/mail` and `/mail/dead` are independent.
 //!
 //! # Sessions
 //!
@@ -22,23 +23,28 @@
 //! Dropping a future, for example in a timeout or `select!`, removes it from the wait queue, even if the request that
 //! creates its key is still in flight.
 //!
-//! Dropping a guard releases it in the background. To wait for the release, await `unlock`, `resign` or `leave`. Before
-//! the program exits, await [`Session::settled`] to let background releases finish.
+//! Dropping a guard releases it in the background. To wait for the release, await `unlock`, `resign` or `leave`.
+//! When the process exits, it waits up to two seconds for background releases. A guard that is never dropped, as in a
+//! crash or a call to [`std::process::exit`], is released when its lease expires.
 
 mod barrier;
 mod double_barrier;
 mod election;
 mod holder;
 mod key_lock;
+mod layout;
 mod mutex;
 mod observer;
+mod ownership;
 mod priority_queue;
 mod queue;
+mod registration;
 mod rw_lock;
 mod session;
 mod stm;
 mod wait;
 mod waiter;
+mod work_queue;
 
 pub use barrier::Barrier;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
@@ -48,9 +54,13 @@ pub use mutex::{Guard, Mutex};
 pub use observer::Observer;
 pub use priority_queue::PriorityQueue;
 pub use queue::Queue;
+pub use registration::Registration;
 pub use rw_lock::RwLock;
 pub use session::Session;
 pub use stm::{Attempt, Committed, Isolation, Stm};
+#[cfg(feature = "serde")]
+pub(crate) use wait::random;
+pub use work_queue::{Job, WorkQueue};
 
 /// The former name of [`BarrierGuard`].
 #[deprecated(note = "renamed to `BarrierGuard`")]

@@ -1,10 +1,15 @@
 //! Defines the client's configuration.
 
 use crate::Status;
+#[cfg(not(no_tls))]
 use crate::tls::Tls;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+
+/// A timeout of a century or more means no limit. Adding it to the current time could overflow.
+const UNLIMITED: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// The callback type of [`ClientBuilder::on_failed_attempt`](crate::ClientBuilder::on_failed_attempt).
 pub type Listener = Arc<dyn Fn(&FailedAttempt<'_>) + Send + Sync>;
@@ -29,6 +34,8 @@ pub(crate) struct Config {
     pub(crate) dial_timeout: Duration,
     /// How long a request waits for any connection. `None` waits indefinitely.
     pub(crate) connection_wait: Option<Duration>,
+    /// Whether a request stops waiting once a connection attempt has failed at every endpoint.
+    pub(crate) fail_fast: bool,
     pub(crate) keep_alive_time: Duration,
     pub(crate) keep_alive_timeout: Duration,
     pub(crate) timeout: Option<Duration>,
@@ -38,6 +45,7 @@ pub(crate) struct Config {
     pub(crate) stream_window_bytes: u32,
     pub(crate) user: Option<(String, String)>,
     pub(crate) token: Option<String>,
+    #[cfg(not(no_tls))]
     pub(crate) tls: Option<Tls>,
     pub(crate) on_failed_attempt: Option<Listener>,
     /// How often to sync the endpoints. `None` disables syncing.
@@ -47,8 +55,17 @@ pub(crate) struct Config {
 /// Omits credentials.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Config").field("timeout", &self.timeout).field("tls", &self.tls).finish_non_exhaustive()
+        let mut fields = f.debug_struct("Config");
+        fields.field("timeout", &self.timeout);
+        #[cfg(not(no_tls))]
+        fields.field("tls", &self.tls);
+        fields.finish_non_exhaustive()
     }
+}
+
+/// Returns when a timeout that starts now expires, or `None` if there is no limit.
+pub(crate) fn deadline_after(timeout: Option<Duration>) -> Option<Instant> {
+    timeout.filter(|&timeout| timeout < UNLIMITED).map(|timeout| Instant::now() + timeout)
 }
 
 /// One or more addresses: a string, a comma-separated string, or a list of strings.

@@ -1,8 +1,8 @@
 //! Shows how to solve common tasks with this crate.
 //!
-//! [Coming from Go](#coming-from-go) · [Service discovery](#service-discovery) ·
-//! [Configuration](#cached-configuration) · [Leader election](#leader-election) · [Counters](#atomic-counters) ·
-//! [Bulk operations](#bulk-reads-and-writes) · [JSON](#json-values) · [TLS](#tls-and-authentication) ·
+//! [Coming from Go](#coming-from-go) · [Configuration](#typed-configuration) ·
+//! [Service registration](#service-registration) · [Job worker](#job-worker) · [Leader election](#leader-election) ·
+//! [Counters](#atomic-counters) · [Bulk operations](#bulk-reads-and-writes) · [TLS](#tls-and-authentication) ·
 //! [Errors](#error-handling) · [Testing](#testing)
 //!
 //! # Coming from Go
@@ -20,64 +20,74 @@
 //! | `errors.Is(err, rpctypes.ErrCompacted)` | Match on `Err(Error::Compacted { .. })` |
 //! | `concurrency.NewSession`, `NewMutex` | [`Client::mutex`], which creates its own session |
 //!
-//! # Service discovery
+//! # Typed configuration
 //!
-//! A worker registers itself by writing a key with a lease. The lease can be lost, for example while the machine is
-//! suspended, so the worker registers in a loop:
+//! The `serde` feature stores values as JSON. A cache serves them from memory, and recovers from outages, compactions
+//! and restores:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
-//! use cetera_etcd::{Client, Error, Lease};
-//! use std::time::Duration;
-//!
-//! async fn register(client: &Client, address: &str) -> Result<Lease, Error> {
-//!     let lease = client.lease(Duration::from_secs(10)).await?;
-//!     client.put(format!("/workers/{address}"), "ready").lease(&lease).await?;
-//!     Ok(lease)
+//! #[derive(Default, serde::Deserialize, serde::Serialize)]
+//! struct Config {
+//!     threads: u32,
+//!     verbose: bool,
 //! }
 //!
-//! async fn stay_registered(client: Client, address: &str) {
-//!     loop {
-//!         match register(&client, address).await {
-//!             Ok(lease) => println!("registration lost: {}", lease.lost().await),
-//!             Err(error) => println!("failed to register: {error}"),
-//!         }
-//!         tokio::time::sleep(Duration::from_secs(1)).await;
-//!     }
-//! }
+//! // Change one field without losing a concurrent update.
+//! client.update_json("/config/api", |old| Config { threads: 4, ..old.unwrap_or_default() }).await?;
 //!
-//! tokio::spawn(stay_registered(client.clone(), "10.0.0.1:8080"));
-//!
-//! // Other processes keep a list of workers that stays correct across reconnects:
-//! let mut workers = std::collections::BTreeMap::new();
-//! let mut changes = client.list_watch("/workers/");
-//! while let Some(change) = changes.try_next().await? {
-//!     change.apply(&mut workers);
-//!     println!("{} workers", workers.len());
-//! #   if !workers.is_empty() { break }
-//! }
+//! let cache = client.cache("/config/").await?;
+//! let config: Config = cache.get_json("/config/api")?.unwrap_or_default();
+//! println!("{} threads (stale: {})", config.threads, cache.is_stale());
+//! # assert_eq!(config.threads, 4);
 //! # }
 //! ```
 //!
-//! `Client::service` does the same in the format of Go's `naming/endpoints`, and can create a load-balanced `tonic`
-//! channel.
+//! To react to changes, use `Watch::json` or [`Cache::list_watch`](crate::Cache::list_watch).
 //!
-//! # Cached configuration
+//! # Service registration
 //!
-//! A cache serves reads from memory and recovers from lost connections and compactions automatically:
+//! An instance stays registered until its registration is dropped, even if an outage outlasts its lease. After a
+//! crash, it disappears within the TTL:
 //!
 //! ```
 //! # cetera_testing::example! { |client|
-//! # client.put("/config/threads", "4").await?;
-//! let config = client.cache("/config/").await?;
-//! let threads = config.get("/config/threads").and_then(|kv| kv.value_str().parse().ok()).unwrap_or(1);
-//! # assert_eq!(threads, 4);
+//! use std::time::Duration;
 //!
-//! // To react to changes as they happen:
-//! let mut changes = config.list_watch("/config/threads");
-//! while let Some(change) = changes.try_next().await? {
-//!     println!("{change:?}");
-//! #   break;
+//! let greeter = client.service("/services/greeter");
+//! let registration = greeter.register("10.0.0.1:8080", Duration::from_secs(10)).await?;
+//!
+//! // In another process:
+//! for instance in greeter.instances().await? {
+//!     println!("instance at {}", instance.address);
+//! }
+//! # assert_eq!(greeter.instances().await?.len(), 1);
+//! # }
+//! ```
+//!
+//! `Service::changes` streams the instances, and `Service::channel` balances `tonic` requests across them. For a key
+//! and value of your own, use [`Client::register`].
+//!
+//! # Job worker
+//!
+//! An item is delivered again unless its worker acknowledges it. This worker sets aside items that keep failing:
+//!
+//! ```
+//! # cetera_testing::example! { |client|
+//! # async fn send_mail(_: &[u8]) -> Result<(), ()> { Err(()) }
+//! let (mail, dead) = (client.work_queue("/mail"), client.work_queue("/mail/dead"));
+//! mail.enqueue("welcome message").await?;
+//! loop {
+//!     let job = mail.dequeue().await?;
+//!     if job.deliveries() > 5 {
+//!         dead.enqueue(&job.item().value).await?;
+//!     } else if send_mail(&job.item().value).await.is_err() {
+//!         continue; // Dropping the job returns its item to the queue.
+//!     }
+//!     if let Err(error) = job.ack().await {
+//!         eprintln!("the item may be delivered again: {error}");
+//!     }
+//! #   break assert_eq!((mail.backlog().await?, dead.backlog().await?), (0, 1));
 //! }
 //! # }
 //! ```
@@ -147,21 +157,6 @@
 //! let mut found = client.get("/people/").prefix().stream();
 //! while let Some(kv) = found.try_next().await? {
 //!     println!("{} = {}", kv.key_str(), kv.value_str());
-//! }
-//! # }
-//! ```
-//!
-//! # JSON values
-//!
-//! Values are bytes, so any serialization format works:
-//!
-//! ```
-//! # cetera_testing::example! { |client|
-//! let job = serde_json::json!({ "command": "echo hello", "every": "5m" });
-//! client.put("/cron/jobs/7", serde_json::to_vec(&job)?).await?;
-//! for kv in client.get("/cron/jobs/").prefix().await? {
-//!     let job: serde_json::Value = serde_json::from_slice(&kv.value)?;
-//!     println!("{}", job["command"]);
 //! }
 //! # }
 //! ```

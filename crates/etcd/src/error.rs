@@ -3,6 +3,8 @@
 use crate::{Code, Status};
 use std::fmt;
 
+const ROLLED_BACK: &str = "the cluster was restored to an older state; read the keys again and start a new watch";
+
 macro_rules! errors {
     ($($name:ident $(($_etcd:ident))? $code:ident $text:literal,)*) => {
         /// The error type for client operations.
@@ -62,6 +64,15 @@ macro_rules! errors {
             NoElected,
             /// The double barrier already has all its participants.
             BarrierFull,
+            /// The cluster has lost revisions that a watch had reached, usually because it was restored from a backup.
+            RolledBack,
+            /// A value could not be converted to or from JSON.
+            Json {
+                /// The key of the value.
+                key: String,
+                /// The conversion error.
+                cause: String,
+            },
             /// Any other gRPC error.
             Status {
                 /// The gRPC status code.
@@ -77,6 +88,7 @@ macro_rules! errors {
                 Some(match text {
                     $($text => Error::$name,)*
                     "etcdserver: mvcc: required revision has been compacted" => Error::Compacted { revision: 0 },
+                    ROLLED_BACK => Error::RolledBack,
                     _ => return None,
                 })
             }
@@ -104,6 +116,11 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         *self == Error::DeadlineExceeded || Status::from(self.clone()).is_transient()
     }
+
+    /// Returns `true` if a watch cannot continue, but reading the keys again recovers from the error.
+    pub(crate) fn needs_reload(&self) -> bool {
+        matches!(self, Error::Compacted { .. } | Error::RolledBack)
+    }
 }
 
 impl fmt::Display for Error {
@@ -124,6 +141,8 @@ impl fmt::Display for Error {
             Error::NotElected => f.write_str("this candidate is not the leader"),
             Error::NoElected => f.write_str("the election has no leader"),
             Error::BarrierFull => f.write_str("the barrier is full"),
+            Error::RolledBack => f.write_str(ROLLED_BACK),
+            Error::Json { key, cause } => write!(f, "invalid JSON value for key {key:?}: {cause}"),
             Error::Status { code, message } => write!(f, "{code}: {message}"),
             etcd => f.write_str(etcd.code_and_text().map_or("unknown etcd error", |(_, text)| text)),
         }
@@ -155,6 +174,7 @@ impl From<Error> for Status {
             Error::Compacted { .. } => {
                 Status::new(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
             }
+            Error::RolledBack => Status::new(Code::OutOfRange, text),
             Error::DeadlineExceeded => Status::deadline(),
             Error::Unreachable { cause } => Status::unreachable(cause),
             Error::Disconnected { cause } => Status::broken(cause),

@@ -1,7 +1,8 @@
 //! Grants, renews and revokes leases.
 
 use crate::client::{Registration, RetryPolicy, State, duration};
-use crate::{Client, Error, Header, LeaseId, LeaseLost, Renewal};
+use crate::release::{Release, Request};
+use crate::{Client, Error, Header, LeaseId, LeaseLost, Put, PutResponse, Renewal};
 use ::bytes::Bytes;
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
@@ -14,6 +15,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -42,6 +44,8 @@ impl From<&Lease> for LeaseId {
 /// ```
 pub struct Lease {
     pub(crate) client: Client,
+    /// The runtime for background work, which a destructor may start outside any runtime.
+    pub(crate) runtime: Handle,
     registration: Arc<Registration>,
 }
 
@@ -52,7 +56,7 @@ impl Lease {
         let state = watch::Sender::new(State { renewals: 0, last, expires_at, lost: None });
         let registration = Arc::new(Registration { id: last.id.get(), state });
         client.keep(&registration, expires_at);
-        Lease { client: client.clone(), registration }
+        Lease { client: client.clone(), runtime: Handle::current(), registration }
     }
 
     /// Returns the lease ID.
@@ -94,9 +98,29 @@ impl Lease {
     /// Stops renewing the lease and marks it as lost.
     pub(crate) fn mark_lost(&self, reason: LeaseLost) {
         self.client.forget(&self.registration);
-        self.registration.state.send_modify(|state| {
-            state.lost.get_or_insert(reason);
-        });
+        self.registration.mark_lost(reason);
+    }
+
+    /// Returns `true` if the lease expired on the server or was revoked.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.registration.state.borrow().lost == Some(LeaseLost::Ended)
+    }
+
+    /// Records that a response showed the lease to be gone.
+    pub(crate) fn report_ended(&self) {
+        if self.is_alive() {
+            tracing::warn!(lease = %self.id(), reason = %LeaseLost::Ended, "lease lost");
+        }
+        self.mark_lost(LeaseLost::Ended);
+    }
+
+    /// Revokes the lease without waiting, unless it is known to have ended.
+    pub(crate) fn revoke_in_background(&self) {
+        if !self.has_ended() {
+            self.mark_lost(LeaseLost::Ended);
+            Release { client: self.client.for_shared_task(), request: Request::Revoke(self.id()), ttl: self.ttl() }
+                .spawn(&self.runtime);
+        }
     }
 
     /// Revokes the lease, which deletes its keys and wakes the tasks waiting in [`Lease::lost`].
@@ -194,6 +218,41 @@ pub struct TimeToLive {
 fn seconds(ttl: Duration) -> i64 {
     let whole = ttl.as_secs().saturating_add(u64::from(ttl.subsec_nanos() > 0));
     i64::try_from(whole).unwrap_or(i64::MAX)
+}
+
+impl Put<Client> {
+    /// Sends the put with a new lease that is not renewed, so that the key is deleted after `ttl`.
+    ///
+    /// The TTL is rounded up to whole seconds, and the server may increase it. Writing the key again replaces its TTL.
+    ///
+    /// ```
+    /// # cetera_testing::example! { |client|
+    /// client.put("/cache/weather", "sunny").ttl(std::time::Duration::from_secs(60)).await?;
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Invalid`] if `ttl` is zero, or the put also has [`Put::lease`] or [`Put::ignore_lease`].
+    pub async fn ttl(self, ttl: Duration) -> Result<PutResponse, Error> {
+        if ttl.is_zero() {
+            return Err(Error::Invalid("the TTL must be greater than zero".to_string()));
+        }
+        if self.request.lease != 0 || self.request.ignore_lease {
+            return Err(Error::Invalid("a put cannot have both a TTL and a lease".to_string()));
+        }
+        let client = self.client.clone();
+        let lease = client.grant_lease(ttl).await?;
+        let written = self.lease(lease).await;
+        // Revoking the lease of a put that may have been applied would delete the key.
+        if written.as_ref().is_err_and(|error| !error.is_transient())
+            && client.time_to_live(lease).await.is_ok_and(|lease| lease.keys.is_empty())
+        {
+            // If this fails, the lease expires on its own.
+            let _ = client.revoke_lease(lease).await;
+        }
+        written
+    }
 }
 
 impl Client {

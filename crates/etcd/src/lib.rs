@@ -35,8 +35,10 @@
 //! | Read large ranges | [`Get::stream`], [`Get::pages`] |
 //! | Update keys atomically | [`Client::txn`] with [`Compare`], or [`Client::stm`] |
 //! | Watch for changes | [`Client::watch`], [`Client::list_watch`], [`Client::cache`] |
-//! | Delete keys when their owner dies | [`Client::lease`] |
+//! | Delete keys when their owner dies | [`Client::lease`], [`Client::register`] |
+//! | Delete a key after a time | [`Put::ttl`] |
 //! | Take a lock or elect a leader | [`Client::mutex`], [`Client::election`] |
+//! | Distribute jobs among workers | [`Client::work_queue`] |
 //! | Use barriers and queues | [`concurrency`] |
 //! | Confine a client to a key prefix | [`Client::namespace`] |
 //! | Configure timeouts, authentication and TLS | [`Client::builder`], [`Client::with_timeout`], [`Tls`] |
@@ -63,8 +65,12 @@
 //!
 //! - `naming` (default): service discovery with `Client::service`. Depends on `serde_json`.
 //! - `tonic`: load-balanced `tonic` channels with `Service::channel`. Implies `naming`.
+//! - `serde`: typed JSON values with `Client::get_json`, `Client::put_json`, `Client::update_json`, `Watch::json` and
+//!   `Cache::get_json`.
+//!
+//! The package `cetera-etcd-plain` is this crate without TLS. It builds faster and compiles no C code.
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod blocking;
@@ -78,6 +84,8 @@ pub mod cookbook;
 mod deprecated;
 mod error;
 mod execute;
+#[cfg(feature = "serde")]
+mod json;
 mod kubernetes;
 mod layer;
 mod lease;
@@ -89,9 +97,11 @@ mod naming;
 mod op;
 pub mod raw;
 mod reads;
+mod release;
 mod response;
 mod status;
 mod stream;
+#[cfg(not(no_tls))]
 mod tls;
 mod transport;
 mod users;
@@ -107,6 +117,8 @@ pub use config::{Endpoints, FailedAttempt, Listener};
 pub use deprecated::Answer;
 pub use error::Error;
 pub use execute::ResponseFuture;
+#[cfg(feature = "serde")]
+pub use json::{JsonEvent, JsonWatcher};
 pub use kubernetes::{Kubernetes, Optimistic, OptimisticResponse};
 pub use lease::{Lease, Renewals, TimeToLive};
 pub use lease_id::LeaseId;
@@ -122,6 +134,7 @@ pub use reads::pages::Pages;
 pub use response::{DeleteResponse, GetResponse, Header, KeyValue, OpResponse, PutResponse, TxnResponse};
 pub use status::Code;
 pub(crate) use status::Status;
+#[cfg(not(no_tls))]
 pub use tls::Tls;
 pub use users::{Access, Auth, AuthStatus, Permission};
 pub use watch::{Event, Watch, Watcher};

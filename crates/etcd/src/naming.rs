@@ -4,6 +4,7 @@
 #[cfg(feature = "tonic")]
 mod channel;
 
+use crate::concurrency::Registration;
 use crate::reads::list_watch::{Change, ListWatch};
 use crate::stream::awaited;
 use crate::{Client, Delete, Error, KeyValue, Put};
@@ -13,7 +14,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tracing::debug;
+
+/// The JSON field with an instance's ID, if its key is ambiguous. Go ignores it.
+const ID_FIELD: &str = "InstanceID";
 
 impl Client {
     /// Returns a handle to the service `name`, whose instances are stored under `name/`.
@@ -23,9 +28,7 @@ impl Client {
     /// use std::time::Duration;
     ///
     /// let greeter = client.service("greeter");
-    /// // The instance stays registered while the lease is alive.
-    /// let lease = client.lease(Duration::from_secs(10)).await?;
-    /// greeter.add("10.0.0.1:8080").lease(&lease).await?;
+    /// let registration = greeter.register("10.0.0.1:8080", Duration::from_secs(10)).await?;
     ///
     /// for instance in greeter.instances().await? {
     ///     println!("instance at {}", instance.address);
@@ -68,9 +71,11 @@ impl Instance {
         self
     }
 
+    /// Parses an instance. Returns `None` if it is invalid or belongs to a service that is nested in this one.
     fn read(id: String, json: &[u8]) -> Option<Instance> {
         let Value::Object(fields) = serde_json::from_slice(json).ok()? else { return None };
         let mut instance = Instance { id, address: String::new(), metadata: Value::Null };
+        let explicit_id = fields.get(ID_FIELD).and_then(Value::as_str).map(str::to_owned);
         for (name, value) in fields {
             // Go matches JSON field names case-insensitively.
             match (name.to_ascii_lowercase().as_str(), value) {
@@ -81,7 +86,10 @@ impl Instance {
                 _ => {}
             }
         }
-        Some(instance)
+        // An ID may contain slashes, so only `NAME/ADDRESS` and an explicit ID reveal a nested service.
+        let own_id = explicit_id.as_ref().unwrap_or(&instance.address);
+        let nested = instance.id.strip_suffix(own_id).and_then(|rest| rest.strip_suffix('/'));
+        nested.is_none_or(|name| name.ends_with(":/")).then_some(instance)
     }
 }
 
@@ -112,10 +120,22 @@ impl Service {
         format!("{}/{id}", self.name)
     }
 
-    /// Registers an instance, given as an address or an [`Instance`]. Attach a lease to the result, then await it.
+    /// Registers an instance, given as an address or an [`Instance`], while the returned value is alive.
+    ///
+    /// The registration survives outages and the loss of its lease; see [`Client::register`].
+    pub async fn register(&self, instance: impl Into<Instance>, ttl: Duration) -> Result<Registration, Error> {
+        let Put { request, .. } = self.add(instance);
+        self.client.register(request.key, request.value, ttl).await
+    }
+
+    /// Writes an instance once. Attach a lease to the result, then await it.
     pub fn add(&self, instance: impl Into<Instance>) -> Put<Client> {
         let instance = instance.into();
-        self.client.put(self.key(&instance.id), instance.to_string())
+        let (key, mut json) = (self.key(&instance.id), instance.to_string());
+        if instance.id != instance.address && key.matches('/').count() > 1 {
+            json.insert_str(json.len() - 1, &format!(r#","{ID_FIELD}":{}"#, Value::from(instance.id)));
+        }
+        self.client.put(key, json)
     }
 
     /// Deregisters an instance. Await the result to send the request.
@@ -161,7 +181,7 @@ impl Service {
     fn instance(&self, kv: &KeyValue) -> Option<Instance> {
         let instance = Instance::read(self.id(kv), &kv.value);
         if instance.is_none() {
-            debug!(key = %kv.key_str(), "ignoring a value that is not a service instance");
+            debug!(key = %kv.key_str(), "ignoring a value that is not an instance of this service");
         }
         instance
     }

@@ -4,6 +4,7 @@ pub(crate) mod balancer;
 pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod endpoint;
+pub(crate) mod health;
 pub(crate) mod message;
 pub(crate) mod parts;
 mod preface;

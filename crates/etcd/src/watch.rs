@@ -3,7 +3,7 @@
 use crate::bytes::{OPEN, all_from, all_with_prefix};
 use crate::client::{Command, Layer, Queue, Scope, Taken, reason};
 use crate::namespace::Namespace;
-use crate::{Client, Code, Error, IntoBytes, KeyValue, Status};
+use crate::{Client, Code, Error, GetResponse, IntoBytes, KeyValue, Status};
 use cetera_proto::etcdserverpb::watch_create_request::FilterType;
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use cetera_proto::mvccpb;
@@ -102,14 +102,30 @@ impl Watch {
         self
     }
 
-    async fn begin(self) -> Result<Watcher, Error> {
+    /// Starts a watch that leaves a stalled member within seconds, even if the client is otherwise idle.
+    pub(crate) async fn monitored(self) -> Result<Watcher, Error> {
+        self.begin(true, None).await
+    }
+
+    /// Starts a monitored watch for the changes after `listing`, which has all keys of the watched range.
+    pub(crate) async fn after(self, listing: &GetResponse) -> Result<Watcher, Error> {
+        // Progress notifications keep an idle watch's resume revision ahead of compaction.
+        self.from_revision(listing.revision() + 1).progress_notify().begin(true, Some(listing)).await
+    }
+
+    async fn begin(self, is_monitored: bool, listing: Option<&GetResponse>) -> Result<Watcher, Error> {
         let Watch { mut request, client } = self;
         if request.key.is_empty() {
             // Servers treat an empty key as `\0`.
             request.key = OPEN;
         }
         client.scope.namespace.prefix_range(&mut request.key, &mut request.range_end)?;
-        let raw = RawWatcher::new(&client, request);
+        let mut queue = Queue::new(request);
+        queue.is_monitored = is_monitored;
+        if let Some(listing) = listing {
+            queue.continue_listing(listing, &client.scope.namespace);
+        }
+        let raw = RawWatcher::start(&client, queue);
         let created = raw.created();
         match client.scope.timeout {
             Some(timeout) => tokio::time::timeout(timeout, created).await.map_err(|_| Error::DeadlineExceeded)?,
@@ -127,7 +143,7 @@ impl IntoFuture for Watch {
     type Output = Result<Watcher, Error>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.begin())
+        Box::pin(self.begin(false, None))
     }
 }
 
@@ -201,8 +217,8 @@ impl Watcher {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::Compacted`] if the watch needs revisions that were compacted, or another permanent error such
-    /// as [`Error::PermissionDenied`].
+    /// Returns [`Error::Compacted`] if the watch needs revisions that were compacted, [`Error::RolledBack`] if the
+    /// cluster was restored to an older state, or another permanent error such as [`Error::PermissionDenied`].
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         poll_fn(|cx| self.poll_event(cx)).await
     }
@@ -250,6 +266,11 @@ impl Watcher {
     /// Returns a handle for requesting progress from another task.
     pub(crate) fn progress(&self) -> Progress {
         self.raw.progress()
+    }
+
+    /// Removes the buffered events of `revision`.
+    pub(crate) fn rest_of(&mut self, revision: i64) -> impl Iterator<Item = Event> {
+        self.events.drain(..self.events.partition_point(|event| event.revision() <= revision))
     }
 
     /// Returns the error if the server did not create the watch.
@@ -335,7 +356,11 @@ pub struct RawWatcher {
 impl RawWatcher {
     /// Starts a watch. Must be called within a Tokio runtime.
     pub fn new(client: &Client, request: WatchCreateRequest) -> RawWatcher {
-        let queue = Arc::new(Queue::new(request));
+        RawWatcher::start(client, Queue::new(request))
+    }
+
+    fn start(client: &Client, queue: Queue) -> RawWatcher {
+        let queue = Arc::new(queue);
         let commands = client.subscribe(&queue);
         RawWatcher { queue, commands }
     }
@@ -384,7 +409,7 @@ impl RawWatcher {
 /// A handle for requesting progress notifications, created by [`RawWatcher::progress`].
 #[derive(Clone, Debug)]
 pub struct Progress {
-    queue: Arc<Queue>,
+    pub(crate) queue: Arc<Queue>,
     commands: UnboundedSender<Command>,
 }
 

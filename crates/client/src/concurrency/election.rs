@@ -28,10 +28,12 @@ impl<'s> Election<'s> {
     /// Enters the election with `value` and waits until this session is elected. Dropping the future withdraws the
     /// candidacy.
     pub async fn campaign(&mut self, value: impl IntoBytes) -> Result<(), RecipeError> {
-        if !self.key().is_empty() {
-            return self.proclaim(value).await;
+        let value = value.into_bytes();
+        match self.proclaim(value.clone()).await {
+            Err(RecipeError::NotLeader) => {}
+            proclaimed => return proclaimed,
         }
-        let leading = self.etcd.campaign(value.into_bytes()).await?;
+        let leading = self.etcd.campaign(value).await?;
         self.session.elections.lock().insert(self.prefix.clone(), leading);
         Ok(())
     }
@@ -66,7 +68,7 @@ impl<'s> Election<'s> {
 
     /// Returns the current leader's key and value.
     pub async fn leader(&self) -> Result<RangeResponse, RecipeError> {
-        let found = self.session.client().get(Get::new(self.prefix.clone()).first_created()).await?;
+        let found = find_leader(self.session.client(), &self.prefix).await?;
         if found.kvs.is_empty() { Err(RecipeError::NoLeader) } else { Ok(found) }
     }
 
@@ -142,20 +144,38 @@ impl Observer {
     }
 }
 
+/// Returns false for a key of an election with a nested name.
+fn is_candidate(prefix: &[u8], kv: &KeyValue) -> bool {
+    kv.key.strip_prefix(prefix).is_some_and(|rest| !rest.contains(&b'/'))
+}
+
+/// Reads the oldest candidate.
+async fn find_leader(client: &Client, prefix: &Bytes) -> Result<RangeResponse, RecipeError> {
+    let oldest = Get::new(prefix.clone()).first_created();
+    let mut found = client.get(oldest.clone()).await?;
+    if !found.kvs.iter().all(|kv| is_candidate(prefix, kv)) {
+        found = client.get(oldest.limit(0)).await?;
+        found.kvs.retain(|kv| is_candidate(prefix, kv));
+        (found.count, found.more) = (found.kvs.len() as i64, found.kvs.len() > 1);
+        found.kvs.truncate(1);
+    }
+    Ok(found)
+}
+
 /// Waits for a leader and returns its key with the revision at which it was observed.
 async fn wait_for_leader(client: Client, prefix: Bytes) -> Result<(RangeResponse, i64), RecipeError> {
-    let found = client.get(Get::new(prefix.clone()).first_created()).await?;
+    let found = find_leader(&client, &prefix).await?;
     let revision = found.header.as_ref().map_or(0, |h| h.revision);
     if !found.kvs.is_empty() {
         return Ok((RangeResponse { kvs: found.kvs, header: found.header, ..Default::default() }, revision));
     }
-    let mut watcher = client.watch(Watch::new(prefix).prefix().revision(revision));
+    let mut watcher = client.watch(Watch::new(prefix.clone()).prefix().revision(revision));
     while let Some(response) = watcher.next().await? {
         if let Some(reason) = watch_error(&response) {
             return Err(RecipeError::WatchLost(reason));
         }
-        let put = response.events.iter().find(|e| e.r#type == EventType::Put as i32);
-        if let Some(kv) = put.and_then(|e| e.kv.clone()) {
+        let puts = response.events.iter().filter(|e| e.r#type == EventType::Put as i32);
+        if let Some(kv) = puts.filter_map(|e| e.kv.clone()).find(|kv| is_candidate(&prefix, kv)) {
             let revision = kv.mod_revision;
             return Ok((one(response.header, kv, revision), revision));
         }

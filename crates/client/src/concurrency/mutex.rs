@@ -36,7 +36,7 @@ impl<'s> Mutex<'s> {
 
     /// Waits until the lock is acquired. Dropping the future removes this session from the wait queue.
     pub async fn lock(&mut self) -> Result<(), RecipeError> {
-        if !self.has_session() {
+        if !self.is_held().await? {
             self.hold(self.etcd.lock().await?);
         }
         Ok(())
@@ -44,16 +44,28 @@ impl<'s> Mutex<'s> {
 
     /// Acquires the lock without waiting. Fails with [`RecipeError::Locked`] if another session holds it.
     pub async fn try_lock(&mut self) -> Result<(), RecipeError> {
-        if !self.has_session() {
+        if !self.is_held().await? {
             self.hold(self.etcd.try_lock().await?);
         }
         Ok(())
     }
 
     /// Returns true if the session already holds the lock, in which case it must not wait for itself.
-    fn has_session(&mut self) -> bool {
+    async fn is_held(&mut self) -> Result<bool, RecipeError> {
         self.mine = self.session.locks.lock().get(&self.prefix).map(Place::of);
-        self.mine.is_some()
+        let Some(Place { key, created, .. }) = &self.mine else { return Ok(false) };
+        let session = &self.session.etcd;
+        if session.is_alive() && session.client().get(key).await?.iter().any(|kv| kv.create_revision == *created) {
+            return Ok(true);
+        }
+        self.session.locks.lock().retain(|_, guard| guard.key() != key || guard.fencing_token() != *created);
+        self.mine = None;
+        if !session.is_alive() {
+            return Err(RecipeError::SessionExpired);
+        }
+        // The dropped guard keeps the key reserved until its cleanup has finished.
+        session.settled().await;
+        Ok(false)
     }
 
     fn hold(&mut self, guard: Guard) {

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 /// A lease that is kept alive for as long as this value exists and can reach the cluster.
 ///
-/// If the session is dropped without [`Session::close`], the lease is left to expire.
+/// If the session is dropped without [`Session::close`], the lease is left to expire. Its locks and leaderships are
+/// released then, or when the process exits normally.
 pub struct Session {
     client: Client,
     pub(super) etcd: concurrency::Session,
@@ -60,7 +61,8 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // Orphan the session first, so that the guards dropped after it do not release their keys.
+        self.locks.lock().drain().for_each(|(_, guard)| guard.keep_until_exit());
+        self.elections.lock().drain().for_each(|(_, leadership)| leadership.keep_until_exit());
         self.etcd.clone().orphan();
     }
 }

@@ -1,6 +1,6 @@
 //! Implements a wait queue of keys, ordered by creation revision.
 
-use super::{change, failed, line};
+use super::{change, failed, first, line};
 use crate::connection::{Connection, MethodId};
 use crate::pb::etcdserverpb::response_op::Response;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, RangeResponse, ResponseHeader, TxnResponse};
@@ -56,19 +56,19 @@ impl Place {
     /// Waits until the queue has no older key.
     async fn wait(&mut self, connection: &Connection, line: &[u8]) -> Result<()> {
         let before = GetOptions::new()
-            .with_prefix()
-            .with_limit(1)
             .with_sort(SortTarget::Create, SortOrder::Descend)
             .with_max_create_revision(self.revision - 1)
             .with_keys_only();
         loop {
-            let found: RangeResponse = connection.read(MethodId::Range, before.clone().request(line)).await?;
-            self.header = found.header;
-            let Some(older) = found.kvs.into_iter().next() else { break };
-            change(connection, older.key, found.header).await?;
+            let (older, header) = first(connection, line, before.clone()).await?;
+            self.header = header;
+            let Some(older) = older else { break };
+            change(connection, older.key, header).await?;
         }
         let own: RangeResponse = connection.read(MethodId::Range, GetOptions::new().request(self.key.clone())).await?;
-        if own.kvs.is_empty() { Err(failed("mutex: session is expired")) } else { Ok(()) }
+        // A key that was deleted and created again is at the back of the queue.
+        let is_same = own.kvs.iter().any(|kv| kv.create_revision == self.revision);
+        if is_same { Ok(()) } else { Err(failed("mutex: session is expired")) }
     }
 
     async fn leave(self, connection: &Connection) {
@@ -99,5 +99,25 @@ async fn serve(
     let is_held = waited.is_ok();
     if told.send(waited.map(|()| place.clone())).is_err() || !is_held {
         place.leave(&connection).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ConnectOptions;
+
+    #[tokio::test]
+    async fn a_recreated_key_does_not_keep_its_place() {
+        let server = cetera_testing::Server::start().unwrap();
+        let connection = Connection::new(&[server.endpoint()], ConnectOptions::new()).await.unwrap();
+        Place::take(&connection, b"job/nested/", Vec::new(), 0).await.unwrap();
+        let mut waiter = Place::take(&connection, b"job/", Vec::new(), 0).await.unwrap();
+        let mut holder = Place::take(&connection, b"job/", Vec::new(), 0).await.unwrap();
+        waiter.clone().leave(&connection).await;
+        Place::take(&connection, b"job/", Vec::new(), waiter.lease).await.unwrap();
+
+        holder.wait(&connection, b"job/").await.unwrap();
+        assert!(waiter.wait(&connection, b"job/").await.is_err());
     }
 }

@@ -3,6 +3,7 @@
 use super::Client;
 use crate::Error;
 use crate::config::{Config, Endpoints, Listener};
+#[cfg(not(no_tls))]
 use crate::tls::Tls;
 use crate::transport::endpoint::Endpoint;
 use std::time::Duration;
@@ -39,6 +40,7 @@ impl ClientBuilder {
         let config = Config {
             dial_timeout,
             connection_wait: Some(dial_timeout),
+            fail_fast: false,
             keep_alive_time: Duration::from_secs(10),
             keep_alive_timeout: Duration::from_secs(6),
             timeout: None,
@@ -47,6 +49,7 @@ impl ClientBuilder {
             stream_window_bytes: STREAM_WINDOW_BYTES,
             user: None,
             token: None,
+            #[cfg(not(no_tls))]
             tls: None,
             on_failed_attempt: None,
             sync_interval: None,
@@ -75,7 +78,7 @@ impl ClientBuilder {
     }
     /// Sets the timeout for each request, including connecting and retries.
     ///
-    /// By default there is no timeout. [`Client::with_timeout`] overrides this setting.
+    /// By default, or with `Duration::MAX`, there is no timeout. [`Client::with_timeout`] overrides this setting.
     pub fn timeout(mut self, timeout: Duration) -> ClientBuilder {
         self.config.timeout = Some(timeout);
         self
@@ -103,6 +106,7 @@ impl ClientBuilder {
         self
     }
     /// Enables TLS for all endpoints except those with the `http` or `unix` scheme.
+    #[cfg(not(no_tls))]
     pub fn tls(mut self, tls: Tls) -> ClientBuilder {
         self.config.tls = Some(tls);
         self
@@ -157,6 +161,7 @@ impl ClientBuilder {
         if self.endpoints.is_empty() {
             return Err(Error::Invalid("no endpoints were specified".to_string()));
         }
+        #[cfg(not(no_tls))]
         if let Some(tls) = &self.config.tls {
             tls.check()?;
         }

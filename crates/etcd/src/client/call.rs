@@ -13,8 +13,9 @@ use prost::Message;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{Instrument, debug, debug_span};
 
+use super::failover::PROBE_DELAY;
 use super::{Client, MAX_ATTEMPTS, RETRY_DELAY, Token};
-use crate::config::FailedAttempt;
+use crate::config::{FailedAttempt, deadline_after};
 use crate::transport::balancer::Choice;
 use crate::transport::connection::Connection;
 use crate::transport::message::encode;
@@ -83,7 +84,7 @@ impl Client {
             return Err(Status::new(Code::ResourceExhausted, text));
         }
         let encoded = encode(request);
-        let deadline = self.scope.timeout.map(|timeout| Instant::now() + timeout);
+        let deadline = deadline_after(self.scope.timeout);
         let span = debug_span!("etcd", method = method.method().path);
         let attempts = self.attempts(method, retry, encoded, deadline, exchange).instrument(span);
         let Some(deadline) = deadline else { return attempts.await };
@@ -91,9 +92,13 @@ impl Client {
             Ok(response) => response,
             Err(_elapsed) => {
                 let mut status = Status::deadline();
-                if self.core.balancer.pick(Choice::Any).is_none() {
+                let connections = self.core.balancer.connections();
+                if connections.is_empty() {
                     // The request timed out because no endpoint is reachable, so report the connection errors.
                     status = Status { unreachable: true, message: self.core.balancer.failures(), ..status };
+                } else if connections.len() > 1 {
+                    // The timeout may be too short for the attempt to have started a probe.
+                    connections.iter().for_each(|connection| self.probe(connection, PROBE_DELAY));
                 }
                 self.report(method, "", 0, &status);
                 Err(status)
@@ -109,13 +114,19 @@ impl Client {
         deadline: Option<Instant>,
         exchange: impl Fn(Arc<Connection>, HeaderMap, Bytes) -> F,
     ) -> Result<T, Status> {
-        let mut attempt = 0;
+        let (mut attempt, mut moves) = (0, 0);
         let mut choice = Choice::Any;
         loop {
             let token = self.token().await?;
             let connection = self.connection(choice, method, attempt).await?;
             let metadata = self.metadata(&token, deadline);
-            let mut status = match exchange(Arc::clone(&connection), metadata, request.clone()).await {
+            let response = std::pin::pin!(exchange(Arc::clone(&connection), metadata, request.clone()));
+            let response = if retry == RetryPolicy::Yes || self.scope.caller_retries {
+                self.or_move_on(&connection, &mut moves, response).await
+            } else {
+                self.probing(&connection, response).await
+            };
+            let mut status = match response {
                 Ok(response) => return Ok(response),
                 Err(status) => status,
             };
@@ -179,19 +190,20 @@ impl Client {
         method: MethodId,
         request: &Q,
     ) -> Result<(S, Receiver<S>), Status> {
-        let mut choice = Choice::Any;
+        let (mut choice, mut moves) = (Choice::Any, 0);
         let attempts = async {
             for _ in 0..MAX_ATTEMPTS {
                 let token = self.token().await?;
                 let (mut requests, mut responses): (Sender<Q>, Receiver<S>) = self.open(method, &token, choice).await?;
                 requests.push(request);
+                let connection = Arc::clone(responses.connection());
                 let response = async {
                     requests.flush().await?;
                     requests.finish()?;
                     responses.message().await
                 };
-                let response = response.await;
-                choice = Choice::Not(responses.connection().id);
+                let response = self.or_move_on(&connection, &mut moves, response).await;
+                choice = Choice::Not(connection.id);
                 match response {
                     Ok(Some(response)) => return Ok((response, responses)),
                     Err(e) if e.needs_new_token() && self.refresh_token(&token, &mut choice).await? => {}
@@ -214,7 +226,7 @@ impl Client {
     }
 
     /// Builds the gRPC metadata for a request.
-    fn metadata(&self, token: &Token, deadline: Option<Instant>) -> HeaderMap {
+    pub(super) fn metadata(&self, token: &Token, deadline: Option<Instant>) -> HeaderMap {
         let mut metadata = HeaderMap::with_capacity(8);
         metadata.insert("client-api-version", HeaderValue::from_static("3.7"));
         if let Some(token) = &token.value {
@@ -224,9 +236,11 @@ impl Client {
             metadata.insert("hasleader", HeaderValue::from_static("true"));
         }
         if let Some(deadline) = deadline {
-            // gRPC limits the timeout to eight digits.
-            let ms = deadline.saturating_duration_since(Instant::now()).as_millis().clamp(1, 99_999_999);
-            if let Ok(text) = HeaderValue::try_from(format!("{ms}m")) {
+            // gRPC limits the timeout to eight digits. The client enforces a longer one by itself.
+            let ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
+            if ms <= 99_999_999
+                && let Ok(text) = HeaderValue::try_from(format!("{ms}m"))
+            {
                 metadata.insert("grpc-timeout", text);
             }
         }

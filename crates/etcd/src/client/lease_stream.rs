@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::debug;
+use tracing::{debug, warn};
 
 /// The bounds on the wait for a renewal response, which is a twelfth of the TTL. The wait doubles after each timeout in
 /// case the servers are slow rather than down.
@@ -34,7 +34,7 @@ const MAX_BACKOFF: Duration = Duration::from_millis(500);
 /// The reason that a lease was lost.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LeaseLost {
-    /// The lease expired on the server or was revoked.
+    /// The lease expired on the server or was revoked. A guard also reports this if its key was deleted.
     Ended,
     /// No server acknowledged a renewal before the TTL elapsed.
     NotRenewed,
@@ -87,6 +87,13 @@ pub(crate) fn duration(ttl: i64) -> Duration {
 pub(crate) struct Registration {
     pub(crate) id: i64,
     pub(crate) state: watch::Sender<State>,
+}
+
+impl Registration {
+    /// Marks the lease as lost. Returns `false` if it already was.
+    pub(crate) fn mark_lost(&self, reason: LeaseLost) -> bool {
+        self.state.send_if_modified(|state| state.lost.is_none() && state.lost.replace(reason).is_none())
+    }
 }
 
 /// The current state of a lease.
@@ -352,7 +359,9 @@ impl KeepAliveTask {
         let Some(lease) = self.leases.remove(&id) else { return };
         self.timers.remove(&(lease.deadline, id));
         for registration in lease.registration {
-            registration.state.send_modify(|state| state.lost = Some(reason.clone()));
+            if registration.mark_lost(reason.clone()) {
+                warn!(lease = %LeaseId::new(id), %reason, "lease lost");
+            }
         }
     }
 
@@ -365,6 +374,8 @@ impl KeepAliveTask {
 /// Marks the remaining leases as lost when the runtime shuts down.
 impl Drop for KeepAliveTask {
     fn drop(&mut self) {
-        self.lose_all(&LeaseLost::NotRenewed);
+        for registration in self.leases.values().flat_map(|lease| &lease.registration) {
+            registration.mark_lost(LeaseLost::NotRenewed);
+        }
     }
 }

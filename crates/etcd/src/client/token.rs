@@ -48,6 +48,10 @@ impl Tokens {
         let value = config.token.as_deref().and_then(header);
         Tokens { current: Mutex::new(Token { value, ..Token::default() }), login: tokio::sync::Mutex::new(()) }
     }
+
+    pub(super) fn current(&self) -> Token {
+        lock(&self.current).clone()
+    }
 }
 
 fn header(token: &str) -> Option<HeaderValue> {
@@ -59,7 +63,7 @@ fn header(token: &str) -> Option<HeaderValue> {
 impl Client {
     /// Returns the token to send, logging in first if necessary.
     pub(crate) async fn token(&self) -> Result<Token, Status> {
-        let token = lock(&self.core.tokens.current).clone();
+        let token = self.core.tokens.current();
         if token.generation == 0 && self.core.config.user.is_some() {
             return self.log_in(&token, Choice::Any).await;
         }
@@ -106,7 +110,7 @@ impl Client {
     async fn replace_token(self, generation: u64, first: Choice) -> Result<Token, Status> {
         let tokens = &self.core.tokens;
         let _guard = tokens.login.lock().await;
-        let current = lock(&tokens.current).clone();
+        let current = tokens.current();
         if current.generation != generation {
             return Ok(current);
         }

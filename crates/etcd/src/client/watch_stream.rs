@@ -5,30 +5,40 @@
 //!
 //! The task never waits for a reader. If a watch buffers too much, the task cancels only that watch on the server, and
 //! recreates it at the next revision once the reader has caught up.
+//!
+//! On a new stream, established watches resume only after [`history`] has ruled out a restore.
 
+mod history;
 pub(super) mod queue;
 
+use super::failover::PROBE_DELAY;
 use super::{Client, Token};
 use crate::status::is_token_rejected;
 use crate::transport::balancer::{Choice, lock};
+use crate::transport::connection::Connection;
 use crate::transport::stream::{Receiver, Sender};
-use crate::{Code, Status};
+use crate::{Code, Error, Status};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use cetera_proto::services::MethodId;
 use queue::Queue;
 use std::collections::{HashMap, VecDeque};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep};
-use tracing::debug;
+use tracing::{debug, warn};
 
 /// The bounds of the exponential backoff for reopening the stream.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_millis(500);
 /// The watch ID of a response that applies to all watches, or to a watch that could not be created.
 const NO_ID: i64 = -1;
+/// How often the member is probed while the stream has a monitored watch.
+const MONITOR_INTERVAL: Duration = Duration::from_secs(3);
+/// The most progress notifications that can be waiting in etcd's send queue (contract W-19).
+const MAX_QUEUED_NOTIFICATIONS: u32 = 128;
 
 /// A command for the watch task. The channel is unbounded because each watch has only a few commands in flight.
 pub(crate) enum Command {
@@ -71,8 +81,11 @@ struct Hub {
     commands: UnboundedReceiver<Command>,
     /// All watches, including paused ones, keyed by the address of their queue.
     watches: HashMap<usize, Watched>,
-    /// Watches that are waiting for a "created" response, in request order.
-    pending: VecDeque<Arc<Queue>>,
+    /// Watches that are waiting for a "created" response, in request order, each with the value of
+    /// `unanswered_progress` at its request.
+    pending: VecDeque<(Arc<Queue>, u32)>,
+    /// The number of progress requests on this stream that have had no response. The server may ignore a request.
+    unanswered_progress: u32,
     /// Watches that are active on this stream, keyed by watch ID.
     created: HashMap<i64, Arc<Queue>>,
     token: Token,
@@ -80,8 +93,20 @@ struct Hub {
 
 struct Watched {
     queue: Arc<Queue>,
-    /// The server's watch ID, while the watch is active.
-    id: Option<i64>,
+    state: State,
+}
+
+/// The state of a watch on the current stream.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum State {
+    /// The watch is new or paused.
+    Idle,
+    /// The watch ran on an earlier stream, and is waiting for the history check.
+    Interrupted,
+    /// The create request has been sent.
+    Requested,
+    /// The watch is active with this ID.
+    Active(i64),
 }
 
 fn address(queue: &Arc<Queue>) -> usize {
@@ -95,6 +120,7 @@ impl Hub {
             commands,
             watches: HashMap::new(),
             pending: VecDeque::new(),
+            unanswered_progress: 0,
             created: HashMap::new(),
             token: Token::default(),
         }
@@ -108,13 +134,17 @@ impl Hub {
             let started = Instant::now();
             let Err(status) = self.serve(&mut choice).await else { continue };
             debug!(%status, "watch stream failed");
+            for watched in self.watches.values_mut() {
+                watched.queue.detach();
+                watched.state = if watched.queue.is_created() { State::Interrupted } else { State::Idle };
+            }
             if !self.should_retry(&status, &mut choice).await {
                 self.end_all(&status, |_| true);
                 continue;
             }
             if status.unreachable {
                 // Fail the watches that were never established. The others resume after reconnecting.
-                self.end_all(&status, |queue| !queue.is_created());
+                self.end_all(&status, |watched| !watched.queue.is_created());
             }
             if started.elapsed() > MAX_BACKOFF {
                 backoff = MIN_BACKOFF;
@@ -131,9 +161,9 @@ impl Hub {
         !must_report && self.client.should_reopen(status, &self.token, choice).await
     }
 
-    fn end_all(&mut self, status: &Status, which: impl Fn(&Queue) -> bool) {
+    fn end_all(&mut self, status: &Status, which: impl Fn(&Watched) -> bool) {
         self.watches.retain(|_, watched| {
-            let ends = which(&watched.queue);
+            let ends = which(watched);
             if ends {
                 watched.queue.end(Err(status.clone()));
             }
@@ -146,11 +176,14 @@ impl Hub {
     fn has_watches(&mut self) -> bool {
         self.pending.clear();
         self.created.clear();
+        self.unanswered_progress = 0;
         // New watches are sent to this task under the same lock.
         let mut hub = lock(&self.client.core.watches.0[usize::from(self.client.scope.require_leader)]);
         while let Ok(command) = self.commands.try_recv() {
             match command {
-                Command::Create(queue) => drop(self.watches.insert(address(&queue), Watched { queue, id: None })),
+                Command::Create(queue) => {
+                    self.watches.entry(address(&queue)).or_insert(Watched { queue, state: State::Idle });
+                }
                 Command::Forget(queue) => drop(self.watches.remove(&address(&queue))),
                 Command::Progress => {}
             }
@@ -166,48 +199,103 @@ impl Hub {
         self.token = self.client.token().await?;
         let (mut requests, mut responses): (Requests, Receiver<WatchResponse>) =
             self.client.open(MethodId::Watch, &self.token, *choice).await?;
-        *choice = Choice::Not(responses.connection().id);
-        let watches: Vec<_> = self.watches.values().map(|w| Arc::clone(&w.queue)).collect();
-        watches.into_iter().for_each(|queue| self.send_create(queue, &mut requests));
+        let (client, connection) = (Client::on(Arc::clone(&self.client.core)), Arc::clone(responses.connection()));
+        *choice = Choice::Not(connection.id);
+        self.create_all(State::Idle, &mut requests);
+
+        let interrupted = self.watches.values().filter(|watched| watched.state == State::Interrupted);
+        let positions: Vec<_> = interrupted.map(|watched| watched.queue.position()).collect();
+        let mut is_checking = !positions.is_empty();
+        let mut check = pin!(history::is_rolled_back(&client, positions));
+        let mut superseded = pin!(client.superseded(&connection));
+        let mut monitor = pin!(sleep(MONITOR_INTERVAL));
+        // Runs from a request until the next response.
+        let mut response_timer = pin!(sleep(PROBE_DELAY));
+        let mut expects_response = false;
         while !self.watches.is_empty() {
+            if requests.is_waiting() && !expects_response && client.core.balancer.len() > 1 {
+                expects_response = true;
+                response_timer.set(sleep(PROBE_DELAY));
+            }
             tokio::select! {
                 response = responses.message() => {
                     let response = response?.ok_or_else(|| Status::broken("the server closed the stream"))?;
-                    self.handle_response(response, &mut requests)?;
-                }
-                command = self.commands.recv() => {
-                    if let Some(command) = command {
-                        self.dispatch(command, &mut requests);
+                    expects_response = false;
+                    if response.created {
+                        self.handle_created(response, &connection, &mut requests)?;
+                    } else {
+                        self.handle_response(response, &mut requests);
                     }
                 }
+                Some(command) = self.commands.recv() => self.dispatch(command, &mut requests),
                 sent = requests.flush(), if requests.is_waiting() => sent?,
+                is_rolled_back = &mut check, if is_checking => {
+                    is_checking = false;
+                    self.resume(is_rolled_back, &mut requests);
+                }
+                () = &mut response_timer, if expects_response => {
+                    expects_response = false;
+                    client.probe(&connection, PROBE_DELAY);
+                }
+                () = &mut monitor => {
+                    monitor.set(sleep(MONITOR_INTERVAL));
+                    if self.watches.values().any(|watched| watched.queue.is_monitored) {
+                        client.probe(&connection, MONITOR_INTERVAL / 2);
+                    }
+                }
+                status = &mut superseded => return Err(status),
             }
         }
         Ok(())
     }
 
+    /// Resumes or ends the interrupted watches, depending on the result of the history check.
+    fn resume(&mut self, is_rolled_back: bool, requests: &mut Requests) {
+        if is_rolled_back {
+            warn!("the cluster was restored to an older state; ending its watches");
+            self.end_all(&Error::RolledBack.into(), |watched| watched.state == State::Interrupted);
+        } else {
+            self.create_all(State::Interrupted, requests);
+        }
+    }
+
+    fn create_all(&mut self, state: State, requests: &mut Requests) {
+        let watches = self.watches.values().filter(|watched| watched.state == state);
+        let queues: Vec<_> = watches.map(|watched| Arc::clone(&watched.queue)).collect();
+        queues.into_iter().for_each(|queue| self.send_create(queue, requests));
+    }
+
     /// Sends a create request, unless the watch is paused.
     fn send_create(&mut self, queue: Arc<Queue>, requests: &mut Requests) {
+        let mut state = State::Idle;
         if let Some(create) = queue.request() {
             requests.push(&request(RequestUnion::CreateRequest(create)));
-            self.pending.push_back(queue);
+            self.pending.push_back((Arc::clone(&queue), self.unanswered_progress));
+            state = State::Requested;
         }
+        self.watches.insert(address(&queue), Watched { queue, state });
     }
 
     fn dispatch(&mut self, command: Command, requests: &mut Requests) {
         match command {
             Command::Create(queue) => {
-                self.watches.insert(address(&queue), Watched { queue: Arc::clone(&queue), id: None });
-                self.send_create(queue, requests);
+                if self.watches.get(&address(&queue)).is_none_or(|watched| watched.state == State::Idle) {
+                    self.send_create(queue, requests);
+                }
             }
             Command::Forget(queue) => {
                 // A pending watch is canceled when its "created" response arrives.
-                if let Some(id) = self.watches.remove(&address(&queue)).and_then(|w| w.id) {
+                if let Some(Watched { state: State::Active(id), .. }) = self.watches.remove(&address(&queue)) {
                     self.cancel(id, requests);
                 }
             }
-            Command::Progress => requests.push(&request(RequestUnion::ProgressRequest(WatchProgressRequest {}))),
+            Command::Progress => self.request_progress(requests),
         }
+    }
+
+    fn request_progress(&mut self, requests: &mut Requests) {
+        self.unanswered_progress = self.unanswered_progress.saturating_add(1);
+        requests.push(&request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
     }
 
     fn cancel(&mut self, id: i64, requests: &mut Requests) {
@@ -215,34 +303,37 @@ impl Hub {
         requests.push(&request(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: id })));
     }
 
-    fn handle_response(&mut self, response: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
-        if response.created {
-            return self.handle_created(response, requests);
-        }
+    fn handle_response(&mut self, response: WatchResponse, requests: &mut Requests) {
         let id = response.watch_id;
         if id == NO_ID {
             // A progress notification. It does not apply to paused or pending watches.
-            self.created.values().for_each(|queue| queue.progress(&response));
-            return Ok(());
+            self.unanswered_progress = self.unanswered_progress.saturating_sub(1);
+            if self.created.values().filter(|queue| queue.progress(&response)).count() > 0 {
+                self.request_progress(requests);
+            }
+            return;
         }
         // Ignore responses that were in flight when the watch was canceled.
-        let Some(queue) = self.created.get(&id).cloned() else { return Ok(()) };
-        if response.canceled {
-            self.created.remove(&id);
+        let Some(queue) = self.created.get(&id).cloned() else { return };
+        if response.canceled || response.compact_revision != 0 {
+            // etcd keeps a compacted watcher, and sends the stream no progress, until the client cancels it.
+            self.cancel(id, requests);
             self.watches.remove(&address(&queue));
             queue.push(response);
         } else if queue.push(response) {
-            if let Some(watched) = self.watches.get_mut(&address(&queue)) {
-                watched.id = None;
-            }
+            self.watches.insert(address(&queue), Watched { queue, state: State::Idle });
             self.cancel(id, requests);
         }
-        Ok(())
     }
 
     /// Handles the response to the oldest pending create request.
-    fn handle_created(&mut self, response: WatchResponse, requests: &mut Requests) -> Result<(), Status> {
-        let queue = self
+    fn handle_created(
+        &mut self,
+        response: WatchResponse,
+        connection: &Arc<Connection>,
+        requests: &mut Requests,
+    ) -> Result<(), Status> {
+        let (queue, unanswered_progress) = self
             .pending
             .pop_front()
             .ok_or_else(|| Status::broken("the server created a watch that was not requested"))?;
@@ -257,7 +348,11 @@ impl Hub {
             }
             None => self.cancel(id, requests),
             Some(watched) => {
-                watched.id = Some(id);
+                watched.state = State::Active(id);
+                if queue.attach(connection, unanswered_progress.min(MAX_QUEUED_NOTIFICATIONS)) {
+                    // The reader's request may have been lost with an earlier stream.
+                    self.request_progress(requests);
+                }
                 queue.created(response.header.unwrap_or_default());
                 self.created.insert(id, queue);
             }

@@ -1,9 +1,10 @@
 //! Implements a barrier that synchronizes the start and the end of a computation.
 
 use super::Holder;
+use super::layout::{Layout, directory};
 use super::wait::{back_off, commit_idempotent, deletion, read, unique};
-use super::waiter::{Claim, Waiter, directory};
-use crate::{Client, Delete, Error, Get, IntoBytes, LeaseLost, Put, Txn};
+use super::waiter::{Claim, Waiter};
+use crate::{Client, Delete, Error, Get, GetResponse, IntoBytes, LeaseLost, Put, Txn};
 use ::bytes::Bytes;
 use std::cmp::Ordering;
 
@@ -60,11 +61,11 @@ impl DoubleBarrier {
         let session = self.holder.session().await?;
         let (client, keys) = (session.client(), &self.keys);
         let key = [&keys.waiters, unique().as_bytes()].concat().into();
-        let claim = Claim { key, value: Bytes::new(), prefix: keys.waiters.clone() };
+        let claim = Claim { key, value: Bytes::new(), prefix: keys.waiters.clone(), layout: Layout::Flat };
         let entering = async {
             let key_lock = session.key_locks().lock(&claim.key).await;
             let (waiter, _) = Waiter::take(&session, key_lock, &claim, Txn::new()).await?.ok_or(Error::LeaseLost)?;
-            let participants = read(client, &waiters(keys)).await?;
+            let participants = waiters(client, keys, 0).await?;
             let before = participants.kvs.iter().position(|kv| kv.key == waiter.kv.key).ok_or(Error::LeaseLost)?;
             let arrived_at = waiter.kv.create_revision;
             let opened_at = match (before + 1).cmp(&self.count) {
@@ -83,9 +84,12 @@ impl DoubleBarrier {
     }
 }
 
-/// Returns a read of all participants in arrival order.
-fn waiters(keys: &Keys) -> Get {
-    Get::new(&keys.waiters).prefix().sort_by_create_revision().keys_only()
+/// Reads the participants in arrival order, up to the revision `arrived_by` unless it is 0.
+async fn waiters(client: &Client, keys: &Keys, arrived_by: i64) -> Result<GetResponse, Error> {
+    let get = Get::new(&keys.waiters).prefix().sort_by_create_revision().max_create_revision(arrived_by).keys_only();
+    let mut found = read(client, &get).await?;
+    found.kvs.retain(|kv| Layout::Flat.owns(&keys.waiters, &kv.key));
+    Ok(found)
 }
 
 /// Waits until the `ready` key is written after the revision `after`. Returns the revision of that write.
@@ -99,7 +103,7 @@ async fn opened(client: &Client, ready: &Bytes, mut after: i64) -> Result<i64, E
         match waiting.await {
             Ok(Some(put)) => return Ok(put.revision()),
             Ok(None) => {}
-            Err(Error::Compacted { .. }) => {
+            Err(error) if error.needs_reload() => {
                 let found = read(client, &Get::new(ready)).await?;
                 if let Some(kv) = found.first().filter(|kv| kv.mod_revision > after) {
                     return Ok(kv.mod_revision);
@@ -132,7 +136,7 @@ impl BarrierGuard {
         let mut waiter = Some(waiter);
         let leaving = async {
             loop {
-                let found = read(client, &waiters(&keys).max_create_revision(opened_at)).await?;
+                let found = waiters(client, &keys, opened_at).await?;
                 let (Some(lowest), Some(highest)) = (found.kvs.first(), found.kvs.last()) else { return Ok(()) };
                 // The oldest participant waits for the others, newest first. The others leave immediately and wait for
                 // the oldest.
@@ -158,8 +162,10 @@ impl BarrierGuard {
         session.while_alive(leaving).await
     }
 
-    /// Waits until the session is lost and returns the reason.
+    /// Waits until the session is lost or the key is deleted, and returns the reason.
+    ///
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LeaseLost {
-        self.waiter.session.lost().await
+        self.waiter.lost().await
     }
 }

@@ -1,6 +1,7 @@
 //! Implements leader election, in which the oldest candidate is the leader.
 
-use super::waiter::{Claim, Waiter, directory, own_key};
+use super::layout::{Layout, directory, leader};
+use super::waiter::{Claim, Waiter, own_key};
 use super::{Holder, Observer, Session};
 use crate::{Client, Compare, Error, Header, IntoBytes, KeyValue, LeaseLost, Put, Txn};
 use ::bytes::Bytes;
@@ -51,8 +52,12 @@ impl Election {
     /// reach a server.
     pub async fn campaign(&self, proposal: impl IntoBytes) -> Result<Leadership, Error> {
         let (proposal, session) = (proposal.into_bytes(), self.holder.session().await?);
-        let claim =
-            Claim { key: own_key(&self.prefix, &session), value: proposal.clone(), prefix: self.prefix.clone() };
+        let claim = Claim {
+            key: own_key(&self.prefix, &session),
+            value: proposal.clone(),
+            prefix: self.prefix.clone(),
+            layout: Layout::Flat,
+        };
         let leadership = Leadership { waiter: Waiter::wait_for(&session, claim).await? };
         if leadership.waiter.kv.value != proposal {
             // The session already had a candidate key, with a different value.
@@ -67,7 +72,7 @@ impl Election {
     ///
     /// Returns [`Error::NoElected`] if there is no leader.
     pub async fn leader(&self) -> Result<KeyValue, Error> {
-        let found = self.holder.client().get(&self.prefix).first_created().await?;
+        let found = leader(self.holder.client(), &self.prefix).await?;
         found.into_iter().next().ok_or(Error::NoElected)
     }
 
@@ -86,7 +91,7 @@ impl Election {
     pub async fn resume(&self, key: impl IntoBytes, revision: i64) -> Result<Leadership, Error> {
         let (key, session) = (key.into_bytes(), self.holder.session().await?);
         let key_lock = session.key_locks().lock(&key).await;
-        let found = session.client().get(&self.prefix).first_created().await?;
+        let found = leader(session.client(), &self.prefix).await?;
         let header = found.header;
         let leads = |kv: &KeyValue| kv.key == key && kv.create_revision == revision;
         let kv = found.into_iter().find(leads).ok_or(Error::NotElected)?;
@@ -135,9 +140,17 @@ impl Leadership {
         self.waiter.leave().await
     }
 
-    /// Waits until the session is lost and returns the reason.
+    /// Leaves the key in place until its lease expires or the process exits, as the legacy client does.
+    #[doc(hidden)]
+    pub fn keep_until_exit(self) {
+        self.waiter.keep_until_exit();
+    }
+
+    /// Waits until the session is lost or the key is deleted, and returns the reason.
+    ///
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LeaseLost {
-        self.waiter.session.lost().await
+        self.waiter.lost().await
     }
 
     /// Returns a transaction condition that is true while this candidate is the leader.

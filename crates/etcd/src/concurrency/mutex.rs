@@ -1,6 +1,7 @@
 //! Implements a distributed mutex.
 
-use super::waiter::{Claim, Waiter, directory, own_key};
+use super::layout::{Layout, directory};
+use super::waiter::{Claim, Waiter, own_key};
 use super::{Holder, Session};
 use crate::{Client, Compare, Error, Header, IntoBytes, LeaseLost};
 use ::bytes::Bytes;
@@ -69,7 +70,12 @@ impl Mutex {
     }
 
     fn claim(&self, session: &Session) -> Claim {
-        Claim { key: own_key(&self.prefix, session), value: Bytes::new(), prefix: self.prefix.clone() }
+        Claim {
+            key: own_key(&self.prefix, session),
+            value: Bytes::new(),
+            prefix: self.prefix.clone(),
+            layout: Layout::Lock,
+        }
     }
 }
 
@@ -120,9 +126,17 @@ impl Guard {
         self.waiter.exists()
     }
 
-    /// Waits until the session is lost and returns the reason.
+    /// Leaves the key in place until its lease expires or the process exits, as the legacy client does.
+    #[doc(hidden)]
+    pub fn keep_until_exit(self) {
+        self.waiter.keep_until_exit();
+    }
+
+    /// Waits until the session is lost or the key is deleted, and returns the reason.
+    ///
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LeaseLost {
-        self.waiter.session.lost().await
+        self.waiter.lost().await
     }
 
     /// Returns the holder's key.

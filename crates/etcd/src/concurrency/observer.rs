@@ -1,8 +1,9 @@
 //! Streams the leader changes of an election.
 
-use super::wait::{back_off, read};
+use super::layout::leader;
+use super::wait::{back_off, next_batch, retry};
 use crate::stream::{Source, SourceStream, awaited};
-use crate::{Client, Error, Event, Get, KeyValue, Watcher};
+use crate::{Client, Error, Event, KeyValue, Watcher};
 use ::bytes::Bytes;
 use futures_core::Stream;
 use std::fmt;
@@ -34,8 +35,7 @@ awaited!(Observer, KeyValue, "leader or leader value");
 
 impl Observer {
     pub(super) fn new(client: Client, prefix: Bytes) -> Observer {
-        let first = Get::new(&prefix).first_created();
-        Observer { source: SourceStream::Idle(Observing { client, prefix, first, last: None, events: None }) }
+        Observer { source: SourceStream::Idle(Observing { client, prefix, last: None, events: None }) }
     }
 }
 
@@ -55,8 +55,6 @@ impl fmt::Debug for Observer {
 struct Observing {
     client: Client,
     prefix: Bytes,
-    /// The read that finds the leader.
-    first: Get,
     /// The most recently delivered leader.
     last: Option<KeyValue>,
     /// The watch on the leader's key.
@@ -96,21 +94,22 @@ impl Observing {
     async fn find_leader(&mut self) -> Result<Option<KeyValue>, Error> {
         let found = match self.last {
             // Do not retry the first read, so that an unreachable cluster is reported.
-            None => self.client.execute(self.first.clone()).await?,
-            Some(_) => read(&self.client, &self.first).await?,
+            None => leader(&self.client, &self.prefix).await?,
+            Some(_) => retry(|| leader(&self.client, &self.prefix)).await?,
         };
         let from = found.revision() + 1;
-        let Some(leader) = found.into_iter().next() else {
+        let Some(leader) = found.first().cloned() else {
             let waiting = async {
-                let mut candidates = self.client.watch(&self.prefix).prefix().only_puts().from_revision(from).await?;
-                candidates.try_next().await
+                let mut candidates =
+                    self.client.watch(&self.prefix).prefix().only_puts().from_revision(from).monitored().await?;
+                next_batch(&mut candidates).await
             };
             return match waiting.await {
                 Ok(_) => Ok(None),
                 Err(error) => back_off(error).await.map(|()| None),
             };
         };
-        match self.client.watch(&leader.key).from_revision(from).await {
+        match self.client.watch(&leader.key).after(&found).await {
             Ok(events) => self.events = Some(events),
             Err(error) => return back_off(error).await.map(|()| None),
         }

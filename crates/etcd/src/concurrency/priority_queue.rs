@@ -1,7 +1,7 @@
 //! Implements a distributed priority queue.
 
-use super::queue::Items;
-use super::waiter::directory;
+use super::layout::{Layout, directory};
+use super::queue::{Items, Order};
 use crate::{Client, Compare, Error, Get, IntoBytes, KeyValue, Put, Txn};
 
 /// A distributed queue that delivers items by priority, and in FIFO order within a priority.
@@ -28,7 +28,7 @@ impl PriorityQueue {
     /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> PriorityQueue {
         let directory = directory(name);
-        PriorityQueue { items: Items { client: client.clone(), first: Get::new(&directory).first_key(), directory } }
+        PriorityQueue { items: Items { client: client.clone(), directory, order: Order::Priority } }
     }
 
     /// Adds an item after all others of the same priority. Lower numbers are dequeued first.
@@ -38,7 +38,7 @@ impl PriorityQueue {
         // Every enqueue writes this key, so if two pick the same sequence number, one of them retries.
         let counter = [b"__", &prefix[..]].concat();
         loop {
-            let found = client.get(&prefix).last_key().keys_only().await?;
+            let found = Layout::Prioritized.first(client, directory, Get::new(&prefix).last_key().keys_only()).await?;
             let number = found.first().map_or(Ok(0), |last| number(&last.key).map(|n| n + 1))?;
             let key = [&prefix[..], format!("/{number:016}").as_bytes()].concat();
             let txn = Txn::new()

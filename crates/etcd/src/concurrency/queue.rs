@@ -1,15 +1,21 @@
 //! Implements a distributed FIFO queue.
 
-use super::wait::{back_off, read, unique};
-use super::waiter::directory;
+mod head;
+
+use super::layout::{Layout, directory};
+use super::wait::{back_off, next_batch, retry, unique};
 use crate::{Client, Compare, Delete, Error, Get, IntoBytes, KeyValue, Put, Txn};
 use ::bytes::Bytes;
+use head::{Head, Next};
+use std::sync::Arc;
 use tokio::runtime::Handle;
 
 /// A distributed multi-producer, multi-consumer FIFO queue.
 ///
-/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Interoperates with Go's
-/// `recipe.Queue`.
+/// Delivery is at most once: an item is lost if its consumer crashes after dequeuing it. Use a
+/// [`WorkQueue`](super::WorkQueue) if that matters. Interoperates with Go's `recipe.Queue`.
+///
+/// A handle and its clones read ahead, so reuse them: the first dequeue makes the server sort the whole queue.
 ///
 /// ```
 /// # cetera_testing::example! { |client|
@@ -30,7 +36,7 @@ impl Queue {
     /// Creates a handle to the queue `name`.
     pub fn new(client: &Client, name: impl IntoBytes) -> Queue {
         let directory = directory(name);
-        Queue { items: Items { client: client.clone(), first: Get::new(&directory).first_modified(), directory } }
+        Queue { items: Items { client: client.clone(), directory, order: Order::Arrival(Arc::default()) } }
     }
 
     /// Adds an item to the back of the queue.
@@ -59,57 +65,69 @@ pub(super) struct Items {
     pub(super) client: Client,
     /// The prefix of the items' keys.
     pub(super) directory: Bytes,
-    /// The read that finds the next item.
-    pub(super) first: Get,
+    pub(super) order: Order,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Order {
+    Arrival(Arc<Head>),
+    Priority,
 }
 
 impl Items {
     pub(super) async fn try_dequeue(&self) -> Result<Option<KeyValue>, Error> {
-        loop {
-            let found = self.client.execute(self.first.clone()).await?;
-            let Some(item) = found.into_iter().next() else { return Ok(None) };
+        while let Next::Item(item) = self.next().await? {
             if let Some(item) = self.take(item).await? {
                 return Ok(Some(item));
             }
         }
+        Ok(None)
     }
 
     pub(super) async fn dequeue(&self) -> Result<KeyValue, Error> {
-        let mut found = self.client.execute(self.first.clone()).await?;
+        let mut next = self.next().await?;
         loop {
-            let revision = found.revision();
-            match found.into_iter().next() {
-                Some(item) => {
+            match next {
+                Next::Item(item) => {
                     if let Some(item) = self.take(item).await? {
                         return Ok(item);
                     }
                 }
-                None => {
+                Next::EmptyAt(revision) => {
                     if let Err(error) = self.arrival(revision).await {
                         back_off(error).await?;
                     }
                 }
             }
-            found = read(&self.client, &self.first).await?;
+            next = retry(|| self.next()).await?;
         }
     }
 
-    /// Waits until an item is added after `revision`.
+    async fn next(&self) -> Result<Next, Error> {
+        let Items { client, directory, order } = self;
+        if let Order::Arrival(head) = order {
+            return head.next(client, directory).await;
+        }
+        let digits = Get::new([directory, &b"0"[..]].concat()).range([directory, &b":"[..]].concat());
+        let mut found = Layout::Prioritized.first(client, directory, digits.keys_only()).await?;
+        Ok(found.kvs.pop().map_or(Next::EmptyAt(found.revision()), Next::Item))
+    }
+
+    /// Waits until an item may have been added after `revision`.
     async fn arrival(&self, revision: i64) -> Result<(), Error> {
-        let mut puts = self.client.watch(&self.directory).prefix().only_puts().from_revision(revision + 1).await?;
-        puts.try_next().await.map(drop)
+        let puts = self.client.watch(&self.directory).prefix().only_puts().from_revision(revision + 1);
+        next_batch(&mut puts.monitored().await?).await.map(drop)
     }
 
     /// Removes an item. Returns `None` if another consumer removed it first.
     async fn take(&self, item: KeyValue) -> Result<Option<KeyValue>, Error> {
         let delete = Txn::new().when(Compare::mod_revision(&item.key).eq(item.mod_revision));
-        let delete = delete.then(Delete::new(&item.key));
+        let delete = delete.then(Delete::new(&item.key).prev_kv());
         let mut taken = Taken { client: self.client.clone(), runtime: Handle::current(), item: None };
         // Use a separate task, so that the outcome is observed even if the caller drops this future.
         let taking = tokio::spawn(async move {
-            if taken.client.execute(delete).await?.succeeded {
-                taken.item = Some(item);
-            }
+            let response = taken.client.execute(delete).await?;
+            taken.item = response.responses.first().and_then(|deleted| deleted.as_delete()?.previous.first()).cloned();
             Ok(taken)
         });
         taking.await.map_err(|_| Error::Canceled)?.map(|mut taken| taken.item.take())

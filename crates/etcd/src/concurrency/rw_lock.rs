@@ -1,7 +1,8 @@
 //! Implements a distributed reader-writer lock.
 
+use super::layout::{Layout, directory};
 use super::wait::unique;
-use super::waiter::{Claim, Waiter, directory};
+use super::waiter::{Claim, Waiter};
 use super::{Guard, Holder};
 use crate::{Error, IntoBytes};
 use ::bytes::Bytes;
@@ -66,11 +67,16 @@ impl RwLock {
 
     /// Returns a claim that waits only for writers.
     fn reader(&self) -> Claim {
-        Claim { key: self.key("read"), value: Bytes::new(), prefix: [&self.all, "write/".as_bytes()].concat().into() }
+        Claim {
+            key: self.key("read"),
+            value: Bytes::new(),
+            prefix: [&self.all, "write/".as_bytes()].concat().into(),
+            layout: Layout::Flat,
+        }
     }
 
     fn writer(&self) -> Claim {
-        Claim { key: self.key("write"), value: Bytes::new(), prefix: self.all.clone() }
+        Claim { key: self.key("write"), value: Bytes::new(), prefix: self.all.clone(), layout: Layout::Lock }
     }
 
     fn key(&self, kind: &str) -> Bytes {

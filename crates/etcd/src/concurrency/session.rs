@@ -1,13 +1,14 @@
 //! Implements sessions, which tie locks and other keys to an automatically renewed lease.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::key_lock::{InFlight, KeyLocks};
+use crate::release::Release;
 use crate::{Client, Error, Lease, LeaseId, LeaseLost};
 
 /// An automatically renewed lease that owns locks, election candidates and other keys.
@@ -34,11 +35,9 @@ pub struct Session {
 struct Inner {
     lease: Lease,
     key_locks: KeyLocks,
-    /// The runtime for background cleanup. Unset if the session was created outside a runtime and has not been used
-    /// yet.
-    runtime: OnceLock<Handle>,
     /// Each [`InFlight`] holds a receiver.
     in_flight: watch::Sender<()>,
+    is_orphaned: AtomicBool,
 }
 
 impl Session {
@@ -87,6 +86,7 @@ impl Session {
     /// The session's keys remain until the lease expires, including keys whose background release has not finished (see
     /// [`Session::settled`]). Another process can take over the lease with [`Client::keep_lease`].
     pub fn orphan(self) -> LeaseId {
+        self.inner.is_orphaned.store(true, Ordering::Relaxed);
         self.inner.lease.mark_lost(LeaseLost::NotRenewed);
         self.inner.lease.id()
     }
@@ -102,13 +102,12 @@ impl Session {
 
     /// Runs `work`, and fails if the session is lost first.
     pub(super) async fn while_alive<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.inner.capture_runtime();
         tokio::select! {
             biased;
             _ = self.lost() => Err(Error::LeaseLost),
             done = work => match done {
                 Err(Error::LeaseNotFound) => {
-                    self.inner.lease.mark_lost(LeaseLost::Ended);
+                    self.inner.lease.report_ended();
                     Err(Error::LeaseLost)
                 }
                 done => done,
@@ -117,17 +116,25 @@ impl Session {
     }
 
     /// Runs `work` in the background. Stops early if the session ends, because that deletes all its keys.
-    pub(super) fn in_background<W>(&self, work: impl FnOnce(InFlight) -> W)
+    ///
+    /// `fallback` is sent instead if the runtime or the process ends first.
+    pub(super) fn in_background<W>(&self, fallback: Option<Release>, work: impl FnOnce(InFlight) -> W)
     where
         W: Future<Output = ()> + Send + 'static,
     {
-        let Some(runtime) = self.inner.runtime.get() else { return };
+        if self.inner.is_orphaned.load(Ordering::Relaxed) || self.inner.lease.has_ended() {
+            return;
+        }
+        let fallback = fallback.map(Release::fallback);
         let work = work(InFlight(self.inner.in_flight.subscribe()));
         let mut renewals = self.inner.lease.renewals();
-        runtime.spawn(async move {
+        self.inner.lease.runtime.spawn(async move {
             tokio::select! {
                 () = work => {}
                 () = async { while renewals.next().await.is_some() {} } => {}
+            }
+            if let Some(fallback) = fallback {
+                fallback.cancel();
             }
         });
     }
@@ -139,10 +146,9 @@ impl From<Lease> for Session {
         let inner = Inner {
             lease,
             key_locks: KeyLocks::default(),
-            runtime: OnceLock::new(),
             in_flight: watch::Sender::new(()),
+            is_orphaned: AtomicBool::new(false),
         };
-        inner.capture_runtime();
         Session { inner: Arc::new(inner) }
     }
 }
@@ -153,24 +159,10 @@ impl From<&Session> for LeaseId {
     }
 }
 
-impl Inner {
-    fn capture_runtime(&self) {
-        if let Ok(runtime) = Handle::try_current() {
-            self.runtime.get_or_init(|| runtime);
-        }
-    }
-}
-
 impl Drop for Inner {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.get()
-            && self.lease.is_alive()
-        {
-            let (client, id) = (self.lease.client.clone(), self.lease.id());
-            runtime.spawn(async move {
-                // If this fails, the lease expires on its own.
-                let _ = client.revoke_lease(id).await;
-            });
+        if !*self.is_orphaned.get_mut() {
+            self.lease.revoke_in_background();
         }
     }
 }

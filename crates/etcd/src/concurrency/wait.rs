@@ -1,17 +1,20 @@
 //! Provides the retry, wait and delete helpers that the recipes share.
 
-use crate::{Client, Compare, Delete, Error, Get, GetResponse, Txn, TxnResponse};
+use crate::{Client, Compare, Delete, Error, Event, Get, GetResponse, Txn, TxnResponse, Watcher};
 use ::bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a recipe relies on a silent watch before it reads its keys again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Sleeps briefly after a transient error or a compaction, so that the caller can retry. Returns any other error.
+/// Sleeps briefly after a transient error, a compaction or a restore, so that the caller can retry. Returns any other
+/// error.
 pub(super) async fn back_off(error: Error) -> Result<(), Error> {
-    if !error.is_transient() && !matches!(error, Error::Compacted { .. }) {
+    if !error.is_transient() && !error.needs_reload() {
         return Err(error);
     }
     sleep(RETRY_DELAY).await;
@@ -20,25 +23,37 @@ pub(super) async fn back_off(error: Error) -> Result<(), Error> {
 
 /// Runs a read, retrying transient errors.
 pub(super) async fn read(client: &Client, get: &Get) -> Result<GetResponse, Error> {
+    retry(|| client.execute(get.clone())).await
+}
+
+/// Repeats `attempt` after the errors that [`back_off`] accepts.
+pub(super) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn() -> F) -> Result<T, Error> {
     loop {
-        match client.execute(get.clone()).await {
+        match attempt().await {
             Err(error) => back_off(error).await?,
-            found => return found,
+            done => return done,
         }
     }
 }
 
-/// Waits until a key that existed at `revision` is deleted.
+/// Waits until a key that existed at `revision` is deleted. May return early, so the caller must check again.
 pub(super) async fn deletion(client: &Client, key: &Bytes, revision: i64) -> Result<(), Error> {
-    let mut deletions = client.watch(key).only_deletes().from_revision(revision + 1).await?;
-    deletions.try_next().await?;
-    Ok(())
+    next_batch(&mut client.watch(key).only_deletes().from_revision(revision + 1).monitored().await?).await.map(drop)
+}
+
+/// Returns the next events, or `None` if the caller should read the keys again.
+///
+/// A restore can go unnoticed by a watch that has had no events, or that runs through etcd's proxy.
+pub(super) async fn next_batch(watcher: &mut Watcher) -> Result<Option<Vec<Event>>, Error> {
+    timeout(RECHECK_INTERVAL, watcher.batch()).await.unwrap_or(Ok(None))
 }
 
 /// Runs an idempotent transaction, retrying when its response is lost.
 ///
 /// `in_doubt` is `true` while an attempt may still be applied, including after the future is dropped.
 pub(super) async fn commit_idempotent(client: &Client, txn: &Txn, in_doubt: &mut bool) -> Result<TxnResponse, Error> {
+    let mut client = client.clone();
+    client.scope.caller_retries = true;
     loop {
         let before = std::mem::replace(in_doubt, true);
         match client.execute(txn.clone()).await {
@@ -67,6 +82,11 @@ pub(super) async fn delete_created(client: &Client, key: &Bytes, created: i64) -
 /// Returns a unique name. As in Go, it starts with a timestamp, which helps with debugging.
 pub(super) fn unique() -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+    format!("{now}-{:016x}", random())
+}
+
+/// Returns a random number, which is not suitable for cryptography.
+pub(crate) fn random() -> u64 {
     // Each `RandomState` has different keys.
-    format!("{now}-{:016x}", RandomState::new().hash_one(now))
+    RandomState::new().hash_one(SystemTime::now())
 }

@@ -4,14 +4,18 @@
 //! predecessor, so a release wakes one waiter.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use ::bytes::Bytes;
 
 use super::Session;
 use super::key_lock::{KeyGuard, Slot};
+use super::layout::{LIMIT_GROWTH, Layout};
+use super::ownership::Ownership;
 use super::wait::{back_off, commit_idempotent, delete_created, deletion};
-use crate::{Compare, Error, Get, Header, IntoBytes, KeyValue, Put, Txn};
+use crate::release::{Release, Request};
+use crate::transport::balancer::lock;
+use crate::{Compare, Delete, Error, Get, Header, KeyValue, LeaseLost, Put, Txn};
 
 /// Tracks a put of a locked key. Dropping it while the outcome is unknown starts the cleanup task.
 struct PendingPut<'a> {
@@ -31,14 +35,9 @@ impl Drop for PendingPut<'_> {
     fn drop(&mut self) {
         if self.in_doubt && !self.slot.extend_cleanup() {
             let (slot, client) = (Arc::clone(&self.slot), self.session.client().clone());
-            self.session.in_background(|in_flight| slot.clean_up(client, in_flight));
+            self.session.in_background(None, |in_flight| slot.clean_up(client, in_flight));
         }
     }
-}
-
-/// Returns the key prefix of the recipe `name`.
-pub(super) fn directory(name: impl IntoBytes) -> Bytes {
-    [&name.into_bytes()[..], b"/"].concat().into()
 }
 
 /// Returns a session's key in a wait queue, named as in Go.
@@ -51,15 +50,17 @@ pub(super) struct Claim {
     /// The key and value to write.
     pub(super) key: Bytes,
     pub(super) value: Bytes,
-    /// The prefix of the keys to wait for.
+    /// The prefix and the form of the keys to wait for.
     pub(super) prefix: Bytes,
+    pub(super) layout: Layout,
 }
 
 /// A session's entry in a wait queue. Dropping it deletes the key in the background.
 pub(super) struct Waiter {
     pub(super) session: Session,
     /// `None` after the waiter has left the queue.
-    key_lock: Option<KeyGuard>,
+    key_lock: Mutex<Option<KeyGuard>>,
+    ownership: Ownership,
     /// The key as it was when the waiter joined.
     pub(super) kv: KeyValue,
     /// The header of the response that showed this waiter at the front.
@@ -74,7 +75,7 @@ impl Waiter {
             let (mut waiter, is_first) =
                 Waiter::take(session, key_lock, &claim, Txn::new()).await?.ok_or(Error::LeaseLost)?;
             if !is_first {
-                waiter.wait(&claim.prefix).await?;
+                waiter.wait(&claim).await?;
             }
             Ok(waiter)
         };
@@ -84,27 +85,33 @@ impl Waiter {
     /// Joins the queue if it is empty, and otherwise fails with [`Error::Locked`].
     pub(super) async fn try_for(session: &Session, claim: Claim) -> Result<Waiter, Error> {
         let trying = async {
-            let key_lock = session.key_locks().try_lock(&claim.key).ok_or(Error::Locked)?;
-            let if_empty = Txn::new().when(Compare::missing(&claim.prefix).prefix());
-            match Waiter::take(session, key_lock, &claim, if_empty).await? {
-                Some((waiter, true)) => Ok(waiter),
-                // The key was created by an earlier request whose response was lost.
-                Some((waiter, false)) => waiter.leave().await.and(Err(Error::Locked)),
-                None => Err(Error::Locked),
+            let Claim { key, prefix, layout, .. } = &claim;
+            let key_lock = || session.key_locks().try_lock(key).ok_or(Error::Locked);
+            let if_empty = Txn::new().when(Compare::missing(prefix).prefix());
+            let mut taken = Waiter::take(session, key_lock()?, &claim, if_empty).await?;
+            let any = Get::new(prefix).prefix().keys_only();
+            if taken.is_none() && layout.first(session.client(), prefix, any).await?.kvs.is_empty() {
+                // The keys under the prefix belong to nested names.
+                taken = Waiter::take(session, key_lock()?, &claim, Txn::new()).await?;
             }
+            let (mut waiter, is_first) = taken.ok_or(Error::Locked)?;
+            if is_first || waiter.predecessor(&claim).await?.is_none() {
+                return Ok(waiter);
+            }
+            waiter.leave().await.and(Err(Error::Locked))
         };
         session.while_alive(trying).await
     }
 
-    /// Creates the claim's key if it is missing and `conditions` hold. Returns the waiter and whether it is at the
-    /// front, or `None` if the key does not exist afterward.
+    /// Creates the claim's key if it is missing and `conditions` hold. Returns the waiter and whether its key is the
+    /// oldest under the prefix, or `None` if the key does not exist afterward.
     pub(super) async fn take(
         session: &Session,
         key_lock: KeyGuard,
         claim: &Claim,
         conditions: Txn,
     ) -> Result<Option<(Waiter, bool)>, Error> {
-        let Claim { key, value, prefix } = claim;
+        let Claim { key, value, prefix, .. } = claim;
         let reads = [Get::new(key), Get::new(prefix).first_created().keys_only()];
         let txn = conditions
             .when(Compare::missing(key))
@@ -122,36 +129,69 @@ impl Waiter {
 
     /// Wraps a key that the session already owns.
     pub(super) fn resume(session: &Session, key_lock: KeyGuard, kv: KeyValue, header: Header) -> Waiter {
-        Waiter { session: session.clone(), key_lock: Some(key_lock), kv, header }
+        Waiter {
+            session: session.clone(),
+            key_lock: Mutex::new(Some(key_lock)),
+            ownership: Ownership::default(),
+            kv,
+            header,
+        }
     }
 
     /// Waits until this key is the oldest in the queue.
-    async fn wait(&mut self, prefix: &Bytes) -> Result<(), Error> {
+    async fn wait(&mut self, claim: &Claim) -> Result<(), Error> {
         loop {
-            match self.wait_for_predecessor(prefix).await {
-                Ok(true) => return Ok(()),
-                Ok(false) => {}
-                Err(error) => back_off(error).await?,
+            let waited = match self.predecessor(claim).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(key)) => deletion(self.session.client(), &key, self.header.revision).await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = waited {
+                back_off(error).await?;
             }
         }
     }
 
-    /// Returns `true` if this key is the oldest. Otherwise waits for its predecessor to be deleted and returns `false`.
-    async fn wait_for_predecessor(&mut self, prefix: &Bytes) -> Result<bool, Error> {
+    /// Returns the key ahead of this one in the queue, and updates the header.
+    async fn predecessor(&mut self, Claim { prefix, layout, .. }: &Claim) -> Result<Option<Bytes>, Error> {
         let own = Get::new(&self.kv.key).keys_only();
-        let before = Get::new(prefix).last_created().max_create_revision(self.kv.create_revision - 1).keys_only();
-        let found = self.session.client().execute(Txn::new().then(own).then(before)).await?;
-        let mut kvs = found.kvs();
-        if kvs.next().is_none_or(|own| own.create_revision != self.kv.create_revision) {
-            return Err(Error::LeaseLost);
-        }
-        match kvs.next() {
-            Some(before) => deletion(self.session.client(), &before.key, found.revision()).await.map(|()| false),
-            None => {
-                self.header = found.header;
-                Ok(true)
+        let older = Get::new(prefix).last_created().max_create_revision(self.kv.create_revision - 1).keys_only();
+        let mut limit = 1;
+        loop {
+            let found = self.session.client().txn().then(own.clone()).then(older.clone().limit(limit)).await?;
+            let mut kvs = found.kvs();
+            if kvs.next().is_none_or(|own| own.create_revision != self.kv.create_revision) {
+                return Err(Error::LeaseLost);
             }
+            self.header = found.header;
+            let predecessor = kvs.find(|kv| layout.owns(prefix, &kv.key));
+            if predecessor.is_some() || found.kvs().count() as i64 <= limit {
+                return Ok(predecessor.map(|kv| kv.key.clone()));
+            }
+            limit = limit.saturating_mul(LIMIT_GROWTH);
         }
+    }
+
+    /// Waits until the session is lost or the key is gone.
+    pub(super) async fn lost(&self) -> LeaseLost {
+        let reason = self.ownership.lost(&self.session, &self.kv.key, self.kv.create_revision).await;
+        if reason == LeaseLost::Ended {
+            // Let the session join the queue again while the caller still has the old guard.
+            *lock(&self.key_lock) = None;
+        }
+        reason
+    }
+
+    /// Leaves the key in place until its lease expires or the process exits.
+    pub(super) fn keep_until_exit(self) {
+        if lock(&self.key_lock).take().is_some() && !self.session.lease().has_ended() {
+            self.release().at_exit();
+        }
+    }
+
+    fn release(&self) -> Release {
+        let request = Request::Commit(Txn::new().when(self.exists()).then(Delete::new(&self.kv.key)));
+        Release { client: self.session.client().clone(), request, ttl: self.session.lease().ttl() }
     }
 
     /// Returns a condition that is true while this entry exists.
@@ -164,19 +204,19 @@ impl Waiter {
     /// # Errors
     ///
     /// Returns [`Error::LeaseLost`] if the key was already gone.
-    pub(super) async fn leave(mut self) -> Result<(), Error> {
+    pub(super) async fn leave(self) -> Result<(), Error> {
         let deleting = delete_created(self.session.client(), &self.kv.key, self.kv.create_revision);
         let was_there = self.session.while_alive(deleting).await?;
-        self.key_lock = None;
+        *lock(&self.key_lock) = None;
         if was_there { Ok(()) } else { Err(Error::LeaseLost) }
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let Some(key_lock) = self.key_lock.take() else { return };
+        let Some(key_lock) = lock(&self.key_lock).take() else { return };
         let (client, key, created) = (self.session.client().clone(), self.kv.key.clone(), self.kv.create_revision);
-        self.session.in_background(|in_flight| async move {
+        self.session.in_background(Some(self.release()), |in_flight| async move {
             while let Err(error) = delete_created(&client, &key, created).await
                 && back_off(error).await.is_ok()
             {}

@@ -60,7 +60,6 @@ impl Client {
                 () = for_task.run_sessions(session) => {}
                 _ = ended.changed() => {}
             }
-            for_task.end_session().await;
         });
         Ok(self.with_layer(Kind::Leasing(Leasing { shared, _alive: alive })))
     }
@@ -70,6 +69,12 @@ impl Client {
 pub(super) struct Leasing {
     shared: Arc<Shared>,
     _alive: watch::Sender<()>,
+}
+
+impl Drop for Leasing {
+    fn drop(&mut self) {
+        self.shared.end_session();
+    }
 }
 
 struct Shared {
@@ -126,7 +131,7 @@ impl Shared {
                 reason = lease.lost() => debug!(%reason, "lease lost; clearing the leasing cache"),
                 () = self.handle_revocations(lease.id(), &mut revocations) => {}
             }
-            self.end_session().await;
+            self.end_session();
             session = loop {
                 match self.begin_session().await {
                     Ok(session) => break session,
@@ -138,11 +143,10 @@ impl Shared {
     }
 
     /// Clears the cache and revokes the lease, which unblocks other writers.
-    async fn end_session(&self) {
+    fn end_session(&self) {
         let lease = lock(&self.cache).end();
         if let Some(lease) = lease {
-            // If this fails, the lease expires on its own.
-            let _ = self.client.with_timeout(self.ttl).revoke_lease(lease.id()).await;
+            lease.revoke_in_background();
         }
     }
 

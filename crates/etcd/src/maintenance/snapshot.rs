@@ -6,10 +6,10 @@ use crate::Error;
 use crate::stream::awaited;
 use crate::transport::stream::Receiver;
 use ::bytes::Bytes;
-use aws_lc_rs::digest::{self, SHA256};
 use cetera_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use cetera_proto::services::MethodId;
 use futures_core::Stream;
+use sha2::{Digest, Sha256};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
 /// The size of the checksum at the end of a snapshot.
-const CHECKSUM_BYTES: usize = digest::SHA256_OUTPUT_LEN;
+const CHECKSUM_BYTES: usize = 32;
 /// A database is a multiple of this size, so the remainder shows whether a checksum follows (Go's `hasChecksum`).
 const PAGE_BYTES: u64 = 512;
 /// The number of 32 KiB chunks that can be queued for the writer.
@@ -171,13 +171,13 @@ impl std::fmt::Debug for Snapshot {
 
 /// Verifies a stream that ends with the SHA-256 of the preceding bytes.
 struct Checksum {
-    before: digest::Context,
+    before: Sha256,
     last: Vec<u8>,
 }
 
 impl Checksum {
     fn new() -> Checksum {
-        Checksum { before: digest::Context::new(&SHA256), last: Vec::with_capacity(CHECKSUM_BYTES) }
+        Checksum { before: Sha256::new(), last: Vec::with_capacity(CHECKSUM_BYTES) }
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -190,7 +190,7 @@ impl Checksum {
     }
 
     fn matches(&self) -> bool {
-        self.before.clone().finish().as_ref() == self.last
+        self.before.clone().finalize()[..] == self.last
     }
 }
 
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn the_checksum_is_verified_for_any_chunk_size() {
         let mut file = vec![7; 1000];
-        file.extend_from_slice(digest::digest(&SHA256, &file).as_ref());
+        file.extend_from_slice(&Sha256::digest(&file));
         for size in [1, 5, 31, 32, 33, 500, 1032] {
             let mut checksum = Checksum::new();
             file.chunks(size).for_each(|chunk| checksum.add(chunk));

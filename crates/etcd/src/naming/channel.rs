@@ -1,20 +1,29 @@
 //! Creates `tonic` channels that balance requests across the instances of a service.
 
+mod monitor;
+
 use super::{Instance, Service, ServiceChange, ServiceChanges};
+use monitor::{Health, Monitor};
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::sync::mpsc::Sender;
 use tokio::time::sleep;
 use tonic::transport::channel::Change;
 use tonic::transport::{Channel, Endpoint};
 use tracing::debug;
 
-/// The capacity of the queue of endpoint changes.
-const MAX_WAITING_CHANGES: usize = 64;
+/// The capacity of the queue of endpoint changes, which `tonic` reads only when it sends a request.
+const MAX_WAITING_CHANGES: usize = 1024;
 /// The delay before reloading the instances after an error.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Service {
     /// Returns a `tonic` channel that balances requests across the current and future instances of the service.
+    ///
+    /// Requests skip an instance that refuses connections, and fail if all instances do. To notice a crash at once, the
+    /// channel keeps one extra, idle connection to each instance. Requests that are in flight during a crash fail.
     ///
     /// Requests wait while there are no instances. Requires the `tonic` feature and must be called within a Tokio
     /// runtime.
@@ -58,32 +67,48 @@ impl Service {
     }
 }
 
-/// Forwards instance changes to the channel until the channel is dropped.
+/// Keeps the channel's endpoints equal to the usable instances, until the channel is dropped.
 async fn feed(
     mut changes: ServiceChanges,
-    instances: Sender<Change<String, Endpoint>>,
+    channel: Sender<Change<u64, Endpoint>>,
     mut endpoint: impl FnMut(&Instance) -> Option<Endpoint>,
 ) {
+    let health_changed = Arc::new(Notify::new());
+    let mut monitors: HashMap<String, Monitor> = HashMap::new();
+    let mut offered = HashSet::new();
     loop {
-        let change = tokio::select! {
-            change = changes.try_next() => change,
-            () = instances.closed() => return,
-        };
-        let change = match change {
-            Ok(Some(ServiceChange::Insert(instance))) => match endpoint(&instance) {
-                Some(endpoint) => Change::Insert(instance.id, endpoint),
-                None => Change::Remove(instance.id),
-            },
-            Ok(Some(ServiceChange::Remove(id))) => Change::Remove(id),
-            ended => {
-                debug!(?ended, "instance watch failed; keeping the current instances");
-                sleep(RETRY_DELAY).await;
-                changes.restart();
-                continue;
+        tokio::select! {
+            () = channel.closed() => return,
+            () = health_changed.notified() => {}
+            change = changes.try_next() => match change {
+                Ok(Some(ServiceChange::Insert(instance))) => match endpoint(&instance) {
+                    Some(endpoint) => drop(monitors.insert(instance.id, Monitor::start(endpoint, &health_changed))),
+                    None => drop(monitors.remove(&instance.id)),
+                },
+                Ok(Some(ServiceChange::Remove(id))) => drop(monitors.remove(&id)),
+                ended => {
+                    debug!(?ended, "instance watch failed; keeping the current instances");
+                    sleep(RETRY_DELAY).await;
+                    changes.restart();
+                }
             }
-        };
-        if instances.send(change).await.is_err() {
-            return;
+        }
+        // If every instance is down, requests should fail with a connection error instead of waiting.
+        let all_down = monitors.values().all(|monitor| matches!(monitor.health(), Health::Down(_)));
+        let usable = monitors.values().filter_map(|monitor| match monitor.health() {
+            Health::Up(period) => Some((period, &monitor.endpoint)),
+            Health::Down(period) if all_down => Some((period, &monitor.endpoint)),
+            Health::Down(_) | Health::Unknown => None,
+        });
+        let usable: HashMap<u64, &Endpoint> = usable.collect();
+        let mut updates: Vec<_> =
+            offered.extract_if(|period| !usable.contains_key(period)).map(Change::Remove).collect();
+        let added = usable.into_iter().filter(|(period, _)| offered.insert(*period));
+        updates.extend(added.map(|(period, endpoint)| Change::Insert(period, endpoint.clone())));
+        for update in updates {
+            if channel.send(update).await.is_err() {
+                return;
+            }
         }
     }
 }

@@ -8,6 +8,7 @@ use cetera_proto::etcdserverpb::RangeStreamResponse;
 use cetera_proto::services::MethodId;
 use futures_core::Stream;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::{fmt, vec};
 
@@ -38,7 +39,7 @@ impl Get<Client> {
         let revision = request.revision;
         // Layers only intercept operations, so a layered client must paginate.
         let sending = if client.scope.layer.is_some() { Sending::Pages } else { Sending::NotYet };
-        let source = Chunks { reader: Reader::new(client, request, PAGE_SIZE), sending };
+        let source = Chunks { reader: Reader::new(client, request, PAGE_SIZE), sending, moves: 0 };
         KeyValues { source: SourceStream::Idle(source), chunk: Vec::new().into_iter(), revision }
     }
 }
@@ -87,6 +88,8 @@ impl fmt::Debug for KeyValues {
 struct Chunks {
     reader: Reader,
     sending: Sending,
+    /// How often the stream has left a stalled member.
+    moves: u32,
 }
 
 enum Sending {
@@ -101,12 +104,15 @@ impl Source for Chunks {
     async fn next(&mut self) -> Result<Option<GetResponse>, Error> {
         while !self.reader.is_done {
             match &mut self.sending {
-                Sending::Stream(responses) => match responses.message().await {
-                    Ok(Some(response)) => return Ok(Some(self.take(response))),
-                    Ok(None) => self.reader.is_done = true,
-                    Err(status) if status.is_transient() => self.sending = Sending::NotYet,
-                    Err(status) => return Err(status.into()),
-                },
+                Sending::Stream(responses) => {
+                    let connection = Arc::clone(responses.connection());
+                    match self.reader.client.or_move_on(&connection, &mut self.moves, responses.message()).await {
+                        Ok(Some(response)) => return Ok(Some(self.take(response))),
+                        Ok(None) => self.reader.is_done = true,
+                        Err(status) if status.is_transient() => self.sending = Sending::NotYet,
+                        Err(status) => return Err(status.into()),
+                    }
+                }
                 Sending::NotYet if self.reader.has_started() => match self.open().await {
                     Ok(first) => return Ok(Some(self.take(first))),
                     Err(status) if status.code == Code::Unimplemented => self.sending = Sending::Pages,

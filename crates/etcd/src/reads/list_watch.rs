@@ -23,7 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 pub enum Change {
     /// The complete set of keys, which replaces any earlier state.
     ///
-    /// This is the first item. It is sent again if events were compacted before the watch received them.
+    /// This is the first item. It is sent again if events were compacted before the watch received them, or if the
+    /// cluster was restored to an older state.
     All(GetResponse),
     /// A key was written.
     Put(KeyValue),
@@ -32,6 +33,14 @@ pub enum Change {
 }
 
 impl Change {
+    /// Returns the revision of the change or listing.
+    pub fn revision(&self) -> i64 {
+        match self {
+            Change::All(found) => found.revision(),
+            Change::Put(kv) | Change::Delete(kv) => kv.mod_revision,
+        }
+    }
+
     /// Applies the change to a local copy.
     pub fn apply(self, copy: &mut BTreeMap<Bytes, KeyValue>) {
         match self {
@@ -55,7 +64,8 @@ impl Client {
     /// Returns a stream of all keys that start with `prefix`, followed by each later change, without gaps or
     /// duplicates.
     ///
-    /// The stream survives lost connections. If the events that it missed were compacted, it lists all keys again.
+    /// The stream survives lost connections. If the events that it missed were compacted, or the cluster was restored
+    /// to an older state, it lists all keys again. Read it with [`ListWatch::batch`] to see only whole transactions.
     ///
     /// ```
     /// # cetera_testing::example! { |client|
@@ -63,8 +73,8 @@ impl Client {
     ///
     /// let mut jobs = BTreeMap::new();
     /// let mut changes = client.list_watch("/cron/jobs/");
-    /// while let Some(change) = changes.try_next().await? {
-    ///     change.apply(&mut jobs);
+    /// while let Some(batch) = changes.batch().await? {
+    ///     batch.into_iter().for_each(|change| change.apply(&mut jobs));
     ///     println!("{} jobs at revision {}", jobs.len(), changes.revision());
     /// #   break;
     /// }
@@ -94,6 +104,18 @@ enum State {
 }
 
 impl ListWatch {
+    /// Returns all changes of the next revision, so that a copy never shows part of a transaction.
+    ///
+    /// This method is cancel safe.
+    pub async fn batch(&mut self) -> Result<Option<Vec<Change>>, Error> {
+        let Some(first) = self.try_next().await? else { return Ok(None) };
+        let (revision, mut batch) = (first.revision(), vec![first]);
+        if let State::Watching(watcher) = &mut self.state {
+            batch.extend(watcher.rest_of(revision).map(Change::from));
+        }
+        Ok(Some(batch))
+    }
+
     /// Returns the revision up to which all changes have been delivered, or 0 while no watch is running.
     pub fn revision(&self) -> i64 {
         match &self.state {
@@ -120,8 +142,8 @@ impl Stream for ListWatch {
                 },
                 State::Watching(watcher) => match ready!(Pin::new(watcher).poll_next(cx)) {
                     Some(Ok(event)) => return Poll::Ready(Some(Ok(event.into()))),
-                    Some(Err(Error::Compacted { .. })) => {
-                        debug!("watch revision was compacted; reloading all keys");
+                    Some(Err(error)) if error.needs_reload() => {
+                        debug!(%error, "reloading all keys");
                         self.state = State::Listing(Box::pin(list_again(self.client.clone(), self.prefix.clone())));
                         continue;
                     }
@@ -147,14 +169,12 @@ impl fmt::Debug for ListWatch {
 /// Lists the keys and starts a watch at the next revision.
 pub(crate) async fn list(client: &Client, prefix: &Bytes) -> Result<(GetResponse, Watcher), Error> {
     let mut found = match in_pages(client, prefix).await {
-        // Compaction overtook the pagination. A single request cannot be overtaken.
-        Err(Error::Compacted { .. }) => client.get(prefix).prefix().await?,
+        // A compaction or a restore removed the revision of the first page. That cannot affect a single request.
+        Err(Error::Compacted { .. } | Error::FutureRevision) => client.get(prefix).prefix().await?,
         found => found?,
     };
     loop {
-        // Progress notifications keep an idle watch's resume revision ahead of compaction.
-        let watch = client.watch(prefix).prefix().from_revision(found.revision() + 1).progress_notify();
-        match watch.await {
+        match client.watch(prefix).prefix().after(&found).await {
             Ok(watcher) => return Ok((found, watcher)),
             Err(Error::Compacted { .. }) => found = client.get(prefix).prefix().await?,
             Err(error) => return Err(error),

@@ -7,6 +7,7 @@
 use super::connection::Connection;
 use super::dial::{Failure, dial};
 use super::endpoint::Endpoint;
+use crate::config::deadline_after;
 use crate::{Config, Status};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -14,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-use tracing::debug;
+use tracing::{debug, info, warn};
 
 /// The bounds of the exponential backoff for reconnecting.
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
@@ -116,7 +117,17 @@ impl Balancer {
         self.changes.send_modify(|count| *count += 1);
     }
 
-    /// Returns an established connection, if there is one.
+    /// Returns a balancer for the same endpoints that makes its own connections.
+    pub(crate) fn duplicate(&self, config: Arc<Config>) -> Balancer {
+        Balancer::new(lock(&self.slots).iter().map(|slot| slot.endpoint.clone()).collect(), config)
+    }
+
+    /// Returns the connections that accept requests.
+    pub(crate) fn connections(&self) -> Vec<Arc<Connection>> {
+        lock(&self.ready).iter().filter(|connection| !connection.is_draining()).cloned().collect()
+    }
+
+    /// Returns an established connection, if there is one. A stalled connection is the last resort.
     pub(crate) fn pick(&self, choice: Choice) -> Option<Arc<Connection>> {
         let ready = lock(&self.ready);
         if let Choice::This(id) = choice
@@ -126,9 +137,9 @@ impl Balancer {
         }
         let first = self.next.fetch_add(1, Ordering::Relaxed);
         let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
-        let good = |c: &&Arc<Connection>| !c.is_draining() && !matches!(choice, Choice::Not(id) if id == c.id);
-        let found = (0..ready.len()).map(nth).find(good);
-        found.or_else(|| ready.iter().find(|c| !c.is_draining())).cloned()
+        let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) if id == c.id);
+        let usable = (0..ready.len()).map(nth).filter(|c| !c.is_draining());
+        usable.min_by_key(|c| (c.health.is_stalled(), is_excluded(c))).cloned()
     }
 
     /// Returns a connection, waiting until the dial timeout expires or every endpoint has failed permanently.
@@ -153,7 +164,7 @@ impl Balancer {
             }
         }
         let mut changes = self.changes.subscribe();
-        let deadline = self.config.connection_wait.map(|wait| Instant::now() + wait);
+        let deadline = deadline_after(self.config.connection_wait);
         loop {
             self.start();
             changes.mark_unchanged();
@@ -201,7 +212,8 @@ impl Balancer {
 
     /// Returns the errors if every endpoint has failed permanently.
     fn permanent_failures(&self) -> Option<String> {
-        let permanent = |slot: &Arc<Slot>| lock(&slot.failure).as_ref().is_some_and(|f| f.permanent);
+        let permanent =
+            |slot: &Arc<Slot>| lock(&slot.failure).as_ref().is_some_and(|f| f.permanent || self.config.fail_fast);
         let all = lock(&self.slots).iter().all(permanent);
         all.then(|| self.failures())
     }
@@ -258,8 +270,10 @@ async fn keep_connected(balancer: Weak<Balancer>, slot: Weak<Slot>) {
         let Some((slot, balancer)) = slot.upgrade().zip(balancer.upgrade()) else { return };
         match handshake {
             Ok(handshake) => {
-                debug!(endpoint = endpoint.text, "connected");
-                *lock(&slot.failure) = None;
+                match lock(&slot.failure).take() {
+                    Some(_) => info!(endpoint = endpoint.text, "endpoint is reachable again"),
+                    None => debug!(endpoint = endpoint.text, "connected"),
+                }
                 let (connection, driver) = Connection::new(&endpoint, handshake, config);
                 let offer = balancer.offer(&connection);
                 // Release the strong references, so that this task does not keep the balancer alive.
@@ -278,7 +292,11 @@ async fn keep_connected(balancer: Weak<Balancer>, slot: Weak<Slot>) {
                 }
             }
             Err(failure) => {
-                debug!(endpoint = endpoint.text, cause = failure.cause, "cannot connect");
+                if lock(&slot.failure).is_none() {
+                    warn!(endpoint = endpoint.text, cause = failure.cause, "endpoint is unreachable");
+                } else {
+                    debug!(endpoint = endpoint.text, cause = failure.cause, "cannot connect");
+                }
                 *lock(&slot.unreported) = Some(failure.cause.clone());
                 *lock(&slot.failure) = Some(failure);
                 balancer.has_unreported.store(true, Ordering::Release);

@@ -2,6 +2,7 @@
 
 use super::dial::{Handshake, SendRequest};
 use super::endpoint::Endpoint;
+use super::health::Health;
 use crate::{Config, Status};
 use cetera_proto::services::{METHODS, MethodId};
 use http::Uri;
@@ -29,6 +30,7 @@ pub(crate) struct Connection {
     pub(crate) endpoint: Arc<str>,
     /// Unique within the process.
     pub(crate) id: u64,
+    pub(crate) health: Health,
     send: SendRequest,
     /// The URI of each RPC, indexed by [`MethodId`].
     uris: Vec<Uri>,
@@ -59,6 +61,7 @@ impl Connection {
         let connection = Connection {
             endpoint: endpoint.text.as_str().into(),
             id: NEXT.fetch_add(1, Ordering::Relaxed),
+            health: Health::default(),
             send,
             uris: METHODS.iter().map(|m| uri(m.path)).collect(),
             in_flight: Mark::default(),

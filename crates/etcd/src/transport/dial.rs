@@ -3,6 +3,7 @@
 use super::endpoint::{Address, Endpoint};
 use super::preface::PrefaceCheck;
 use crate::Config;
+#[cfg(not(no_tls))]
 use crate::tls::HandshakeError;
 use ::bytes::Bytes;
 use std::io;
@@ -12,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+#[cfg(not(no_tls))]
 use tokio_rustls::rustls;
 
 /// The delay before trying a host's next address in parallel (RFC 8305).
@@ -96,6 +98,16 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     Err(last)
 }
 
+#[cfg(no_tls)]
+async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure>
+where
+    T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    assert_ne!(endpoint.tls, Some(true), "parsing rejects the TLS endpoint {}", endpoint.text);
+    handshake(socket, false, config).await
+}
+
+#[cfg(not(no_tls))]
 async fn secure<T>(socket: T, endpoint: &Endpoint, config: &Config) -> Result<Handshake, Failure>
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -112,6 +124,7 @@ where
 }
 
 /// Classifies a failed TLS handshake.
+#[cfg(not(no_tls))]
 fn tls_failure(error: &io::Error) -> Failure {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {

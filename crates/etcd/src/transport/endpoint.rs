@@ -30,6 +30,9 @@ impl Endpoint {
     pub(crate) fn parse(input: &str) -> Result<Endpoint, Status> {
         let text = input.trim().to_string();
         let invalid = |reason: &str| Status::invalid(format!("endpoint {input:?}: {reason}"));
+        if cfg!(no_tls) && (text.starts_with("https://") || text.starts_with("unixs:")) {
+            return Err(invalid("cetera-etcd-plain does not support TLS; depend on cetera-etcd instead"));
+        }
         let (tls, rest) = match text.split_once("://") {
             Some(("http", rest)) => (Some(false), rest),
             Some(("https", rest)) => (Some(true), rest),
@@ -64,6 +67,7 @@ impl Endpoint {
     }
 
     /// Returns the name to verify the server's certificate against.
+    #[cfg(not(no_tls))]
     pub(crate) fn host(&self) -> &str {
         match &self.address {
             Address::Tcp { host, .. } => host,

@@ -136,7 +136,7 @@ impl<S: Message + Default> Receiver<S> {
     }
 
     /// Returns the connection of the stream.
-    pub(crate) fn connection(&self) -> &Connection {
+    pub(crate) fn connection(&self) -> &Arc<Connection> {
         &self.connection
     }
 }

@@ -1,11 +1,16 @@
 //! Buffers the responses of one watch until its reader consumes them.
 
-use crate::Status;
+use super::history::{Position, Seen};
+use crate::namespace::Namespace;
 use crate::transport::balancer::lock;
+use crate::transport::connection::Connection;
+use crate::{GetResponse, Status};
 use cetera_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use cetera_proto::mvccpb::Event;
+use cetera_proto::mvccpb::event::EventType;
 use prost::Message;
 use std::collections::VecDeque;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Waker};
 
 /// The watch is paused when its buffered responses exceed this size.
@@ -15,6 +20,8 @@ const MAX_BUFFERED_BYTES: usize = 4 << 20;
 #[derive(Debug)]
 pub(crate) struct Queue {
     inner: Mutex<Inner>,
+    /// Whether the client probes the member while the stream is silent, to notice soon if it stalls.
+    pub(crate) is_monitored: bool,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +46,13 @@ struct Inner {
     waiting: Vec<Waker>,
     /// Whether the reader has requested a progress notification.
     progress_wanted: bool,
+    /// The revision of the latest "created" response. The server may still have to send the events up to it.
+    backlog_until: i64,
+    /// How many of the next progress notifications may have been produced before the server created this watch.
+    early_notifications: u32,
+    /// The connection on which the watch is active.
+    connection: Weak<Connection>,
+    seen: Seen,
 }
 
 /// The result of reading from the queue.
@@ -53,7 +67,41 @@ pub(crate) enum Taken {
 impl Queue {
     pub(crate) fn new(mut request: WatchCreateRequest) -> Queue {
         request.fragment = true;
-        Queue { inner: Mutex::new(Inner { request, ..Inner::default() }) }
+        Queue { inner: Mutex::new(Inner { request, ..Inner::default() }), is_monitored: false }
+    }
+
+    /// Records the listing that this watch continues.
+    pub(crate) fn continue_listing(&self, found: &GetResponse, namespace: &Namespace) {
+        let seen = &mut lock(&self.inner).seen;
+        (seen.revision, seen.count) = (found.revision(), Some(found.kvs.len() as i64));
+        if let Some(kv) = found.iter().max_by_key(|kv| kv.mod_revision) {
+            seen.change(kv.mod_revision, &namespace.prefix_key(&kv.key), Some(&kv.value));
+        }
+    }
+
+    /// Returns the point from which the watch resumes.
+    pub(super) fn position(&self) -> Position {
+        let Inner { request, seen, .. } = &*lock(&self.inner);
+        let (key, range_end) = (request.key.clone(), request.range_end.clone());
+        Position { key, range_end, revision: request.start_revision - 1, seen: seen.clone() }
+    }
+
+    /// Records that the watch is active on `connection`. Returns `true` if its reader is waiting for progress.
+    pub(super) fn attach(&self, connection: &Arc<Connection>, early_notifications: u32) -> bool {
+        let mut inner = lock(&self.inner);
+        (inner.connection, inner.early_notifications) = (Arc::downgrade(connection), early_notifications);
+        inner.progress_wanted
+    }
+
+    /// Records that the watch's stream has failed.
+    pub(super) fn detach(&self) {
+        lock(&self.inner).connection = Weak::new();
+    }
+
+    /// Returns the connection on which the watch is active, if there is one.
+    pub(crate) fn connection(&self) -> Option<Arc<Connection>> {
+        let inner = lock(&self.inner);
+        inner.connection.upgrade().filter(|connection| !inner.ended && !connection.is_draining())
     }
 
     /// Returns the create request for a new stream, or `None` if the watch is paused or has ended.
@@ -71,6 +119,8 @@ impl Queue {
         if inner.request.start_revision == 0 {
             inner.request.start_revision = header.revision + 1;
         }
+        inner.backlog_until = header.revision;
+        inner.seen.revision = inner.seen.revision.max(header.revision);
         if inner.created.is_none() {
             inner.first_revision = inner.request.start_revision;
             inner.created = Some(header);
@@ -95,12 +145,11 @@ impl Queue {
             return false;
         }
         let Some(response) = inner.reassemble(response) else { return false };
-        let next = match response.events.last().and_then(|e| e.kv.as_ref()) {
-            Some(kv) => kv.mod_revision + 1,
-            // A progress notification: all events up to its revision have been sent.
-            None => response.header.as_ref().map_or(0, |h| h.revision + 1),
-        };
-        inner.request.start_revision = inner.request.start_revision.max(next);
+        if response.events.is_empty() {
+            inner.advance(response.header.map_or(0, |header| header.revision));
+        } else {
+            inner.record(&response.events);
+        }
         inner.bytes += response.encoded_len();
         let is_last = response.canceled || response.compact_revision != 0;
         inner.responses.push_back(response);
@@ -136,16 +185,29 @@ impl Queue {
         lock(&self.inner).progress_wanted = true;
     }
 
-    /// Records a stream-wide progress notification, and delivers it only if the reader requested one.
-    pub(crate) fn progress(&self, response: &WatchResponse) {
+    /// Records a stream-wide progress notification, and delivers it only if the reader requested one. Returns `true` if
+    /// the reader needs another one.
+    ///
+    /// etcd can send a "created" response ahead of an older notification, which does not cover the new watch.
+    pub(crate) fn progress(&self, response: &WatchResponse) -> bool {
         let mut inner = lock(&self.inner);
-        let next = response.header.as_ref().map_or(0, |h| h.revision + 1);
-        inner.request.start_revision = inner.request.start_revision.max(next);
+        let revision = response.header.map_or(0, |header| header.revision);
+        let may_be_early = inner.early_notifications > 0;
+        inner.early_notifications = inner.early_notifications.saturating_sub(1);
+        if (inner.request.start_revision..=inner.backlog_until).contains(&revision) {
+            if may_be_early {
+                return inner.progress_wanted;
+            }
+        } else if inner.progress_wanted || inner.seen.count.is_none() {
+            // A cache must know its resume revision: etcd sends no progress to a watch that resumes at the next one.
+            inner.advance(revision);
+        }
         if std::mem::take(&mut inner.progress_wanted) && !inner.ended {
             inner.bytes += response.encoded_len();
             inner.responses.push_back(response.clone());
             inner.wake();
         }
+        false
     }
 
     /// Polls for the next response. Calls `resume` when a paused watch should continue.
@@ -177,6 +239,30 @@ impl Queue {
 }
 
 impl Inner {
+    /// Records that the server has sent all events up to `revision`.
+    fn advance(&mut self, revision: i64) {
+        self.request.start_revision = self.request.start_revision.max(revision + 1);
+        self.seen.revision = self.seen.revision.max(revision);
+    }
+
+    /// Moves the watch past `events`.
+    fn record(&mut self, events: &[Event]) {
+        let Some(last @ Event { kv: Some(kv), .. }) = events.last() else { return };
+        // This moves backward if an old etcd release sent a progress notification ahead of these events.
+        self.request.start_revision = self.first_revision;
+        self.advance(kv.mod_revision);
+        if self.request.filters.is_empty() {
+            self.seen.change(kv.mod_revision, &kv.key, (last.r#type() == EventType::Put).then_some(&kv.value));
+        }
+        let Some(count) = &mut self.seen.count else { return };
+        for event in events {
+            *count += match event.r#type() {
+                EventType::Put => i64::from(event.kv.as_ref().is_some_and(|kv| kv.version == 1)),
+                EventType::Delete => -1,
+            };
+        }
+    }
+
     /// Reassembles a fragmented response. Returns `None` until the last fragment arrives.
     fn reassemble(&mut self, mut response: WatchResponse) -> Option<WatchResponse> {
         if let Some(mut first) = self.fragments.take() {
@@ -215,7 +301,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cetera_proto::mvccpb::{Event, KeyValue};
+    use cetera_proto::mvccpb::KeyValue;
 
     fn response(revision: i64, size: usize) -> WatchResponse {
         let kv = KeyValue { mod_revision: revision, value: vec![0; size].into(), ..Default::default() };
@@ -241,6 +327,25 @@ mod tests {
         let header = Some(ResponseHeader { revision: 20, ..Default::default() });
         queue.push(WatchResponse { header, ..Default::default() });
         assert_eq!((next_revision(&queue), queue.first_revision()), (Some(21), 8));
+    }
+
+    #[test]
+    fn an_early_progress_notification_skips_no_events() {
+        let header = |revision| ResponseHeader { revision, ..Default::default() };
+        let progress = |revision| WatchResponse { header: Some(header(revision)), ..Default::default() };
+        let queue = Queue::new(WatchCreateRequest { start_revision: 5, ..Default::default() });
+        queue.created(header(20));
+        lock(&queue.inner).early_notifications = 1;
+        queue.want_progress();
+        assert!(queue.progress(&progress(20)));
+        assert!(take(&queue, &mut false).is_pending());
+        assert_eq!(next_revision(&queue), Some(5));
+
+        assert!(!queue.progress(&progress(21)));
+        assert!(take(&queue, &mut false).is_ready());
+        assert_eq!(next_revision(&queue), Some(22));
+        queue.push(response(7, 0));
+        assert_eq!(next_revision(&queue), Some(8));
     }
 
     #[test]

@@ -78,6 +78,8 @@ impl Cache {
     /// Clears and disables the cache.
     pub(super) fn end(&mut self) -> Option<Arc<Lease>> {
         self.cached = HashMap::new();
+        // The cluster may have been restored to an older revision.
+        self.header = Header::default();
         self.lease.take()
     }
 

@@ -90,15 +90,20 @@ impl Shared {
         for kv in leasing_keys.iter().filter(|kv| kv.lease != ours || ours.is_none()) {
             let unchanged = Compare::create_revision(&kv.key).eq(kv.create_revision);
             let revoke = Put::new(&kv.key, REVOKE).ignore_lease();
-            let revoked = below.txn().when(unchanged).then(revoke).await?;
-            if !revoked.succeeded {
-                continue;
-            }
-            let deletes = below.watch(&kv.key).from_revision(revoked.revision() + 1).only_deletes().await;
-            match async { deletes?.try_next().await }.await {
-                // After a compaction, the caller's retry checks the key again.
-                Ok(_) | Err(Error::Compacted { .. }) => {}
-                Err(error) => return Err(error),
+            // The owner may serve its cached value until the key is gone, so an interrupted wait starts over.
+            loop {
+                let revoked = below.txn().when(unchanged.clone()).then(revoke.clone()).await?;
+                if !revoked.succeeded {
+                    break;
+                }
+                let deletes = below.watch(&kv.key).from_revision(revoked.revision() + 1).only_deletes();
+                match async { deletes.await?.try_next().await }.await {
+                    Ok(Some(_)) => break,
+                    // The creation revisions that were read before a restore prove nothing.
+                    Err(Error::RolledBack) => return Ok(0),
+                    Ok(None) | Err(Error::Compacted { .. }) => {}
+                    Err(error) => return Err(error),
+                }
             }
         }
         Ok(leasing_keys.iter().map(|kv| kv.create_revision).max().unwrap_or(0))

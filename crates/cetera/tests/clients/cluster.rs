@@ -1,0 +1,96 @@
+//! Starts the servers for a test.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use cetera_etcd::Client;
+use cetera_testbed::etcd::{etcd_program, etcdutl};
+use cetera_testbed::process::{Launch, Place, Server};
+use cetera_testbed::shell::succeed;
+
+const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
+/// A TTL that outlasts any test.
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+
+pub(crate) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+#[derive(Copy, Clone)]
+pub(crate) enum Kind {
+    Cetera,
+    Etcd,
+}
+
+/// Runs a test, and fails if it hangs.
+pub(crate) fn run(test: impl Future<Output = Outcome>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("create a runtime");
+    let limited = async { tokio::time::timeout(Duration::from_secs(120), test).await };
+    runtime.block_on(limited).expect("the test timed out").expect("the test failed");
+}
+
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Server>,
+    pub(crate) endpoints: Vec<String>,
+    kind: Kind,
+    launches: Vec<Launch>,
+    dir: tempfile::TempDir,
+}
+
+impl Cluster {
+    /// Starts a cluster, and returns it with a client once every member serves.
+    pub(crate) async fn start(kind: Kind, members: usize) -> Outcome<(Cluster, Client)> {
+        let program = match kind {
+            Kind::Cetera => PathBuf::from(CETERA),
+            Kind::Etcd => etcd_program("etcd"),
+        };
+        let (dir, mut launches) = (tempfile::tempdir()?, Vec::new());
+        let timers: &[&str] = if members == 1 { &["--heartbeat-interval=20", "--election-timeout=100"] } else { &[] };
+        for place in Place::group(members, 0)? {
+            launches.push(Launch::at(&program, &dir.path().join(&place.name), place)?.with_flags(timers));
+        }
+        let endpoints = launches.iter().map(Launch::address).collect();
+        let mut cluster = Cluster { members: Vec::new(), endpoints, kind, launches, dir };
+        cluster.restart().await?;
+        let client = Client::new(&cluster.endpoints)?;
+        Ok((cluster, client))
+    }
+
+    /// Kills any running members, starts all members, and waits until they serve.
+    pub(crate) async fn restart(&mut self) -> Outcome {
+        self.members.clear();
+        self.members = self.launches.iter().map(Launch::start).collect::<Result<_, _>>()?;
+        for endpoint in &self.endpoints {
+            Client::builder(endpoint).wait_for_connection().build()?.get("ready").await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn save_snapshot(&self) {
+        let args = ["ctl", "--endpoints", &self.endpoints[0], "snapshot", "save", "snapshot.db"];
+        succeed(Command::new(CETERA).args(args).current_dir(&self.dir));
+    }
+
+    /// Replaces the only member's data with the saved snapshot.
+    pub(crate) async fn restore_snapshot(&mut self) -> Outcome {
+        self.members.clear();
+        let Launch { data_dir, place, .. } = &self.launches[0];
+        std::fs::remove_dir_all(data_dir)?;
+        let (mut command, subcommand) = match self.kind {
+            Kind::Cetera => (Command::new(CETERA), Some("util")),
+            Kind::Etcd => (etcdutl(), None),
+        };
+        command.args(subcommand).args(["snapshot", "restore", "snapshot.db", "--data-dir"]).arg(data_dir);
+        command.args(["--name", &place.name, "--initial-cluster", &place.cluster]);
+        succeed(command.arg(format!("--initial-advertise-peer-urls=http://{}", place.peer)).current_dir(&self.dir));
+        self.restart().await
+    }
+
+    pub(crate) fn legacy_client(&self) -> Outcome<cetera_client::Client> {
+        Ok(cetera_client::Client::new(cetera_client::Config::new(&self.endpoints))?)
+    }
+}
+
+/// Returns the number of keys that start with `prefix`.
+pub(crate) async fn count(client: &Client, prefix: &str) -> i64 {
+    client.get(prefix).prefix().count_only().await.expect("count the keys").count
+}

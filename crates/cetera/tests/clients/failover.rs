@@ -1,0 +1,56 @@
+//! Checks timeouts, and that clients leave a paused member.
+
+use std::time::Duration;
+
+use cetera_etcd::Client;
+
+use crate::cluster::{Cluster, HOUR, Kind, Outcome};
+use crate::common::until;
+
+on_both_servers!(the_maximum_timeout_means_no_limit, reads_and_watches_leave_a_paused_member);
+
+async fn the_maximum_timeout_means_no_limit(kind: Kind) -> Outcome {
+    const MAX: Duration = Duration::MAX;
+    let (cluster, _) = Cluster::start(kind, 1).await?;
+    let builder = Client::builder(&cluster.endpoints).timeout(MAX).dial_timeout(MAX);
+    let client = builder.keep_alive(MAX, MAX).sync_every(MAX).build()?;
+    client.ordered().put("key", "").await?;
+    client.renew_lease(client.grant_lease(HOUR).await?).await?;
+    assert!(client.cache("").await?.get("key").is_some());
+
+    let config = cetera_client::Config::new(&cluster.endpoints);
+    let legacy = cetera_client::Client::new(cetera_client::Config { timeout: Some(MAX), dial_timeout: MAX, ..config })?;
+    assert_eq!(legacy.get(cetera_client::Get::new("key")).await?.count, 1);
+    let options = etcd_client::ConnectOptions::new().with_timeout(MAX).with_connect_timeout(MAX);
+    assert_eq!(
+        etcd_client::Client::connect(&cluster.endpoints, Some(options)).await?.get("key", None).await?.count(),
+        1
+    );
+    Ok(())
+}
+
+async fn reads_and_watches_leave_a_paused_member(kind: Kind) -> Outcome {
+    let (mut cluster, _) = Cluster::start(kind, 3).await?;
+    // Without pings, a request to the paused member would never end.
+    let client = Client::builder(&cluster.endpoints).keep_alive(HOUR, HOUR).build()?;
+    let cache = client.cache("").await?;
+    for member in &mut cluster.members {
+        let mut serving = std::collections::HashSet::new();
+        while serving.len() < 3 {
+            serving.insert(client.get("key").await?.header.member_id);
+        }
+        member.pause();
+        for _ in 0..6 {
+            client.get("key").await?;
+        }
+        let lock = client.mutex("lock").lock().await?;
+        until("the cache receives the write", async || cache.get(lock.key()).is_some()).await;
+        lock.unlock().await?;
+        member.resume();
+    }
+    cluster.members.iter_mut().for_each(|member| member.pause());
+    until("the cache is stale", async || cache.is_stale()).await;
+    cluster.members.iter_mut().for_each(|member| member.resume());
+    until("the cache is current", async || !cache.is_stale()).await;
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! Tests the Rust clients against Cetera and etcd processes, which can be paused, killed and restored.
+
+/// Declares a test against each server for functions of the form `async fn(Kind) -> Outcome`.
+macro_rules! on_both_servers {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            use crate::cluster::{Kind, run};
+
+            #[test]
+            fn cetera() {
+                run(super::$test(Kind::Cetera));
+            }
+
+            #[test]
+            #[ignore = "needs etcd: run ./scripts/test --all"]
+            fn etcd() {
+                run(super::$test(Kind::Etcd));
+            }
+        }
+    )*};
+}
+
+mod cluster;
+#[path = "../../../etcd/tests/common/mod.rs"]
+mod common;
+mod exit;
+mod failover;
+mod locks;
+mod queues;
+mod restore;
+mod services;
+mod values;
+mod watches;

@@ -1,0 +1,92 @@
+//! Checks that watches and caches distinguish a restore from a restart.
+
+use cetera_etcd::{Change, Client, Error};
+
+use crate::cluster::{Cluster, Kind, Outcome};
+use crate::common::{Gate, until};
+
+on_both_servers!(
+    caches_reload_and_watches_fail_after_a_restore,
+    a_restore_is_detected_after_the_revision_has_caught_up,
+    a_restart_is_not_a_restore,
+);
+
+async fn caches_reload_and_watches_fail_after_a_restore(kind: Kind) -> Outcome {
+    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+    client.put("a/kept", "old").await?;
+    cluster.save_snapshot();
+    client.put("a/kept", "new").await?;
+    client.put("a/lost", "").await?;
+    let lock = client.mutex("lock").lock().await?;
+    let cache = client.cache("a/").await?;
+    let (mut watcher, mut listed, mut cached) =
+        (client.watch("a/").await?, client.list_watch("a/"), cache.list_watch(""));
+    let mut legacy = cluster.legacy_client()?.watch(cetera_client::Watch::new("a/lost").revision(1));
+    let mut compat = etcd_client::Client::connect(&cluster.endpoints, None).await?.watch("a/", None).await?;
+    let _first = (listed.try_next().await?, cached.try_next().await?, legacy.next().await?, compat.message().await?);
+
+    let (restored, _) = tokio::join!(cluster.restore_snapshot(), lock.lost());
+    restored?;
+    cache.catch_up().await?;
+    assert_eq!(cache.prefix("").kvs, client.get("a/").prefix().await?.kvs);
+    assert_eq!(watcher.try_next().await, Err(Error::RolledBack));
+    assert!(legacy.next().await.is_err_and(|error| error.message().contains("restored")));
+    assert!(compat.message().await.is_err_and(|error| error.to_string().contains("restored")));
+    for change in [listed.try_next().await?, cached.try_next().await?] {
+        assert!(matches!(change, Some(Change::All(found)) if found.count == 1 && found.kvs[0].value == "old"));
+    }
+    client.put("a/later", "").await?;
+    for change in [listed.try_next().await?, cached.try_next().await?] {
+        assert!(matches!(change, Some(Change::Put(kv)) if kv.key == "a/later"));
+    }
+    Ok(())
+}
+
+async fn a_restore_is_detected_after_the_revision_has_caught_up(kind: Kind) -> Outcome {
+    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+    client.put("deleted", "").await?;
+    cluster.save_snapshot();
+    client.put("changed", "old").await?;
+    client.delete("deleted").await?;
+    let gate = Gate::to(&cluster.endpoints[0]).await;
+    let gated = Client::builder(&gate.endpoint).wait_for_connection().build()?;
+    let mut watcher = gated.watch("changed").from_revision(1).await?;
+    watcher.try_next().await?;
+    let mut caches = Vec::new();
+    for prefix in ["changed", "deleted", "added"] {
+        caches.push((prefix, gated.cache(prefix).await?));
+    }
+
+    gate.close();
+    cluster.restore_snapshot().await?;
+    for key in ["changed", "added", "other"] {
+        client.put(key, "new").await?;
+    }
+    gate.open();
+    for (prefix, cache) in caches {
+        cache.catch_up().await?;
+        assert_eq!(cache.prefix("").kvs, client.get(prefix).await?.kvs);
+    }
+    assert_eq!(watcher.try_next().await, Err(Error::RolledBack));
+    Ok(())
+}
+
+async fn a_restart_is_not_a_restore(kind: Kind) -> Outcome {
+    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+    let client = client.namespace("app/");
+    client.put("a", "").await?;
+    let cache = client.cache("").await?;
+    let mut changes = cache.watch_from("", cache.revision() + 1);
+    for step in 0..4 {
+        cluster.members.clear();
+        until("the cache is stale", async || cache.is_stale()).await;
+        cluster.restart().await?;
+        match step {
+            2 => drop(client.delete("a").await?),
+            _ => drop(client.put("b", step.to_string()).await?),
+        }
+        assert!(matches!(changes.try_next().await?, Some(Change::Put(_) | Change::Delete(_))), "step {step}");
+        until("the cache is current", async || !cache.is_stale()).await;
+    }
+    Ok(())
+}

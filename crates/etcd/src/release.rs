@@ -1,0 +1,153 @@
+//! Completes the cleanup that destructors start, even if the runtime shuts down or the process exits first.
+//!
+//! A destructor cannot await, so it spawns a task, which is dropped when `main` returns. Each such request is therefore
+//! also recorded in a process-wide table. If its task is dropped, the request moves to the background runtime and to
+//! new connections. An exit handler moves the remaining requests too, and waits briefly for all of them.
+//!
+//! Only dropped guards are released: the owner of a live guard may still be running during the exit handler.
+
+use std::collections::BTreeMap;
+use std::ffi::c_int;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Condvar, Mutex, OnceLock};
+use std::time::Duration;
+use std::{process, thread};
+
+use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use crate::blocking::background;
+use crate::transport::balancer::lock;
+use crate::{Client, Error, LeaseId, Txn};
+
+/// The longest time by which releases delay the exit of the process.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay after a transient error.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The unfinished releases by ID. An entry is `None` once it has moved to the background runtime.
+static UNFINISHED: Mutex<BTreeMap<u64, Option<Release>>> = Mutex::new(BTreeMap::new());
+static FINISHED: Condvar = Condvar::new();
+/// The process that installed the exit handler. A forked child inherits the handler, but not the threads.
+static PROCESS_ID: OnceLock<u32> = OnceLock::new();
+
+/// A request that is harmless if it is repeated or delayed.
+#[derive(Clone)]
+pub(crate) enum Request {
+    Revoke(LeaseId),
+    Commit(Txn),
+}
+
+/// A request that frees keys before their lease expires.
+#[derive(Clone)]
+pub(crate) struct Release {
+    pub(crate) client: Client,
+    pub(crate) request: Request,
+    /// The TTL of the lease, which bounds how long the request is useful.
+    pub(crate) ttl: Duration,
+}
+
+impl Release {
+    /// Sends the request in the background.
+    pub(crate) fn spawn(self, runtime: &Handle) {
+        let fallback = self.clone().fallback();
+        runtime.spawn(async move {
+            self.send().await;
+            fallback.cancel();
+        });
+    }
+
+    /// Sends the request only if the process exits within the TTL.
+    pub(crate) fn at_exit(self) {
+        // The standby client has no connections to keep open meanwhile.
+        let (ttl, fallback) = (self.ttl, Release { client: self.client.standby(), ..self }.fallback());
+        background().spawn(async move {
+            sleep(ttl).await;
+            fallback.cancel();
+        });
+    }
+
+    /// Arranges to send the request when the returned value is dropped or the process exits.
+    pub(crate) fn fallback(self) -> Fallback {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        PROCESS_ID.get_or_init(|| {
+            // If this fails, the keys are freed when their leases expire.
+            atexit(finish_all);
+            process::id()
+        });
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        lock(&UNFINISHED).insert(id, Some(self));
+        Fallback(id)
+    }
+
+    async fn send(mut self) {
+        self.client.scope.caller_retries = true;
+        let attempts = async {
+            loop {
+                let sent = match &self.request {
+                    Request::Revoke(lease) => self.client.revoke_lease(*lease).await,
+                    Request::Commit(txn) => self.client.execute(txn.clone()).await.map(drop),
+                };
+                match sent {
+                    Err(Error::LeaseNotFound) => return Ok(()),
+                    Err(Error::Unreachable { .. }) if self.client.core.config.fail_fast => return sent,
+                    Err(error) if error.is_transient() => sleep(RETRY_DELAY).await,
+                    sent => return sent,
+                }
+            }
+        };
+        if let Err(error) = timeout(self.ttl, attempts).await.unwrap_or(Err(Error::DeadlineExceeded)) {
+            warn!(%error, "failed to release keys; they remain until their lease expires");
+        }
+    }
+}
+
+/// A recorded [`Release`]. Dropping it sends the request from the background runtime.
+pub(crate) struct Fallback(u64);
+
+impl Fallback {
+    /// Discards the request, because it has been sent or has become unnecessary.
+    pub(crate) fn cancel(self) {
+        finish(self.0);
+    }
+}
+
+impl Drop for Fallback {
+    fn drop(&mut self) {
+        move_to_background(self.0);
+    }
+}
+
+fn finish(id: u64) {
+    // Dropping a client can start another release, so the entry must outlive the lock.
+    let _entry = lock(&UNFINISHED).remove(&id);
+    FINISHED.notify_all();
+}
+
+fn move_to_background(id: u64) {
+    let Some(release) = lock(&UNFINISHED).get_mut(&id).and_then(Option::take) else { return };
+    let release = Release { client: release.client.standby(), ..release };
+    background().spawn(async move {
+        release.send().await;
+        finish(id);
+    });
+}
+
+// SAFETY: This is the signature in the C standard, and any function of that type is a valid argument.
+#[allow(unsafe_code)]
+unsafe extern "C" {
+    safe fn atexit(handler: extern "C" fn()) -> c_int;
+}
+
+extern "C" fn finish_all() {
+    if PROCESS_ID.get() != Some(&process::id()) {
+        return;
+    }
+    let unfinished = lock(&UNFINISHED);
+    let ids: Vec<u64> = unfinished.keys().copied().collect();
+    // Tokio needs thread-local storage, which the exiting thread has already destroyed.
+    if !ids.is_empty() && thread::Builder::new().spawn(|| ids.into_iter().for_each(move_to_background)).is_ok() {
+        drop(FINISHED.wait_timeout_while(unfinished, EXIT_TIMEOUT, |unfinished| !unfinished.is_empty()));
+    }
+}

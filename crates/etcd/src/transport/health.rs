@@ -1,0 +1,100 @@
+//! Probes whether the member behind an open connection still serves requests.
+//!
+//! A member that is paused or partitioned from its peers keeps its connections open. HTTP/2 pings cannot reveal that
+//! quickly, because etcd disconnects clients that ping often. The probe is a linearizable MemberList request, which is
+//! cheap and needs no permission on any key.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
+use cetera_proto::services::MethodId;
+use http::HeaderMap;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use super::balancer::lock;
+use super::connection::Connection;
+use super::message::encode;
+use super::stream::unary;
+
+/// A connection is stalled while its probe has been unsuccessful for this long.
+const STALL_TIME: Duration = Duration::from_millis(500);
+/// The delay before repeating a probe that failed.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The size limit of a probe's response, whose content is ignored.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+/// The result of probing one connection.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    stalled: watch::Sender<bool>,
+    /// The start time and the task of the latest probe.
+    probe: Mutex<Option<(Instant, AbortHandle)>>,
+}
+
+impl Health {
+    pub(crate) fn is_stalled(&self) -> bool {
+        *self.stalled.borrow()
+    }
+
+    /// Waits until the connection is stalled.
+    pub(crate) async fn stalled(&self) {
+        // `self` owns the sender, so the channel cannot be closed.
+        let _ = self.stalled.subscribe().wait_for(|&stalled| stalled).await;
+    }
+
+    /// Returns `true` if the latest probe has completed.
+    pub(crate) fn has_responded(&self) -> bool {
+        lock(&self.probe).as_ref().is_some_and(|(_, task)| task.is_finished())
+    }
+}
+
+impl Connection {
+    /// Starts a probe, unless one is in flight or started less than `interval` ago.
+    pub(crate) fn probe(self: &Arc<Connection>, metadata: HeaderMap, interval: Duration) {
+        let mut probe = lock(&self.health.probe);
+        if probe.as_ref().is_none_or(|(started, task)| task.is_finished() && started.elapsed() >= interval) {
+            *probe = Some((Instant::now(), tokio::spawn(Probe(Arc::clone(self)).run(metadata)).abort_handle()));
+        }
+    }
+}
+
+struct Probe(Arc<Connection>);
+
+impl Probe {
+    async fn run(self, metadata: HeaderMap) {
+        let Connection { endpoint, health, .. } = &*self.0;
+        let mut response = pin!(self.response(metadata));
+        if timeout(STALL_TIME, &mut response).await.is_err() {
+            warn!(%endpoint, "endpoint is not responding or has no leader");
+            health.stalled.send_replace(true);
+            if response.await {
+                info!(%endpoint, "endpoint is responding again");
+            }
+        }
+    }
+
+    /// Waits for any response except a transient error. Returns `false` if the connection closes first.
+    async fn response(&self, metadata: HeaderMap) -> bool {
+        while !self.0.is_draining() {
+            let request = encode(&MemberListRequest { linearizable: true });
+            let response = unary(&self.0, MethodId::MemberList, metadata.clone(), request, MAX_RESPONSE_BYTES);
+            match response.await {
+                Err(status) if status.is_transient() => sleep(RETRY_DELAY).await,
+                Ok(MemberListResponse { .. }) | Err(_) => return true,
+            }
+        }
+        false
+    }
+}
+
+/// Also runs when the runtime shuts down and drops the task.
+impl Drop for Probe {
+    fn drop(&mut self) {
+        self.0.health.stalled.send_if_modified(std::mem::take);
+    }
+}
