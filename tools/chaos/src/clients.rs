@@ -6,7 +6,8 @@
 //!
 //! - no watch loses or repeats an event, and a watch that falls behind a compaction reports it;
 //! - no lease is lost while its client can reach a majority;
-//! - no lock holder writes after its successor.
+//! - no lock holder writes after its successor;
+//! - although workers are killed, every queued item is processed, and none is delivered after its acknowledgment.
 //!
 //! Everything listens on loopback. If the server supports auth, clients log in with short-lived tokens. Optionally,
 //! they connect through a `grpc-proxy`, which is also killed and restarted.
@@ -15,6 +16,7 @@ mod faults;
 mod fixture;
 mod grpc_proxy;
 mod history;
+mod jobs;
 mod leases;
 mod locks;
 mod probes;
@@ -103,6 +105,7 @@ async fn run_clients(options: &Options, dir: &Path) -> Result<String, String> {
     let watches = watches::start(&fixture, &mut rng).await?;
     let leases = leases::start(&fixture);
     let locks = locks::start(&fixture, &mut rng);
+    let jobs = spawn_local(jobs::run(Rc::clone(&fixture), dir.join("nowhere"), Rng::new(rng.next_u64())));
     let expiries = tokens::start(&fixture);
 
     let mut faults = faults::start(&fixture, &mut rng);
@@ -120,6 +123,7 @@ async fn run_clients(options: &Options, dir: &Path) -> Result<String, String> {
 
     let failed = |message: &str| format!("{message} did not finish within {TIMEOUT:?} after the last fault");
     let held = timeout(TIMEOUT, locks.join_all()).await.map_err(|_| failed("lock holders"))?;
+    let jobs = timeout(TIMEOUT, jobs).await.map_err(|_| failed("queue workers"))?.map_err(|error| error.to_string())?;
     let kept = timeout(TIMEOUT, leases.join_all()).await.map_err(|_| failed("lease holders"))?;
     let seen = timeout(TIMEOUT, watches.join_all()).await.map_err(|_| failed("watchers"))?;
     let expired = timeout(TIMEOUT, expiries.join_all()).await.map_err(|_| "no token was seen to expire")?;
@@ -133,6 +137,7 @@ async fn run_clients(options: &Options, dir: &Path) -> Result<String, String> {
         watches::verify(&fixture, &history, &seen),
         leases::summary(&kept),
         locks::verify(&fixture, &history, &held),
+        jobs::verify(&fixture, &history, &jobs),
         tokens::verify(&fixture, &expired),
     ];
     let findings = fixture.harness.findings.take();
