@@ -7,7 +7,7 @@ export default ts.config(
   js.configs.recommended,
   ts.configs.strictTypeChecked,
   {
-    languageOptions: { parserOptions: { projectService: { allowDefaultProject: ["*.js"] } } },
+    languageOptions: { parserOptions: { projectService: { allowDefaultProject: ["*.js", "kubernetes/*.js"] } } },
     plugins: { "react-hooks": hooks },
     rules: {
       "react-hooks/rules-of-hooks": "error",
@@ -22,5 +22,5 @@ export default ts.config(
       ],
     },
   },
-  { files: ["*.js"], extends: [ts.configs.disableTypeChecked], rules: { "no-undef": "off" } },
+  { files: ["**/*.js"], extends: [ts.configs.disableTypeChecked], rules: { "no-undef": "off" } },
 );

@@ -1,17 +1,39 @@
 import { useMemo } from "preact/hooks";
 import type { Bytes } from "../bytes";
-import { compare } from "../value/compare";
+import { compare, type Line } from "../value/compare";
+import { Controls, showsManagedFields } from "../value/kubernetes/Controls";
+import { isObject, isProtobuf } from "../value/kubernetes/object";
+import { useSchema } from "../value/kubernetes/schema";
+import { kubernetesWords } from "../value/kubernetes/words";
 import { words } from "../words";
 
-/** Shows a line diff of two values. JSON is pretty-printed first. */
+/** Shows a line diff of two values. JSON is pretty-printed first, and Kubernetes objects are compared as YAML. */
 export function Difference({ before, after }: { before: Bytes; after: Bytes }) {
   const { history } = words.value;
-  const lines = useMemo(() => compare(before, after), [before, after]);
+  const hasObject = useMemo(() => [before, after].some(isObject), [before, after]);
+  const { schema, isLoading, hasFailed } = useSchema(hasObject && [before, after].some(isProtobuf));
+  const managedFields = showsManagedFields.value;
+  const lines = useMemo(
+    () => (isLoading ? undefined : compare(before, after, { schema, managedFields })),
+    [isLoading, before, after, schema, managedFields],
+  );
   if (before === after) return <p class="dim">{history.same}</p>;
+  if (!lines) return <div aria-busy="true" />;
   if (lines === "long") return <p class="dim">{history.long}</p>;
   if (lines === "binary") return <p class="dim">{history.binary}</p>;
+  if (!hasObject) return <DiffLines lines={lines} />;
+  const hasChanges = lines.some(({ kind }) => kind === "added" || kind === "removed");
   return (
-    <pre class="diff" tabIndex={0} role="region" aria-label={history.before}>
+    <>
+      <Controls hasFailed={hasFailed} />
+      {hasChanges ? <DiffLines lines={lines} /> : <p class="dim">{kubernetesWords.value.sameFields}</p>}
+    </>
+  );
+}
+
+function DiffLines({ lines }: { lines: Line[] }) {
+  return (
+    <pre class="diff" tabIndex={0} role="region" aria-label={words.value.history.before}>
       {lines.map(({ kind, text }, at) => {
         const sign = { same: " ", added: "+", removed: "-", skipped: "" }[kind];
         const element = { same: "span", added: "ins", removed: "del", skipped: "span" } as const;

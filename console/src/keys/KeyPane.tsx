@@ -148,7 +148,7 @@ export function KeyPane({ name }: { name: Bytes }) {
           aria-labelledby={pair ? `tab-${tab}` : undefined}
         >
           {pair && tab === "value" ? (
-            <Value value={pair.value} />
+            <Value value={pair.value} revision={pair.modified} />
           ) : (
             <History key={name} name={name} now={pair} onWritten={onWritten} />
           )}

@@ -7,6 +7,8 @@ import { Icon } from "../ui/Icon";
 import { KeyText } from "../ui/KeyText";
 import { reason } from "../ui/notice";
 import { VirtualList } from "../ui/VirtualList";
+import { summary } from "../value/kubernetes/object";
+import { kubernetesWords } from "../value/kubernetes/words";
 import { words } from "../words";
 import {
   clear,
@@ -25,6 +27,7 @@ import {
   waiting,
   wasReset,
 } from "./events";
+import { ObjectDialog } from "./ObjectDialog";
 
 const ROW_HEIGHT = 46;
 const TIME = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
@@ -35,6 +38,7 @@ const VALUE_SHOWN = 200;
 export function Watch() {
   const { live, retry: retryWord, lost } = words.value;
   const [text, setText] = useState(prefix.value);
+  const [opened, open] = useState<Event | undefined>(undefined);
   useLayoutEffect(start, []);
   const events = shown.value;
   return (
@@ -114,15 +118,17 @@ export function Watch() {
         >
           {(at) => {
             const event = events[at];
-            return event && <Row key={event.id} event={event} />;
+            return event && <Row key={event.id} event={event} onOpen={() => open(event)} />;
           }}
         </VirtualList>
       )}
+      {opened && <ObjectDialog event={opened} onClose={() => open(undefined)} />}
     </section>
   );
 }
 
-function Row({ event }: { event: Event }) {
+function Row({ event, onOpen }: { event: Event; onOpen: () => void }) {
+  const object = summary(event.value);
   const { live } = words.value;
   return (
     <div class={`event ${event.kind}`} role="listitem">
@@ -139,7 +145,12 @@ function Row({ event }: { event: Event }) {
       </button>
       <span class="dim revision">{count(event.revision)}</span>
       <span class="said">
-        <KeyText bytes={event.value.slice(0, VALUE_SHOWN)} />
+        {object && (
+          <button type="button" class="link show-yaml" onClick={onOpen}>
+            {kubernetesWords.value.showYaml}
+          </button>
+        )}
+        <KeyText bytes={(object ?? event.value).slice(0, VALUE_SHOWN)} />
       </span>
     </div>
   );

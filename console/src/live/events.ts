@@ -8,6 +8,7 @@ import { encode } from "../bytes";
 import { intersect, prefixRange, type Range } from "../ranges";
 import { route } from "../route";
 import { plain } from "../text";
+import { summary } from "../value/kubernetes/object";
 
 /** The maximum number of events kept. */
 export const KEPT = 2000;
@@ -45,7 +46,9 @@ export const shown = computed(() => {
   const all = displayed.value.events;
   return wanted === ""
     ? all
-    : all.filter((event) => `${plain(event.key)} ${plain(event.value)}`.toLowerCase().includes(wanted));
+    : all.filter(({ key, value }) =>
+        [key, value, summary(value) ?? ""].map(plain).join(" ").toLowerCase().includes(wanted),
+      );
 });
 
 /** Counts the attempts to watch: the first visit to the Live view, and each retry. */

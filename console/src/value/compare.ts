@@ -2,6 +2,8 @@
 import { diffLines } from "diff";
 import { decode, type Bytes } from "../bytes";
 import { prettyPrint } from "./json";
+import { isProtobuf, manifest, type Options } from "./kubernetes/object";
+import { NO_SCHEMA } from "./kubernetes/schema";
 
 /** Larger values take too long to compare. */
 const LENGTH_MAX = 200_000;
@@ -10,16 +12,19 @@ const EDITS_MAX = 2000;
 /** The number of context lines around each change. */
 const AROUND = 3;
 
-interface Line {
+export interface Line {
   kind: "same" | "added" | "removed" | "skipped";
   text: string;
 }
 
-/** Returns the diff, or the reason why there is none. JSON is pretty-printed first. */
-export function compare(before: Bytes, after: Bytes): Line[] | "long" | "binary" {
+/** Returns the diff, or the reason why there is none. */
+export function compare(
+  before: Bytes,
+  after: Bytes,
+  options: Options = { schema: NO_SCHEMA },
+): Line[] | "long" | "binary" {
   if (before.length + after.length > LENGTH_MAX) return "long";
-  const texts = [decode(before), decode(after)];
-  const [old, now] = texts.map((text) => (text === undefined ? undefined : (prettyPrint(text) ?? text)));
+  const [old, now] = [before, after].map((value) => manifest(value, options) ?? textOf(value));
   if (old === undefined || now === undefined) return "binary";
   const ended = (text: string) => (text === "" || text.endsWith("\n") ? text : `${text}\n`);
   const changes = diffLines(ended(old), ended(now), { maxEditLength: EDITS_MAX }) ?? [
@@ -36,4 +41,10 @@ export function compare(before: Bytes, after: Bytes): Line[] | "long" | "binary"
     if (lines.length <= head + tail + 1) return same(lines);
     return [...same(lines.slice(0, head)), { kind: "skipped", text: "" }, ...same(lines.slice(lines.length - tail))];
   });
+}
+
+/** Returns the text of a value, or `undefined` if it is binary. JSON is pretty-printed. */
+function textOf(value: Bytes): string | undefined {
+  const text = isProtobuf(value) ? undefined : decode(value);
+  return text === undefined ? undefined : (prettyPrint(text) ?? text);
 }

@@ -1,7 +1,8 @@
 /** Detects the format of a value and renders it. */
 import { decode, type Bytes } from "../bytes";
 import { prettyPrint, isStructured } from "./json";
-import { isKubernetes, manifest } from "./kubernetes";
+import { isObject, isProtobuf, manifest, type Options } from "./kubernetes/object";
+import { NO_SCHEMA } from "./kubernetes/schema";
 import { fromJson, isYaml } from "./yaml";
 
 export type Format = "text" | "json" | "yaml" | "kubernetes" | "hex";
@@ -9,7 +10,8 @@ export type Format = "text" | "json" | "yaml" | "kubernetes" | "hex";
 /** Returns the applicable formats, best first. */
 export function formats(value: Bytes): Format[] {
   const text = decode(value);
-  if (isKubernetes(value)) return manifest(value) === undefined ? ["hex"] : ["kubernetes", "hex"];
+  if (isProtobuf(value)) return isObject(value) ? ["kubernetes", "hex"] : ["hex"];
+  if (isObject(value)) return ["kubernetes", "json", "text", "hex"];
   if (text === undefined || hasControls(text)) return text === undefined ? ["hex"] : ["hex", "text"];
   if (isStructured(text)) return ["json", "yaml", "text", "hex"];
   if (isYaml(text)) return ["yaml", "text", "hex"];
@@ -17,7 +19,7 @@ export function formats(value: Bytes): Format[] {
 }
 
 /** Renders a value as text. Returns "" for hex, which is rendered line by line. */
-export function show(value: Bytes, format: Format): string {
+export function show(value: Bytes, format: Format, options: Options = { schema: NO_SCHEMA }): string {
   const text = decode(value) ?? "";
   switch (format) {
     case "json":
@@ -25,7 +27,7 @@ export function show(value: Bytes, format: Format): string {
     case "yaml":
       return isStructured(text) ? (fromJson(text) ?? text) : text;
     case "kubernetes":
-      return manifest(value) ?? "";
+      return manifest(value, options) ?? "";
     case "text":
       return text;
     case "hex":

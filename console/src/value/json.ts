@@ -1,3 +1,6 @@
+/** Deeper levels are not indented further, because the output would grow quadratically. */
+const INDENT_MAX = 64;
+
 /**
  * Pretty-prints JSON, or returns `undefined` if it is invalid. It works on tokens, because parsing and serializing
  * would round large numbers and drop duplicate names.
@@ -11,7 +14,7 @@ export function prettyPrint(text: string): string | undefined {
   const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
   const out: string[] = [];
   let depth = 0;
-  const line = () => `\n${"  ".repeat(depth)}`;
+  const line = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
   for (const [at, token] of tokens.entries()) {
     const previous = tokens[at - 1];
     const opened = previous === "{" || previous === "[";

@@ -1,11 +1,18 @@
 /** Decodes protobuf messages without a schema. */
-import { decode, type Bytes } from "../bytes";
+import type { Bytes } from "../bytes";
 
 export type Field = { number: number } & ({ kind: "number"; value: bigint } | { kind: "bytes"; value: Bytes });
 
 /** Returns the fields, or `undefined` if the bytes are not a valid message. */
 export function fields(bytes: Bytes): Field[] | undefined {
+  const { found, isComplete } = scan(bytes);
+  return isComplete ? found : undefined;
+}
+
+/** Reads fields until the first error. The last field of an incomplete message may be truncated. */
+export function scan(bytes: Bytes): { found: Field[]; isComplete: boolean } {
   const found: Field[] = [];
+  const incomplete = { found, isComplete: false };
   let at = 0;
   const varint = (): bigint | undefined => {
     let value = 0n;
@@ -24,50 +31,43 @@ export function fields(bytes: Bytes): Field[] | undefined {
   };
   while (at < bytes.length) {
     const tag = varint();
-    if (tag === undefined || tag >> 3n === 0n || tag >> 32n !== 0n) return undefined;
+    if (tag === undefined || tag >> 3n === 0n || tag >> 32n !== 0n) return incomplete;
     const number = Number(tag >> 3n);
     const wire = Number(tag & 7n);
     if (wire === 2) {
       const length = varint();
-      if (length === undefined || length > BigInt(bytes.length - at)) return undefined;
+      if (length === undefined) return incomplete;
       const end = at + Number(length);
       found.push({ number, kind: "bytes", value: bytes.slice(at, end) });
       at = end;
       continue;
     }
     const value = wire === 0 ? varint() : wire === 1 ? fixed(8) : wire === 5 ? fixed(4) : undefined;
-    if (value === undefined) return undefined;
+    if (value === undefined) return incomplete;
     found.push({ number, kind: "number", value });
   }
-  return found;
+  return { found, isComplete: at === bytes.length };
 }
 
-export function bytesOf(message: Field[], number: number): Bytes | undefined {
-  for (const field of message) if (field.number === number && field.kind === "bytes") return field.value;
-  return undefined;
+/** Returns the last value of a length-delimited field, which is empty by default. */
+export function bytesOf(message: Field[], number: number): Bytes {
+  const field = message.findLast((each) => each.number === number);
+  return field?.kind === "bytes" ? field.value : "";
 }
 
-export function allOf(message: Field[], number: number): Bytes[] {
-  return message.flatMap((field) => (field.number === number && field.kind === "bytes" ? [field.value] : []));
+/** Returns the last value of a signed integer field, which is 0 by default. */
+export function numberOf(message: Field[], number: number): bigint {
+  const field = message.findLast((each) => each.number === number);
+  return field?.kind === "number" ? BigInt.asIntN(64, field.value) : 0n;
 }
 
-export function numberOf(message: Field[], number: number): bigint | undefined {
-  for (const field of message) if (field.number === number && field.kind === "number") return field.value;
-  return undefined;
-}
-
-const DEPTH_MAX = 16;
-
-/** Renders a message as indented lines, labeled by field number. */
-export function outline(message: Field[], indent: string, depth = 0): string[] {
-  return message.flatMap((field) => {
-    const name = `${indent}${field.number}:`;
-    if (field.kind === "number") return [`${name} ${field.value}`];
-    const text = decode(field.value);
-    // eslint-disable-next-line no-control-regex
-    if (text !== undefined && !/[\x00-\x08\x0e-\x1f]/.test(text)) return [`${name} ${JSON.stringify(text)}`];
-    const inner = depth < DEPTH_MAX ? fields(field.value) : undefined;
-    if (inner) return [name, ...outline(inner, `${indent}  `, depth + 1)];
-    return [`${name} ${field.value.length} bytes`];
-  });
+/** Groups the occurrences of each field. */
+export function byNumber(message: Field[]): Map<number, Field[]> {
+  const groups = new Map<number, Field[]>();
+  for (const field of message) {
+    const group = groups.get(field.number);
+    if (group) group.push(field);
+    else groups.set(field.number, [field]);
+  }
+  return groups;
 }

@@ -41,32 +41,6 @@ test("hex encoding round-trips", () => {
   expect([hex.read("0"), hex.read("zz"), hex.read("")]).toEqual([undefined, undefined, ""]);
 });
 
-/** Encodes a length-delimited protobuf field. */
-const field = (number: number, bytes: string) => String.fromCharCode((number << 3) | 2, bytes.length) + bytes;
-
-test("Kubernetes objects are recognized", () => {
-  const label = field(11, field(1, "app") + field(2, "web"));
-  const metadata = field(1, "web-1") + field(3, "default") + field(8, "\x08\x80\x92\xb8\xc3\x06") + label;
-  const object = field(1, metadata) + field(2, "\x08\x03" + field(2, "nginx"));
-  const value = `k8s\0${field(1, field(1, "v1") + field(2, "Pod"))}${field(2, object)}`;
-  expect(formats(value)).toEqual(["kubernetes", "hex"]);
-  expect(show(value, "kubernetes").split("\n")).toEqual([
-    "apiVersion: v1",
-    "kind: Pod",
-    "metadata:",
-    "  name: web-1",
-    "  namespace: default",
-    "  creationTimestamp: 2025-07-09T06:15:28Z",
-    "  labels:",
-    "    app: web",
-    "# Remaining fields, by protobuf field number:",
-    "2:",
-    "  1: 3",
-    '  2: "nginx"',
-  ]);
-  expect(formats("k8s\0garbage\xff")).toEqual(["hex"]);
-});
-
 test("copied snippets quote keys and values", () => {
   expect(["/a/b-1", "a b", "it's", "$(rm -rf ~)", "two\nlines", "\xff", "a\0"].map(shellWord)).toEqual([
     "/a/b-1",

@@ -25,12 +25,13 @@ macro_rules! files {
     };
 }
 
-static FILES: LazyLock<[File; 4]> = LazyLock::new(|| {
+static FILES: LazyLock<[File; 5]> = LazyLock::new(|| {
     files! {
         "index.html" "text/html; charset=utf-8"
         "console.js" "text/javascript; charset=utf-8"
         "console.css" "text/css; charset=utf-8"
         "console.svg" "image/svg+xml"
+        "kubernetes.json" "application/json"
     }
 });
 

@@ -1,0 +1,3 @@
+module cetera.invalid/kubernetes-schema
+
+go 1.26.0
