@@ -16,6 +16,7 @@ use crate::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockRespon
 use crate::{Compare, CompareOp, Error, GetOptions, PutOptions, Result, SortOrder, SortTarget, Txn, TxnOp};
 use cetera_etcd::LeaseId;
 use cetera_etcd::concurrency::Observer;
+use cetera_etcd::concurrency::is_waiter;
 use place::Place;
 
 /// Returns true if the server does not implement the RPC.
@@ -99,7 +100,7 @@ async fn first(
     line: &[u8],
     order: GetOptions,
 ) -> Result<(Option<KeyValue>, Option<ResponseHeader>)> {
-    let is_own = |kv: &KeyValue| kv.key.strip_prefix(line).is_some_and(|rest| !rest.contains(&b'/'));
+    let is_own = |kv: &KeyValue| is_waiter(line, &kv.key);
     let all = order.with_prefix();
     let mut found: RangeResponse = connection.read(MethodId::Range, all.clone().with_limit(1).request(line)).await?;
     if !found.kvs.iter().all(is_own) {

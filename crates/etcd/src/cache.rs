@@ -119,10 +119,9 @@ impl Cache {
     ///
     /// Returns the error that currently prevents updates, if any. The cache keeps retrying in the background.
     pub async fn wait_for(&self, revision: i64) -> Result<(), Error> {
-        if self.revision() >= revision && self.client.core.balancer.connections().is_empty() {
-            return Ok(());
-        }
-        while !self.reaches(revision).await? {}
+        // During an outage, the cache cannot rule out a restore, and serves what it has.
+        let is_offline = || self.client.core.balancer.connections().iter().all(|c| c.health.is_stalled());
+        while !((self.revision() >= revision && is_offline()) || self.reaches(revision).await?) {}
         Ok(())
     }
 

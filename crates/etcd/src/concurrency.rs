@@ -50,6 +50,8 @@ pub use barrier::Barrier;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Election, Leadership};
 pub use holder::Holder;
+#[doc(hidden)]
+pub use layout::is_waiter;
 pub use mutex::{Guard, Mutex};
 pub use observer::Observer;
 pub use priority_queue::PriorityQueue;

@@ -17,7 +17,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tracing::debug;
 
-/// The JSON field with an instance's ID, if its key is ambiguous. Go ignores it.
+/// The JSON field with an instance's ID, which Go ignores. IDs may contain slashes, so the key alone does not show
+/// whether an instance belongs to a nested service.
 const ID_FIELD: &str = "InstanceID";
 
 impl Client {
@@ -86,10 +87,7 @@ impl Instance {
                 _ => {}
             }
         }
-        // An ID may contain slashes, so only `NAME/ADDRESS` and an explicit ID reveal a nested service.
-        let own_id = explicit_id.as_ref().unwrap_or(&instance.address);
-        let nested = instance.id.strip_suffix(own_id).and_then(|rest| rest.strip_suffix('/'));
-        nested.is_none_or(|name| name.ends_with(":/")).then_some(instance)
+        explicit_id.is_none_or(|id| !instance.id.ends_with(&format!("/{id}"))).then_some(instance)
     }
 }
 
@@ -132,7 +130,7 @@ impl Service {
     pub fn add(&self, instance: impl Into<Instance>) -> Put<Client> {
         let instance = instance.into();
         let (key, mut json) = (self.key(&instance.id), instance.to_string());
-        if instance.id != instance.address && key.matches('/').count() > 1 {
+        if self.name.trim_matches('/').contains('/') {
             json.insert_str(json.len() - 1, &format!(r#","{ID_FIELD}":{}"#, Value::from(instance.id)));
         }
         self.client.put(key, json)

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex, OnceLock};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
 use std::{process, thread};
 
@@ -51,25 +51,36 @@ pub(crate) struct Release {
 impl Release {
     /// Sends the request in the background.
     pub(crate) fn spawn(self, runtime: &Handle) {
-        let fallback = self.clone().fallback();
-        runtime.spawn(async move {
+        self.clone().spawn_with(runtime, async move {
             self.send().await;
-            fallback.cancel();
+            true
         });
+    }
+
+    /// Runs `work` in the background. Sends the request unless `work` completes and returns `true`.
+    pub(crate) fn spawn_with(self, runtime: &Handle, work: impl Future<Output = bool> + Send + 'static) {
+        let (ttl, fallback) = (self.ttl, Arc::new(self.fallback()));
+        let for_task = Arc::clone(&fallback);
+        let task = runtime.spawn(async move {
+            if work.await {
+                finish(for_task.0);
+            }
+        });
+        // A runtime that is shutting down drops its tasks' guards before it waits for the blocking work they protect.
+        if task.is_finished() && lock(&UNFINISHED).contains_key(&fallback.0) {
+            fallback.defer_to_exit(ttl);
+        }
     }
 
     /// Sends the request only if the process exits within the TTL.
     pub(crate) fn at_exit(self) {
+        let ttl = self.ttl;
         // The standby client has no connections to keep open meanwhile.
-        let (ttl, fallback) = (self.ttl, Release { client: self.client.standby(), ..self }.fallback());
-        background().spawn(async move {
-            sleep(ttl).await;
-            fallback.cancel();
-        });
+        Arc::new(Release { client: self.client.standby(), ..self }.fallback()).defer_to_exit(ttl);
     }
 
     /// Arranges to send the request when the returned value is dropped or the process exits.
-    pub(crate) fn fallback(self) -> Fallback {
+    fn fallback(self) -> Fallback {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         PROCESS_ID.get_or_init(|| {
             // If this fails, the keys are freed when their leases expire.
@@ -104,12 +115,14 @@ impl Release {
 }
 
 /// A recorded [`Release`]. Dropping it sends the request from the background runtime.
-pub(crate) struct Fallback(u64);
+struct Fallback(u64);
 
 impl Fallback {
-    /// Discards the request, because it has been sent or has become unnecessary.
-    pub(crate) fn cancel(self) {
-        finish(self.0);
+    fn defer_to_exit(self: Arc<Fallback>, ttl: Duration) {
+        background().spawn(async move {
+            sleep(ttl).await;
+            finish(self.0);
+        });
     }
 }
 

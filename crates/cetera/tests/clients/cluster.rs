@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cetera_etcd::Client;
 use cetera_testbed::etcd::{etcd_program, etcdutl};
-use cetera_testbed::process::{Launch, Place, Server};
+use cetera_testbed::process::{Launch, Place, Server, free_address};
 use cetera_testbed::shell::succeed;
 
 const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
@@ -83,6 +83,14 @@ impl Cluster {
         command.args(["--name", &place.name, "--initial-cluster", &place.cluster]);
         succeed(command.arg(format!("--initial-advertise-peer-urls=http://{}", place.peer)).current_dir(&self.dir));
         self.restart().await
+    }
+
+    /// Starts the server's own gRPC proxy, and returns it with a client.
+    pub(crate) fn start_proxy(&self) -> Outcome<(Server, Client)> {
+        let (mut command, address) = (Command::new(&self.launches[0].program), free_address());
+        command.args(["grpc-proxy", "start", "--listen-addr", &address, "--endpoints", &self.endpoints.join(",")]);
+        let proxy = Server::spawn(command.current_dir(&self.dir), &self.dir.path().join("proxy.log"))?;
+        Ok((proxy, Client::builder(address).wait_for_connection().build()?))
     }
 
     pub(crate) fn legacy_client(&self) -> Outcome<cetera_client::Client> {

@@ -9,6 +9,7 @@ on_both_servers!(
     caches_reload_and_watches_fail_after_a_restore,
     a_restore_is_detected_after_the_revision_has_caught_up,
     a_restart_is_not_a_restore,
+    a_cache_behind_a_proxy_notices_an_outage_and_a_restore,
 );
 
 async fn caches_reload_and_watches_fail_after_a_restore(kind: Kind) -> Outcome {
@@ -88,5 +89,20 @@ async fn a_restart_is_not_a_restore(kind: Kind) -> Outcome {
         assert!(matches!(changes.try_next().await?, Some(Change::Put(_) | Change::Delete(_))), "step {step}");
         until("the cache is current", async || !cache.is_stale()).await;
     }
+    Ok(())
+}
+
+async fn a_cache_behind_a_proxy_notices_an_outage_and_a_restore(kind: Kind) -> Outcome {
+    let (mut cluster, client) = Cluster::start(kind, 1).await?;
+    cluster.save_snapshot();
+    client.put("lost", "").await?;
+    let (_proxy, proxied) = cluster.start_proxy()?;
+    let cache = proxied.cache("").await?;
+    let mut watcher = proxied.watch("lost").await?;
+    cluster.members.clear();
+    until("the cache is stale", async || cache.is_stale()).await;
+    cluster.restore_snapshot().await?;
+    until("the cache reloads", async || cache.get("lost").is_none() && !cache.is_stale()).await;
+    assert_eq!(watcher.try_next().await, Err(Error::RolledBack));
     Ok(())
 }

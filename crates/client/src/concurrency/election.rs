@@ -6,7 +6,7 @@ use crate::first::FirstRequest;
 use crate::{Client, Get, Watch, Watcher, watch_error};
 use bytes::Bytes;
 use cetera_etcd::IntoBytes;
-use cetera_etcd::concurrency::Leadership;
+use cetera_etcd::concurrency::{Leadership, is_waiter};
 use cetera_proto::etcdserverpb::RangeResponse;
 use cetera_proto::mvccpb::KeyValue;
 use cetera_proto::mvccpb::event::EventType;
@@ -144,18 +144,13 @@ impl Observer {
     }
 }
 
-/// Returns false for a key of an election with a nested name.
-fn is_candidate(prefix: &[u8], kv: &KeyValue) -> bool {
-    kv.key.strip_prefix(prefix).is_some_and(|rest| !rest.contains(&b'/'))
-}
-
 /// Reads the oldest candidate.
 async fn find_leader(client: &Client, prefix: &Bytes) -> Result<RangeResponse, RecipeError> {
     let oldest = Get::new(prefix.clone()).first_created();
     let mut found = client.get(oldest.clone()).await?;
-    if !found.kvs.iter().all(|kv| is_candidate(prefix, kv)) {
+    if !found.kvs.iter().all(|kv| is_waiter(prefix, &kv.key)) {
         found = client.get(oldest.limit(0)).await?;
-        found.kvs.retain(|kv| is_candidate(prefix, kv));
+        found.kvs.retain(|kv| is_waiter(prefix, &kv.key));
         (found.count, found.more) = (found.kvs.len() as i64, found.kvs.len() > 1);
         found.kvs.truncate(1);
     }
@@ -175,7 +170,7 @@ async fn wait_for_leader(client: Client, prefix: Bytes) -> Result<(RangeResponse
             return Err(RecipeError::WatchLost(reason));
         }
         let puts = response.events.iter().filter(|e| e.r#type == EventType::Put as i32);
-        if let Some(kv) = puts.filter_map(|e| e.kv.clone()).find(|kv| is_candidate(&prefix, kv)) {
+        if let Some(kv) = puts.filter_map(|e| e.kv.clone()).find(|kv| is_waiter(&prefix, &kv.key)) {
             let revision = kv.mod_revision;
             return Ok((one(response.header, kv, revision), revision));
         }

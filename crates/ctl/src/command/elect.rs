@@ -7,7 +7,7 @@ use crate::connect::{Session, rpc, show};
 use crate::exit::Exit;
 use crate::printer::{Format, Output};
 use cetera_etcd::Client;
-use cetera_etcd::concurrency::{self, Election};
+use cetera_etcd::concurrency::{self, Election, is_waiter};
 use cetera_etcd::raw::RawWatcher;
 use cetera_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use cetera_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchResponse};
@@ -106,8 +106,14 @@ async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<Respons
     let mut oldest = RangeRequest { key, range_end, limit: 1, ..Default::default() };
     oldest.set_sort_target(SortTarget::Create);
     oldest.set_sort_order(SortOrder::Ascend);
-    let RangeResponse { header, kvs, .. } = rpc::call(client, &oldest).await.ok()?;
-    if let Some(leader) = kvs.into_iter().next() {
+    let prefix = oldest.key.clone();
+    let is_candidate = |kv: &KeyValue| is_waiter(&prefix, &kv.key);
+    let mut found: RangeResponse = rpc::call(client, &oldest).await.ok()?;
+    if !found.kvs.iter().all(is_candidate) {
+        found = rpc::call(client, &RangeRequest { limit: 0, ..oldest.clone() }).await.ok()?;
+    }
+    let header = found.header;
+    if let Some(leader) = found.kvs.into_iter().find(is_candidate) {
         return Some((header, leader));
     }
     let RangeRequest { key, range_end, .. } = oldest;
@@ -116,8 +122,8 @@ async fn wait_for_leader(client: &Client, name: &[u8]) -> Option<(Option<Respons
     let mut watcher = RawWatcher::new(client, candidates);
     loop {
         let WatchResponse { header, events, .. } = next_events(&mut watcher).await?;
-        let put = events.into_iter().find(|event| event.r#type() == EventType::Put);
-        if let Some(leader) = put.and_then(|event| event.kv) {
+        let puts = events.into_iter().filter(|event| event.r#type() == EventType::Put);
+        if let Some(leader) = puts.filter_map(|event| event.kv).find(is_candidate) {
             // The batch may extend to later revisions, which the caller must still watch.
             return Some((header.map(|h| ResponseHeader { revision: leader.mod_revision, ..h }), leader));
         }

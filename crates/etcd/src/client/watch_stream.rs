@@ -6,7 +6,8 @@
 //! The task never waits for a reader. If a watch buffers too much, the task cancels only that watch on the server, and
 //! recreates it at the next revision once the reader has caught up.
 //!
-//! On a new stream, established watches resume only after [`history`] has ruled out a restore.
+//! On a new stream, established watches resume only after [`history`] has ruled out a restore. A proxy keeps
+//! the stream open across a restore, so watches behind one repeat that check periodically.
 
 mod history;
 pub(super) mod queue;
@@ -21,10 +22,11 @@ use crate::{Code, Error, Status};
 use cetera_proto::etcdserverpb::watch_request::RequestUnion;
 use cetera_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use cetera_proto::services::MethodId;
+use history::Position;
 use queue::Queue;
 use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep};
@@ -37,6 +39,8 @@ const MAX_BACKOFF: Duration = Duration::from_millis(500);
 const NO_ID: i64 = -1;
 /// How often the member is probed while the stream has a monitored watch.
 const MONITOR_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval between history checks behind a proxy, if no watch is monitored.
+const UNMONITORED_INTERVAL: Duration = Duration::from_secs(10);
 /// The most progress notifications that can be waiting in etcd's send queue (contract W-19).
 const MAX_QUEUED_NOTIFICATIONS: u32 = 128;
 
@@ -203,10 +207,9 @@ impl Hub {
         *choice = Choice::Not(connection.id);
         self.create_all(State::Idle, &mut requests);
 
-        let interrupted = self.watches.values().filter(|watched| watched.state == State::Interrupted);
-        let positions: Vec<_> = interrupted.map(|watched| watched.queue.position()).collect();
-        let mut is_checking = !positions.is_empty();
-        let mut check = pin!(history::is_rolled_back(&client, positions));
+        // The watches that the running history check applies to.
+        let (mut checked, mut checked_at) = (self.established(), Instant::now());
+        let mut check = pin!(history::is_rolled_back(&client, positions(&checked).collect()));
         let mut superseded = pin!(client.superseded(&connection));
         let mut monitor = pin!(sleep(MONITOR_INTERVAL));
         // Runs from a request until the next response.
@@ -229,9 +232,8 @@ impl Hub {
                 }
                 Some(command) = self.commands.recv() => self.dispatch(command, &mut requests),
                 sent = requests.flush(), if requests.is_waiting() => sent?,
-                is_rolled_back = &mut check, if is_checking => {
-                    is_checking = false;
-                    self.resume(is_rolled_back, &mut requests);
+                is_rolled_back = &mut check, if !checked.is_empty() => {
+                    self.resume(is_rolled_back, &std::mem::take(&mut checked), &mut requests);
                 }
                 () = &mut response_timer, if expects_response => {
                     expects_response = false;
@@ -239,8 +241,12 @@ impl Hub {
                 }
                 () = &mut monitor => {
                     monitor.set(sleep(MONITOR_INTERVAL));
-                    if self.watches.values().any(|watched| watched.queue.is_monitored) {
-                        client.probe(&connection, MONITOR_INTERVAL / 2);
+                    let is_monitored = self.monitor(&client, &connection);
+                    let is_due = is_monitored || checked_at.elapsed() >= UNMONITORED_INTERVAL;
+                    if connection.health.is_proxy() && is_due && checked.is_empty() {
+                        (checked, checked_at) = (self.established(), Instant::now());
+                        let positions = positions(&checked).map(Position::without_count).collect();
+                        check.set(history::is_rolled_back(&client, positions));
                     }
                 }
                 status = &mut superseded => return Err(status),
@@ -249,11 +255,31 @@ impl Hub {
         Ok(())
     }
 
-    /// Resumes or ends the interrupted watches, depending on the result of the history check.
-    fn resume(&mut self, is_rolled_back: bool, requests: &mut Requests) {
+    fn established(&self) -> Vec<Weak<Queue>> {
+        self.watches
+            .values()
+            .map(|watched| &watched.queue)
+            .filter(|queue| queue.is_created())
+            .map(Arc::downgrade)
+            .collect()
+    }
+
+    /// Probes the connection, but only once unless a watch is monitored. Returns whether one is.
+    fn monitor(&self, client: &Client, connection: &Arc<Connection>) -> bool {
+        let is_monitored = self.watches.values().any(|watched| watched.queue.is_monitored);
+        *lock(&connection.health.readable_key) = self.created.values().next().map(|queue| queue.position().key);
+        client.probe(connection, if is_monitored { MONITOR_INTERVAL / 2 } else { Duration::MAX });
+        is_monitored
+    }
+
+    /// Resumes the interrupted watches or ends the outdated ones, depending on the result of the history check.
+    fn resume(&mut self, is_rolled_back: bool, checked: &[Weak<Queue>], requests: &mut Requests) {
         if is_rolled_back {
             warn!("the cluster was restored to an older state; ending its watches");
-            self.end_all(&Error::RolledBack.into(), |watched| watched.state == State::Interrupted);
+            for queue in checked.iter().filter_map(Weak::upgrade) {
+                queue.end(Err(Error::RolledBack.into()));
+                self.dispatch(Command::Forget(queue), requests);
+            }
         } else {
             self.create_all(State::Interrupted, requests);
         }
@@ -366,6 +392,10 @@ impl Drop for Hub {
     fn drop(&mut self) {
         self.end_all(&Status::broken("the runtime that drives this watch has shut down"), |_| true);
     }
+}
+
+fn positions(queues: &[Weak<Queue>]) -> impl Iterator<Item = Position> {
+    queues.iter().filter_map(Weak::upgrade).map(|queue| queue.position())
 }
 
 fn request(union: RequestUnion) -> WatchRequest {

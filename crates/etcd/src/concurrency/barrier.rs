@@ -1,6 +1,6 @@
 //! Implements a barrier that blocks waiters until it is released.
 
-use super::wait::{back_off, commit_idempotent, deletion, read, unique};
+use super::wait::{back_off, commit_without_failover, deletion, read, unique};
 use crate::{Client, Compare, Error, Get, IntoBytes, LeaseId, Put, Txn};
 use ::bytes::Bytes;
 
@@ -49,7 +49,7 @@ impl Barrier {
         let own = Bytes::from(unique());
         let put = Put::new(&self.key, &own).lease(lease);
         let txn = Txn::new().when(Compare::missing(&self.key)).then(put).or_else(Get::new(&self.key));
-        let response = commit_idempotent(&self.client, &txn, &mut false).await?;
+        let response = commit_without_failover(&self.client, &txn, &mut false).await?;
         let is_up = response.succeeded || response.kvs().any(|kv| kv.value == own);
         if is_up { Ok(()) } else { Err(Error::Locked) }
     }

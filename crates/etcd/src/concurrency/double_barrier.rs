@@ -97,7 +97,7 @@ async fn opened(client: &Client, ready: &Bytes, mut after: i64) -> Result<i64, E
     loop {
         // Watch from the arrival revision: faster participants may already have left and deleted the key.
         let waiting = async {
-            let mut puts = client.watch(ready).only_puts().from_revision(after + 1).await?;
+            let mut puts = client.watch(ready).only_puts().from_revision(after + 1).monitored().await?;
             puts.try_next().await
         };
         match waiting.await {

@@ -56,7 +56,7 @@ impl Election {
             key: own_key(&self.prefix, &session),
             value: proposal.clone(),
             prefix: self.prefix.clone(),
-            layout: Layout::Flat,
+            layout: Layout::Lock,
         };
         let leadership = Leadership { waiter: Waiter::wait_for(&session, claim).await? };
         if leadership.waiter.kv.value != proposal {

@@ -8,8 +8,6 @@ use crate::{Client, Error, Get, GetResponse, IntoBytes};
 
 /// The factor by which a read's limit grows while it finds only other recipes' keys.
 pub(super) const LIMIT_GROWTH: i64 = 32;
-/// The maximum length of a signed, hexadecimal lease ID. The timestamps in a reader-writer lock's keys are longer.
-const LEASE_ID_LEN: usize = 17;
 
 /// Returns the key prefix of the recipe `name`.
 pub(super) fn directory(name: impl IntoBytes) -> Bytes {
@@ -23,6 +21,8 @@ pub(super) enum Layout {
     Flat,
     /// `ID`, `read/TIMESTAMP` or `write/TIMESTAMP`, so a mutex also waits for a reader-writer lock of the same name.
     Lock,
+    /// `TIMESTAMP`.
+    Writers,
     /// `PRIORITY/SEQUENCE`.
     Prioritized,
 }
@@ -35,7 +35,8 @@ impl Layout {
         let mut parts = rest.split(|&byte| byte == b'/');
         match (self, parts.next(), parts.next(), parts.next()) {
             (Layout::Flat | Layout::Lock, _, None, _) => true,
-            (Layout::Lock, Some(b"read" | b"write"), Some(id), None) => id.len() > LEASE_ID_LEN,
+            (Layout::Lock, Some(b"read" | b"write"), Some(id), None) => !is_lease_id(id),
+            (Layout::Writers, Some(id), None, _) => !is_lease_id(id),
             (Layout::Prioritized, Some(priority), Some(id), None) => is_number(priority, 5) && is_number(id, 16),
             _ => false,
         }
@@ -55,7 +56,18 @@ impl Layout {
     }
 }
 
+/// Returns `true` if `key` waits in the lock or election at `prefix`, and not in one with a nested name.
+#[doc(hidden)]
+pub fn is_waiter(prefix: &[u8], key: &[u8]) -> bool {
+    Layout::Lock.owns(prefix, key)
+}
+
+/// Returns `true` for the ID in a mutex's key. The timestamps in a reader-writer lock's keys are longer.
+fn is_lease_id(id: &[u8]) -> bool {
+    id.len() <= 16 && id.iter().all(u8::is_ascii_hexdigit)
+}
+
 /// Reads the leader of the election at `prefix`.
 pub(super) async fn leader(client: &Client, prefix: &Bytes) -> Result<GetResponse, Error> {
-    Layout::Flat.first(client, prefix, Get::new(prefix).first_created()).await
+    Layout::Lock.first(client, prefix, Get::new(prefix).first_created()).await
 }

@@ -71,7 +71,7 @@ impl RwLock {
             key: self.key("read"),
             value: Bytes::new(),
             prefix: [&self.all, "write/".as_bytes()].concat().into(),
-            layout: Layout::Flat,
+            layout: Layout::Writers,
         }
     }
 

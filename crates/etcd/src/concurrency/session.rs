@@ -122,21 +122,28 @@ impl Session {
     where
         W: Future<Output = ()> + Send + 'static,
     {
-        if self.inner.is_orphaned.load(Ordering::Relaxed) || self.inner.lease.has_ended() {
+        if self.inner.is_over() {
             return;
         }
-        let fallback = fallback.map(Release::fallback);
         let work = work(InFlight(self.inner.in_flight.subscribe()));
-        let mut renewals = self.inner.lease.renewals();
-        self.inner.lease.runtime.spawn(async move {
+        let (mut renewals, session) = (self.inner.lease.renewals(), Arc::downgrade(&self.inner));
+        let work = async move {
             tokio::select! {
-                () = work => {}
-                () = async { while renewals.next().await.is_some() {} } => {}
+                () = work => true,
+                () = async { while renewals.next().await.is_some() {} } => session.upgrade().is_none_or(|s| s.is_over()),
             }
-            if let Some(fallback) = fallback {
-                fallback.cancel();
-            }
-        });
+        };
+        match fallback {
+            Some(fallback) => fallback.spawn_with(&self.inner.lease.runtime, work),
+            None => drop(self.inner.lease.runtime.spawn(work)),
+        }
+    }
+}
+
+impl Inner {
+    /// Returns `true` if the session's keys need no cleanup.
+    fn is_over(&self) -> bool {
+        self.is_orphaned.load(Ordering::Relaxed) || self.lease.has_ended()
     }
 }
 

@@ -38,12 +38,19 @@ pub(super) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl
 
 /// Waits until a key that existed at `revision` is deleted. May return early, so the caller must check again.
 pub(super) async fn deletion(client: &Client, key: &Bytes, revision: i64) -> Result<(), Error> {
-    next_batch(&mut client.watch(key).only_deletes().from_revision(revision + 1).monitored().await?).await.map(drop)
+    let mut deletes = client.watch(key).only_deletes().from_revision(revision + 1).monitored().await?;
+    while next_batch(&mut deletes).await?.is_none() {
+        let found = client.get(key).keys_only().await?;
+        if found.revision() < revision || found.iter().all(|kv| kv.create_revision > revision) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the next events, or `None` if the caller should read the keys again.
 ///
-/// A restore can go unnoticed by a watch that has had no events, or that runs through etcd's proxy.
+/// A restore can go unnoticed by a watch that has had no events.
 pub(super) async fn next_batch(watcher: &mut Watcher) -> Result<Option<Vec<Event>>, Error> {
     timeout(RECHECK_INTERVAL, watcher.batch()).await.unwrap_or(Ok(None))
 }
@@ -54,6 +61,15 @@ pub(super) async fn next_batch(watcher: &mut Watcher) -> Result<Option<Vec<Event
 pub(super) async fn commit_idempotent(client: &Client, txn: &Txn, in_doubt: &mut bool) -> Result<TxnResponse, Error> {
     let mut client = client.clone();
     client.scope.caller_retries = true;
+    commit_without_failover(&client, txn, in_doubt).await
+}
+
+/// Works like [`commit_idempotent`], but waits for a stalled member. Use it if a late duplicate would do harm.
+pub(super) async fn commit_without_failover(
+    client: &Client,
+    txn: &Txn,
+    in_doubt: &mut bool,
+) -> Result<TxnResponse, Error> {
     loop {
         let before = std::mem::replace(in_doubt, true);
         match client.execute(txn.clone()).await {

@@ -41,8 +41,8 @@ const MAX_IDLE_SESSIONS: usize = 64;
 /// is delivered again, so processing should be idempotent. A single worker receives items in FIFO order; competing
 /// workers may reorder neighboring items.
 ///
-/// Reuse a handle or its clones. The cost of a dequeue then grows with the number of jobs in progress, but not with
-/// the backlog.
+/// Reuse a handle or its clones. A dequeue then reads only the head of the queue and the jobs in progress. The handle
+/// locates the head again after every 512 items, which makes etcd count the backlog.
 ///
 /// ```
 /// # cetera_testing::example! { |client|

@@ -118,7 +118,7 @@ impl Shared {
     /// Grants a lease, starts watching for revocations and enables caching.
     async fn begin_session(&self) -> Result<(Arc<Lease>, Watcher), Error> {
         let lease = Arc::new(self.client.lease(self.ttl).await?);
-        let revocations = self.client.watch(self.prefix.as_bytes()).prefix().only_puts().await?;
+        let revocations = self.client.watch(self.prefix.as_bytes()).prefix().only_puts().monitored().await?;
         lock(&self.cache).begin(Arc::clone(&lease));
         Ok((lease, revocations))
     }

@@ -127,7 +127,7 @@ impl Balancer {
         lock(&self.ready).iter().filter(|connection| !connection.is_draining()).cloned().collect()
     }
 
-    /// Returns an established connection, if there is one. A stalled connection is the last resort.
+    /// Returns an established connection, if there is one. Prefers one that is not stalled.
     pub(crate) fn pick(&self, choice: Choice) -> Option<Arc<Connection>> {
         let ready = lock(&self.ready);
         if let Choice::This(id) = choice
@@ -139,7 +139,7 @@ impl Balancer {
         let nth = |offset: usize| &ready[first.wrapping_add(offset) % ready.len()];
         let is_excluded = |c: &Connection| matches!(choice, Choice::Not(id) if id == c.id);
         let usable = (0..ready.len()).map(nth).filter(|c| !c.is_draining());
-        usable.min_by_key(|c| (c.health.is_stalled(), is_excluded(c))).cloned()
+        usable.min_by_key(|c| (is_excluded(c), c.health.is_stalled())).cloned()
     }
 
     /// Returns a connection, waiting until the dial timeout expires or every endpoint has failed permanently.

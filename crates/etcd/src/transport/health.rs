@@ -2,13 +2,15 @@
 //!
 //! A member that is paused or partitioned from its peers keeps its connections open. HTTP/2 pings cannot reveal that
 //! quickly, because etcd disconnects clients that ping often. The probe is a linearizable MemberList request, which is
-//! cheap and needs no permission on any key.
+//! cheap and needs no permission on any key. A proxy responds to that by itself, so its probe also reads a key.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
+use ::bytes::Bytes;
+use cetera_proto::etcdserverpb::{MemberListRequest, MemberListResponse, RangeRequest, RangeResponse};
 use cetera_proto::services::MethodId;
 use http::HeaderMap;
 use tokio::sync::watch;
@@ -20,6 +22,8 @@ use super::balancer::lock;
 use super::connection::Connection;
 use super::message::encode;
 use super::stream::unary;
+use crate::bytes::OPEN;
+use crate::{Error, Status};
 
 /// A connection is stalled while its probe has been unsuccessful for this long.
 const STALL_TIME: Duration = Duration::from_millis(500);
@@ -34,6 +38,10 @@ pub(crate) struct Health {
     stalled: watch::Sender<bool>,
     /// The start time and the task of the latest probe.
     probe: Mutex<Option<(Instant, AbortHandle)>>,
+    is_learner: AtomicBool,
+    is_proxy: AtomicBool,
+    /// A key that the client has permission to read, if one is known.
+    pub(crate) readable_key: Mutex<Option<Bytes>>,
 }
 
 impl Health {
@@ -47,9 +55,15 @@ impl Health {
         let _ = self.stalled.subscribe().wait_for(|&stalled| stalled).await;
     }
 
-    /// Returns `true` if the latest probe has completed.
+    /// Returns `true` if the latest probe found a gRPC proxy.
+    pub(crate) fn is_proxy(&self) -> bool {
+        self.is_proxy.load(Ordering::Relaxed)
+    }
+
+    /// Returns `true` if the latest probe has completed, and was not rejected by a learner.
     pub(crate) fn has_responded(&self) -> bool {
-        lock(&self.probe).as_ref().is_some_and(|(_, task)| task.is_finished())
+        !self.is_learner.load(Ordering::Relaxed)
+            && lock(&self.probe).as_ref().is_some_and(|(_, task)| task.is_finished())
     }
 }
 
@@ -81,14 +95,27 @@ impl Probe {
     /// Waits for any response except a transient error. Returns `false` if the connection closes first.
     async fn response(&self, metadata: HeaderMap) -> bool {
         while !self.0.is_draining() {
-            let request = encode(&MemberListRequest { linearizable: true });
-            let response = unary(&self.0, MethodId::MemberList, metadata.clone(), request, MAX_RESPONSE_BYTES);
-            match response.await {
-                Err(status) if status.is_transient() => sleep(RETRY_DELAY).await,
-                Ok(MemberListResponse { .. }) | Err(_) => return true,
+            let error = self.attempt(&metadata).await.err().map(Error::from);
+            self.0.health.is_learner.store(error == Some(Error::NotSupportedForLearner), Ordering::Relaxed);
+            if !error.is_some_and(|error| error.is_transient()) {
+                return true;
             }
+            sleep(RETRY_DELAY).await;
         }
         false
+    }
+
+    async fn attempt(&self, metadata: &HeaderMap) -> Result<(), Status> {
+        let request = encode(&MemberListRequest { linearizable: true });
+        let members: MemberListResponse =
+            unary(&self.0, MethodId::MemberList, metadata.clone(), request, MAX_RESPONSE_BYTES).await?;
+        if members.header.is_none_or(|header| header.cluster_id == 0) {
+            self.0.health.is_proxy.store(true, Ordering::Relaxed);
+            let key = lock(&self.0.health.readable_key).clone().unwrap_or(OPEN);
+            let request = encode(&RangeRequest { key, count_only: true, ..Default::default() });
+            unary::<RangeResponse>(&self.0, MethodId::Range, metadata.clone(), request, MAX_RESPONSE_BYTES).await?;
+        }
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use ::bytes::Bytes;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::{Client, Error, Get};
@@ -16,6 +17,8 @@ use crate::{Client, Error, Get};
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The number of watches that are checked at a time.
+const CONCURRENCY: usize = 16;
 /// The length of the value prefix that is hashed, which bounds the cost per watch response.
 const HASHED_BYTES: usize = 1024;
 
@@ -59,44 +62,79 @@ pub(super) struct Position {
 }
 
 /// Returns `true` if the cluster contradicts any of the watches. Retries transient errors indefinitely.
-pub(super) async fn is_rolled_back(client: &Client, mut watches: Vec<Position>) -> bool {
-    // The watches share one history, so the newest change vouches for all earlier ones.
-    watches.sort_by_key(|watch| std::cmp::Reverse(watch.seen.changed_at));
+pub(super) async fn is_rolled_back(client: &Client, watches: Vec<Position>) -> bool {
     let revision = watches.iter().map(|watch| watch.seen.revision).max().unwrap_or(0);
-    let mut is_confirmed = false;
-    for watch in &watches {
-        while !is_confirmed || watch.seen.count.is_some() {
-            match watch.is_intact(client, revision).await {
-                Ok(false) => return true,
-                // Compacted history cannot be compared.
-                Ok(true) | Err(Error::Compacted { .. }) => is_confirmed = true,
-                Err(error)
-                    if error.is_transient() || matches!(error, Error::FutureRevision | Error::TooManyRequests) =>
-                {
-                    sleep(RETRY_DELAY).await;
-                    continue;
-                }
-                // The watch reports an error such as a revoked permission when it resumes.
-                Err(_) => {}
+    let mut unasked = watches.iter();
+    let has_quorum = loop {
+        let Some(watch) = unasked.next() else { return false };
+        match retry(|| has_reached(client, &watch.key, revision)).await {
+            Some(Reached::No) => return true,
+            Some(reached) => break reached == Reached::ByQuorum,
+            None => {}
+        }
+    };
+    // The watches share one history, so the newest put vouches for everything before it.
+    let puts = watches.iter().filter(|watch| watch.seen.value_hash.is_some());
+    let newest_put = puts.map(|watch| watch.seen.changed_at).max().unwrap_or(1);
+    let mut unchecked = watches.into_iter();
+    let mut checks = JoinSet::new();
+    loop {
+        while checks.len() < CONCURRENCY
+            && let Some(watch) = unchecked.next()
+        {
+            if watch.seen.changed_at >= newest_put || (watch.seen.count.is_some() && watch.revision >= newest_put) {
+                let client = client.clone();
+                checks.spawn(async move { retry(|| watch.is_intact(&client, has_quorum)).await });
             }
-            break;
+        }
+        match checks.join_next().await {
+            Some(Ok(Some(false))) => return true,
+            Some(_) => {}
+            None => return false,
         }
     }
-    false
+}
+
+/// Returns `None` after an error such as a compaction or a revoked permission, which the watch reports when it resumes.
+async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn() -> F) -> Option<T> {
+    loop {
+        match attempt().await {
+            Err(error) if error.is_transient() || error == Error::TooManyRequests => sleep(RETRY_DELAY).await,
+            result => return result.ok(),
+        }
+    }
+}
+
+#[derive(Eq, PartialEq)]
+enum Reached {
+    No,
+    ByQuorum,
+    ByMember,
+}
+
+/// Checks the cluster's revision by reading `key`.
+async fn has_reached(client: &Client, key: &[u8], revision: i64) -> Result<Reached, Error> {
+    let current = Get::new(if key.is_empty() { b"\0" } else { key }).count_only();
+    let found = match client.with_timeout(QUORUM_TIMEOUT).execute(current.clone()).await {
+        Ok(found) => found,
+        // A single member can confirm the revision, but cannot refute it, because it may be lagging.
+        Err(_) if client.execute(current.clone().serializable()).await?.revision() >= revision => {
+            return Ok(Reached::ByMember);
+        }
+        Err(_) => client.execute(current).await?,
+    };
+    Ok(if found.revision() >= revision { Reached::ByQuorum } else { Reached::No })
 }
 
 impl Position {
-    /// Returns whether the cluster has reached `revision` and agrees with this watch.
-    async fn is_intact(&self, client: &Client, revision: i64) -> Result<bool, Error> {
-        let current = Get::new(if self.key.is_empty() { &b"\0"[..] } else { &self.key }).count_only();
-        let has_quorum = match client.with_timeout(QUORUM_TIMEOUT).execute(current.clone()).await {
-            Ok(found) if found.revision() < revision => return Ok(false),
-            Ok(_) => true,
-            // A single member can confirm the revision, but cannot refute it, because it may be lagging.
-            Err(_) if client.execute(current.clone().serializable()).await?.revision() >= revision => false,
-            Err(_) if client.execute(current).await?.revision() >= revision => true,
-            Err(_) => return Ok(false),
-        };
+    /// Omits the number of keys, which is too expensive to check periodically.
+    pub(super) fn without_count(mut self) -> Position {
+        self.seen.count = None;
+        self
+    }
+
+    /// Returns whether the cluster agrees with what this watch has seen.
+    async fn is_intact(&self, client: &Client, has_quorum: bool) -> Result<bool, Error> {
         let read = |get: Get| client.execute(if has_quorum { get } else { get.serializable() });
         let Seen { count, changed_at, ref changed_key, value_hash, .. } = self.seen;
         if let Some(count) = count {

@@ -120,7 +120,10 @@ impl Queue {
             inner.request.start_revision = header.revision + 1;
         }
         inner.backlog_until = header.revision;
-        inner.seen.revision = inner.seen.revision.max(header.revision);
+        // etcd's proxy makes up a header without a cluster ID, whose revision may not exist yet.
+        if header.cluster_id != 0 {
+            inner.seen.revision = inner.seen.revision.max(header.revision);
+        }
         if inner.created.is_none() {
             inner.first_revision = inner.request.start_revision;
             inner.created = Some(header);

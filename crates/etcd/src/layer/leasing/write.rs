@@ -97,7 +97,7 @@ impl Shared {
                     break;
                 }
                 let deletes = below.watch(&kv.key).from_revision(revoked.revision() + 1).only_deletes();
-                match async { deletes.await?.try_next().await }.await {
+                match async { deletes.monitored().await?.try_next().await }.await {
                     Ok(Some(_)) => break,
                     // The creation revisions that were read before a restore prove nothing.
                     Err(Error::RolledBack) => return Ok(0),

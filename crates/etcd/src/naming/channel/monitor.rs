@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 use tracing::{info, warn};
 
@@ -65,8 +65,15 @@ async fn run(endpoint: Endpoint, health: Arc<Mutex<Health>>, changed: Arc<Notify
             if std::mem::take(&mut has_failed) {
                 info!(instance = %endpoint.uri(), "service instance is reachable again");
             }
-            set(Health::Up);
+            if !matches!(*lock(&health), Health::Up(_)) {
+                set(Health::Up);
+            }
+            let connected_at = Instant::now();
             closed.notified().await;
+            if connected_at.elapsed() > RETRY_DELAY {
+                // A healthy server may close idle connections, so only the next attempt decides.
+                continue;
+            }
             set(Health::Down);
         } else if !std::mem::replace(&mut has_failed, true) {
             warn!(instance = %endpoint.uri(), "service instance is unreachable");
