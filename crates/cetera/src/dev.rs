@@ -9,6 +9,7 @@ mod console;
 mod member;
 mod options;
 mod plan;
+mod prompt;
 mod status;
 
 use std::ffi::OsString;

@@ -1,8 +1,9 @@
 //! Manages the members as a group and executes console commands.
 
 use std::fmt::Write as _;
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use cetera_etcd::MemberStatus;
 
@@ -25,17 +26,18 @@ pub(super) const COMMANDS: &str = "\
   logs N [LINES]  show the end of a member's log
   wait            wait until the running members agree on a leader
   endpoints       print the --endpoints flag for this cluster
-  ctl ARGS...     run `cetera ctl` on this cluster; arguments are split at spaces, without quoting
+  ctl ARGS...     run `cetera ctl` on this cluster; quote arguments as in a shell
   help            show this list
   quit            stop the cluster and exit
 
 N is a member number, `leader`, or `all` (every member that the command applies to).
 ";
 
-#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+#[derive(Debug)]
 pub(super) enum Flow {
     Continue,
     WaitUntilReady,
+    WaitForCtl(Child),
     Quit,
 }
 
@@ -111,8 +113,8 @@ impl Cluster {
     }
 
     /// Executes a command line. An error is a message for the user and leaves the cluster running.
-    pub(super) fn execute(&mut self, line: &str) -> Result<Flow, String> {
-        let words: Vec<&str> = line.split_whitespace().collect();
+    pub(super) fn execute(&mut self, words: &[String]) -> Result<Flow, String> {
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words[..] {
             [] => {}
             ["status"] => say(&self.status()),
@@ -120,7 +122,7 @@ impl Cluster {
             ["help"] => say(COMMANDS),
             ["wait"] => return Ok(Flow::WaitUntilReady),
             ["quit" | "exit"] => return Ok(Flow::Quit),
-            ["ctl", ref words @ ..] => self.ctl(words)?,
+            ["ctl", ref words @ ..] => return self.ctl(words).map(Flow::WaitForCtl),
             ["logs", target] => self.logs(target, LOG_LINES)?,
             ["logs", target, lines] => {
                 self.logs(target, lines.parse().map_err(|_| format!("{lines:?} is not a number of lines"))?)?;
@@ -129,7 +131,7 @@ impl Cluster {
             [verb @ ("kill" | "stop" | "start" | "pause" | "resume" | "logs"), ..] => {
                 return Err(format!("{verb} takes one member: a number, `leader` or `all`"));
             }
-            _ => return Err(format!("unknown command {line:?}; type `help` for a list")),
+            _ => return Err(format!("unknown command {:?}; type `help` for a list", words.join(" "))),
         }
         Ok(Flow::Continue)
     }
@@ -188,13 +190,15 @@ impl Cluster {
         Ok(())
     }
 
-    fn ctl(&self, words: &[&str]) -> Result<(), String> {
+    fn ctl(&self, words: &[&str]) -> Result<Child, String> {
         let mut command = Command::new(&self.current_exe);
         command.args(["ctl", "--endpoints", &self.plan.endpoints()]).args(words);
-        command.env_remove("ETCDCTL_ENDPOINTS").stdin(Stdio::null());
-        let status =
-            member::tied(&mut command).status().map_err(|error| format!("{}: {error}", self.current_exe.display()))?;
-        if status.success() { Ok(()) } else { Err(format!("ctl: {status}")) }
+        command.env_remove("ETCDCTL_ENDPOINTS");
+        // An editor or a password prompt needs the terminal, but a command must not consume the rest of a script.
+        if !std::io::stdin().is_terminal() {
+            command.stdin(Stdio::null());
+        }
+        member::tied(&mut command).spawn().map_err(|error| format!("{}: {error}", self.current_exe.display()))
     }
 
     pub(super) fn reap(&mut self) -> Vec<usize> {

@@ -2,8 +2,12 @@
 //!
 //! The next line is read only after the previous command completes, so a piped script never runs ahead.
 
-use std::io::{BufRead as _, IsTerminal as _};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::io::IsTerminal as _;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::Child;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
@@ -12,27 +16,30 @@ use signal_hook::iterator::Signals;
 use super::cluster::{Cluster, Flow};
 use super::member::{Member, STOP_TIMEOUT};
 use super::options::Options;
+use super::prompt::{Input, Prompt};
 use super::{complain, say};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// For this long after Ctrl-C ends a command, a repeated Ctrl-C does not end the cluster.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(1);
 /// The capacity of the event queue, which holds at most one line plus pending signals.
 const EVENT_QUEUE: usize = 8;
 /// The number of log lines shown when a member exits unexpectedly.
 const LAST_LINES: usize = 5;
 
 enum Event {
-    Line(String),
-    Eof,
+    Input(Input),
     Signal(i32),
 }
 
 struct Console {
     events: Receiver<Event>,
-    /// Requests the next line from the reader thread.
-    request_line: SyncSender<()>,
-    /// A line was requested and has not arrived yet.
-    line_pending: bool,
+    prompt: Prompt,
+    /// Set by the signal handler, because the event may arrive only after the interrupted command has ended.
+    got_sigint: Arc<AtomicBool>,
+    /// When Ctrl-C ended the last command, if it did.
+    interrupted_at: Option<Instant>,
     /// Standard input is a terminal.
     interactive: bool,
     deadline: Option<Instant>,
@@ -45,10 +52,10 @@ pub(super) fn run(options: &Options) -> Result<i32, String> {
     let mut console = Console::open()?;
     let mut cluster = Cluster::start(options)?;
     let mut flow = console.wait_until_ready(&mut cluster, true)?;
-    if flow == Flow::Continue {
+    if matches!(flow, Flow::Continue) {
         say(&banner(&cluster, options));
         console.deadline = options.lifetime.map(|lifetime| Instant::now() + lifetime);
-        while flow != Flow::Quit {
+        while !matches!(flow, Flow::Quit) {
             flow = console.step(&mut cluster);
         }
     }
@@ -82,53 +89,71 @@ impl Console {
     /// Starts the threads that forward signals and input lines.
     fn open() -> Result<Console, String> {
         let (send, events) = sync_channel(EVENT_QUEUE);
-        let (request_line, requests) = sync_channel(1);
-        let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP, SIGCHLD])
+        let got_sigint = Arc::new(AtomicBool::new(false));
+        let mut signals = signal_hook::flag::register(SIGINT, Arc::clone(&got_sigint))
+            .and_then(|_| Signals::new([SIGINT, SIGTERM, SIGHUP, SIGCHLD]))
             .map_err(|error| format!("cannot install signal handlers: {error}"))?;
         let lines = send.clone();
         std::thread::spawn(move || signals.forever().try_for_each(|signal| send.send(Event::Signal(signal))));
-        std::thread::spawn(move || read_lines(&requests, &lines));
+        let prompt = Prompt::start(move |input| drop(lines.send(Event::Input(input))));
         let interactive = std::io::stdin().is_terminal();
-        Ok(Console { events, request_line, line_pending: false, interactive, deadline: None, failed: false })
+        Ok(Console { events, prompt, got_sigint, interrupted_at: None, interactive, deadline: None, failed: false })
     }
 
     /// Handles one input line or signal, or the `--for` deadline.
     fn step(&mut self, cluster: &mut Cluster) -> Flow {
-        if !self.line_pending {
-            self.line_pending = true;
-            // The send fails after EOF. Only signals arrive from then on.
-            let _ = self.request_line.send(());
-            self.prompt();
-        }
+        self.prompt.request();
         match self.next(None) {
-            Ok(Event::Line(line)) => {
-                self.line_pending = false;
-                // Report earlier exits before running the command.
-                self.report_exits(cluster);
-                let done = cluster.execute(&line).and_then(|flow| match flow {
-                    Flow::WaitUntilReady => self.wait_until_ready(cluster, false),
-                    flow => Ok(flow),
-                });
-                done.unwrap_or_else(|error| {
-                    complain(&error);
-                    self.failed = true;
-                    Flow::Continue
-                })
+            Ok(Event::Input(Input::Line(words))) => {
+                self.prompt.finish();
+                self.execute(cluster, words)
             }
-            Ok(Event::Eof) if self.interactive => {
+            Ok(Event::Input(Input::Eof)) if self.interactive => {
                 say("\n");
                 Flow::Quit
             }
-            Ok(Event::Eof) => Flow::Continue,
+            // The request stays pending, so only signals arrive from now on.
+            Ok(Event::Input(Input::Eof)) => Flow::Continue,
             Ok(Event::Signal(SIGCHLD)) => {
                 if self.report_exits(cluster) {
-                    self.prompt();
+                    Prompt::show();
+                }
+                Flow::Continue
+            }
+            Ok(event @ (Event::Signal(SIGINT) | Event::Input(Input::Interrupt)))
+                if self.interrupted_at.is_some_and(|at| at.elapsed() < INTERRUPT_GRACE) =>
+            {
+                self.interrupted_at = Some(Instant::now());
+                if matches!(event, Event::Input(_)) {
+                    say("Type `quit` to end the cluster.\n");
+                    self.prompt.finish();
                 }
                 Flow::Continue
             }
             // An error means that the deadline has passed or both threads have exited.
-            Ok(Event::Signal(_)) | Err(_) => Flow::Quit,
+            Ok(Event::Signal(_) | Event::Input(Input::Interrupt)) | Err(_) => Flow::Quit,
         }
+    }
+
+    /// Runs a command to its end, and reports a failure.
+    fn execute(&mut self, cluster: &mut Cluster, words: Result<Vec<String>, String>) -> Flow {
+        self.report_exits(cluster);
+        self.got_sigint.store(false, Ordering::SeqCst);
+        let done = words.and_then(|words| match cluster.execute(&words)? {
+            Flow::WaitUntilReady => self.wait_until_ready(cluster, false),
+            Flow::WaitForCtl(child) => self.wait_for_ctl(child),
+            flow => Ok(flow),
+        });
+        self.interrupted_at = (self.interactive && self.got_sigint.load(Ordering::SeqCst)).then(Instant::now);
+        if self.interrupted_at.is_some() {
+            say("\n");
+        }
+        self.report_exits(cluster);
+        done.unwrap_or_else(|error| {
+            complain(&error);
+            self.failed = true;
+            Flow::Continue
+        })
     }
 
     /// Waits for the next event, until the deadline or for at most `timeout`.
@@ -140,9 +165,23 @@ impl Console {
         }
     }
 
-    fn prompt(&self) {
-        if self.interactive {
-            say("> ");
+    /// Waits for a `ctl` command. The terminal sends Ctrl-C to it directly.
+    fn wait_for_ctl(&mut self, mut child: Child) -> Result<Flow, String> {
+        loop {
+            match child.try_wait().map_err(|error| format!("ctl: {error}"))? {
+                Some(status) if status.success() || status.signal() == Some(SIGINT) => return Ok(Flow::Continue),
+                Some(status) => return Err(format!("ctl: {status}")),
+                None => {}
+            }
+            match self.next(None) {
+                Ok(Event::Signal(SIGCHLD)) => {}
+                Ok(Event::Signal(SIGINT)) if self.interactive => {}
+                _ => {
+                    // Fails only if the command has just exited.
+                    let _ = child.kill().and_then(|()| child.wait());
+                    return Ok(Flow::Quit);
+                }
+            }
         }
     }
 
@@ -163,6 +202,7 @@ impl Console {
                 return Err(format!("the cluster is not ready after {START_TIMEOUT:?}"));
             }
             match self.next(Some(POLL_INTERVAL)) {
+                Ok(Event::Signal(SIGINT)) if self.interactive && !starting => break,
                 Ok(Event::Signal(signal)) if signal != SIGCHLD => return Ok(Flow::Quit),
                 Err(_) if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) => return Ok(Flow::Quit),
                 // No line can arrive, because none was requested.
@@ -185,6 +225,7 @@ impl Console {
 
     /// Stops all members with SIGTERM, and kills them after a timeout or on another signal.
     fn shut_down(&mut self, cluster: &mut Cluster) {
+        self.prompt.finish();
         self.deadline = None;
         for member in &mut cluster.members {
             // Fails only if the member is already down.
@@ -211,20 +252,4 @@ impl Console {
 fn exit_message(member: &Member) -> String {
     let lines = member.last_lines(LAST_LINES);
     format!("{} unexpectedly {}; last lines of {}:\n{lines}", member.name(), member.state(), member.log.display())
-}
-
-/// Reads one line of standard input per request.
-fn read_lines(requests: &Receiver<()>, lines: &SyncSender<Event>) {
-    let mut input = std::io::stdin().lock();
-    while requests.recv().is_ok() {
-        let mut line = String::new();
-        let event = match input.read_line(&mut line) {
-            Ok(0) | Err(_) => Event::Eof,
-            Ok(_) => Event::Line(line.trim().to_owned()),
-        };
-        let is_eof = matches!(event, Event::Eof);
-        if lines.send(event).is_err() || is_eof {
-            return;
-        }
-    }
 }

@@ -25,6 +25,7 @@ Run a local cluster on the loopback address and control it with commands.
 
 Enter one command per line on standard input; `help` lists them. The cluster
 runs until `quit`, a signal, the --for limit, or end of input on a terminal.
+On a terminal, Ctrl-C during a command ends only that command.
 
 The exit code is 0 after a clean shutdown, and 1 if the cluster fails to start.
 Without a terminal, it is also 1 if a command failed or a member exited
