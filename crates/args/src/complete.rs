@@ -1,13 +1,17 @@
 //! Computes candidates for the shell completion scripts.
 
 use super::parse::{find, first_word, known_flags};
-use super::{Command, Flag, Kind};
+use super::{Command, Flag, Invocation, Kind};
+use crate::report::is_control;
 
 /// The hidden command that requests completions, as in Cobra.
 pub(super) const WORD: &[u8] = b"__complete";
 /// Cobra's directives, which end the output and say whether to complete file names.
 const FILES: &str = ":0\n";
 const NO_FILES: &str = ":4\n";
+const NO_FILES_OR_SPACE: &str = ":6\n";
+/// The variable that a script sets if it quotes candidates. Other scripts, such as Cobra's, may evaluate them.
+const QUOTES: &str = "CETERA_COMPLETION_QUOTES";
 
 /// The values of enumerated flags.
 const VALUES: [(&str, &[&str]); 5] = [
@@ -39,6 +43,10 @@ pub fn answer(root: &'static Command, mut words: Vec<Vec<u8>>) -> String {
             flags.filter(|(name, _)| name.starts_with(last)).collect()
         }
         _ if first_word(&path, &rest).is_some() => Vec::new(),
+        _ if let Some(complete) = path[path.len() - 1].complete => {
+            let found = Invocation::parse(&path, rest).map(|invocation| complete(&invocation, last.as_bytes()));
+            return untrusted(found.unwrap_or_default());
+        }
         _ => {
             let children = path[path.len() - 1].children.iter().map(|child| (child.name().to_string(), child.short));
             children.filter(|(name, _)| name.starts_with(last)).collect()
@@ -51,13 +59,24 @@ pub fn answer(root: &'static Command, mut words: Vec<Vec<u8>>) -> String {
 /// Returns the completion script of `program`, or `None` if the shell is not supported.
 pub fn script(shell: &str, program: &str) -> Option<String> {
     let script = match shell {
-        "bash" => include_str!("completion/etcdctl.bash"),
-        "zsh" => include_str!("completion/etcdctl.zsh"),
-        "fish" => include_str!("completion/etcdctl.fish"),
-        "powershell" => include_str!("completion/etcdctl.ps1"),
+        "bash" => include_str!("completion/cetera.bash"),
+        "zsh" => include_str!("completion/cetera.zsh"),
+        "fish" => include_str!("completion/cetera.fish"),
+        "powershell" => include_str!("completion/cetera.ps1"),
         _ => return None,
     };
-    Some(script.replace("etcdctl", program))
+    Some(script.replace("cetera", program))
+}
+
+/// Formats candidates that come from a server, without those that the shell or the terminal could interpret.
+fn untrusted(found: Vec<Vec<u8>>) -> String {
+    let quotes = std::env::var_os(QUOTES).is_some();
+    let is_safe = |c: char| !is_control(c) && (quotes || c.is_alphanumeric() || "/._-:=+@%".contains(c));
+    let found = found.into_iter().filter_map(|word| String::from_utf8(word).ok());
+    // A leading `-` would make a flag, and some shells do not quote a leading `~`.
+    let found: Vec<String> = found.filter(|word| word.chars().all(is_safe) && !word.starts_with(['-', '~'])).collect();
+    let lines: String = found.iter().map(|word| format!("{word}\t\n")).collect();
+    lines + if found.iter().any(|word| word.ends_with('/')) { NO_FILES_OR_SPACE } else { NO_FILES }
 }
 
 fn values(flag: Option<Flag>, begun: &str) -> Vec<(String, &'static str)> {

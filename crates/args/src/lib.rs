@@ -11,6 +11,7 @@ mod parse;
 pub mod report;
 mod suggest;
 mod table;
+mod warning;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -22,7 +23,8 @@ pub use flag::{Flag, Kind, Values};
 pub use help::options;
 pub use humanize::bytes as bytes_text;
 pub use parse::{Invocation, find, parse_line};
-pub use table::draw as table_text;
+pub use table::{draw as table_text, draw_left as left_table_text};
+pub use warning::{silence_warnings, warn, warn_ignored};
 
 use crate::exit::{ERROR, Exit};
 
@@ -32,6 +34,8 @@ pub const VERSION: &str = "3.7.5";
 pub const API_VERSION: &str = "3.7";
 
 pub type Run = fn(&Invocation) -> Result<(), Exit>;
+/// Returns the candidates for a partly typed argument.
+pub type Complete = fn(&Invocation, &[u8]) -> Vec<Vec<u8>>;
 
 /// A node in the command tree.
 pub struct Command {
@@ -52,6 +56,10 @@ pub struct Command {
     pub hides_persistent: bool,
     /// The handler; `None` if the command only has subcommands.
     pub run: Option<Run>,
+    /// Completes the first argument, in place of file names.
+    pub complete: Option<Complete>,
+    /// Disallows abbreviations, so that a command that etcd lacks makes none of etcd's ambiguous.
+    pub needs_full_name: bool,
     pub children: &'static [Command],
     /// On a root, selects etcdutl's style: help shows only the usage, and an error is repeated after the usage.
     pub is_terse: bool,
@@ -70,6 +78,8 @@ impl Command {
         persistent: &[],
         hides_persistent: false,
         run: None,
+        complete: None,
+        needs_full_name: false,
         children: &[],
         is_terse: false,
     };
@@ -97,7 +107,7 @@ impl Command {
         if let Some(exact) = self.children.iter().find(|c| c.name().as_bytes() == name) {
             return Some(exact);
         }
-        let mut like = self.children.iter().filter(|c| c.name().as_bytes().starts_with(name));
+        let mut like = self.children.iter().filter(|c| !c.needs_full_name && c.name().as_bytes().starts_with(name));
         like.next().filter(|_| like.next().is_none())
     }
 }
@@ -135,6 +145,14 @@ pub fn run(root: &'static Command, args: Vec<Vec<u8>>) -> Result<(), Exit> {
         Ok(invocation) => invocation,
         Err(error) => return fail(root, &error, &format!("{}\n", help::usage(&path))),
     };
+    // The arguments may contain a password, so these warnings do not repeat them all.
+    if !invocation.args.is_empty() && !root.is_terse {
+        if command.run.is_none() {
+            warn_ignored(&invocation.args[..1], &format!("{} has no such subcommand", command.name()));
+        } else if invocation.flags.bool("help") {
+            warn("ignoring the arguments because of -h or --help; put -- before an argument that starts with -");
+        }
+    }
     match command.run {
         Some(run) if !invocation.flags.bool("help") => run(&invocation),
         _ => print(help::help(&invocation.path).as_bytes()),

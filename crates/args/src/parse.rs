@@ -49,6 +49,23 @@ impl Invocation {
         if self.args.len() == count { Ok(()) } else { Err(Exit::bad_args(error)) }
     }
 
+    /// Warns about any positional arguments after the first `count`.
+    pub fn warn_after_args(&self, count: usize) {
+        let name = self.path[self.path.len() - 1].name();
+        let reason = match count {
+            0 => format!("{name} takes no arguments"),
+            _ => format!("{name} takes at most {count} arguments; put quotes around an argument that contains spaces"),
+        };
+        crate::warn_ignored(self.args.get(count..).unwrap_or_default(), &reason);
+    }
+
+    /// Warns about those of the flags `names` that are set.
+    pub fn warn_about_flags(&self, names: &[&str], reason: &str) {
+        for name in names.iter().filter(|name| self.flags.changed(name)) {
+            crate::warn(format_args!("ignoring --{name}: {reason}"));
+        }
+    }
+
     /// Returns a positional argument as text.
     pub fn arg(&self, index: usize) -> String {
         String::from_utf8_lossy(&self.args[index]).into_owned()

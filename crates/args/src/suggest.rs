@@ -8,9 +8,13 @@ const DISTANCE: usize = 2;
 pub(super) fn unknown_command(root: &Command, typed: &str) -> String {
     let mut text = format!("unknown command {} for \"{}\"", go::quote(typed.as_bytes()), root.name());
     let lower = typed.to_lowercase();
-    let like =
-        |name: &str| distance(&lower, &name.to_lowercase()) <= DISTANCE || name.to_lowercase().starts_with(&lower);
-    let near: Vec<&str> = root.children.iter().map(Command::name).filter(|n| like(n)).collect();
+    let like = |command: &&Command| {
+        let name = command.name().to_lowercase();
+        // A name as short as `ls` is near most short words, and would change etcdctl's suggestions for them.
+        let limit = if command.needs_full_name { DISTANCE.min(name.len() / 2) } else { DISTANCE };
+        distance(&lower, &name) <= limit || name.starts_with(&lower)
+    };
+    let near: Vec<&str> = root.children.iter().filter(like).map(Command::name).collect();
     if !near.is_empty() {
         text += "\n\nDid you mean this?\n";
         text.extend(near.iter().map(|name| format!("\t{name}\n")));

@@ -5,6 +5,7 @@
 #![deny(unsafe_code)]
 
 mod dev;
+mod usage;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -26,6 +27,9 @@ fn main() {
     let mut args: Vec<OsString> = std::env::args_os().collect();
     let called = if args.is_empty() { OsString::new() } else { args.remove(0) };
     let name = Path::new(&called).file_name().unwrap_or_default();
+    if !matches!(name.to_str(), Some("etcd" | "etcdctl" | "etcdutl")) {
+        args = usage::expand(args);
+    }
     let first = args.first().and_then(|word| word.to_str());
     // A link named `etcd` offers only etcd's subcommands.
     let word = first.filter(|word| name != "etcd" || cetera_proxy::knows(word));
@@ -33,7 +37,9 @@ fn main() {
         _ if name == "etcdctl" => cetera_ctl::main(args),
         _ if name == "etcdutl" => cetera_util::main(args),
         Some("util") => cetera_util::main(args.split_off(1)),
-        Some("ctl") => cetera_ctl::main(args.split_off(1)),
+        Some("ctl") => cetera_ctl::main_as_cetera(args.split_off(1)),
+        Some("completion") => usage::completion(&args[1..]),
+        Some("__complete") => usage::complete(&args[1..]),
         Some(word) if cetera_proxy::knows(word) => cetera_proxy::main(args),
         Some("migrate") => cetera_migrate::main(args),
         #[cfg(feature = "backup")]

@@ -2,11 +2,22 @@
 
 use cetera_formats::scan_quoted;
 
+/// No command needs this many words, and each takes far more memory than its text.
+const WORDS_MAX: usize = 100_000;
+
 /// Splits at whitespace, honoring single and double quotes. Fails on an invalid escape in double quotes.
 pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut args = Vec::new();
     let mut rest = line;
+    let mut is_unclosed = false;
+    let mut skip_quote = || {
+        is_unclosed = true;
+        1
+    };
     while let Some(&first) = rest.first() {
+        if args.len() > WORDS_MAX {
+            return Err("the line has too many words; put quotes around a value that contains spaces".to_owned());
+        }
         let taken = match first {
             b if b.is_ascii_whitespace() => 1,
             b'\'' => match rest[1..].iter().position(|&b| b == b'\'') {
@@ -14,7 +25,7 @@ pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
                     args.push(rest[1..=end].to_vec());
                     end + 2
                 }
-                None => 1,
+                None => skip_quote(),
             },
             b'"' => match closing_quote(rest) {
                 Some(end) => {
@@ -22,7 +33,7 @@ pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
                     args.push(content);
                     end + 1
                 }
-                None => 1,
+                None => skip_quote(),
             },
             _ => {
                 let end = rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len());
@@ -31,6 +42,9 @@ pub(crate) fn argify(line: &[u8]) -> Result<Vec<Vec<u8>>, String> {
             }
         };
         rest = &rest[taken..];
+    }
+    if is_unclosed {
+        crate::cli::warn("ignoring a quote that is not closed on its line");
     }
     Ok(args)
 }

@@ -23,6 +23,7 @@ mod tests {
         assert_eq!(names("--hex get x"), ["etcdctl", "get"]);
         assert_eq!(names("-w json lease --debug grant 5"), ["etcdctl", "lease", "grant"]);
         assert_eq!(names("compact 5"), ["etcdctl", "compaction"]);
+        assert_eq!(names("h"), ["etcdctl", "help"]);
         assert_eq!(names("l list"), ["etcdctl"]);
         assert_eq!(names("-- get"), ["etcdctl"]);
     }
@@ -70,7 +71,7 @@ mod tests {
         assert_eq!(words("get --write-out js"), ["json", ":4"]);
         assert_eq!(words("get -w t"), ["table", ":4"]);
         assert_eq!(words("get --order=D"), ["DESCEND", ":4"]);
-        assert_eq!(words("get key"), [":0"]);
+        assert_eq!(words("put key val"), [":0"]);
         assert_eq!(words("snapshot save /tm"), [":0"]);
     }
 }

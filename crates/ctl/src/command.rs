@@ -9,14 +9,17 @@ mod defrag;
 mod del;
 mod downgrade;
 mod du;
+mod edit;
 mod elect;
 mod endpoint;
 mod export;
 mod get;
 mod help;
+mod history;
 mod import;
 mod lease;
 mod lock;
+mod ls;
 mod make_mirror;
 mod member;
 mod move_leader;
@@ -53,6 +56,9 @@ pub(crate) static ROOT: Command = Command {
         del::COMMAND,
         txn::COMMAND,
         compaction::COMMAND,
+        ls::COMMAND,
+        history::COMMAND,
+        edit::COMMAND,
         du::COMMAND,
         export::COMMAND,
         import::COMMAND,

@@ -4,8 +4,9 @@ mod discover;
 pub mod http;
 pub(crate) mod rpc;
 mod tls;
+pub(crate) mod unreachable;
 
-use crate::cli::{Flag, Invocation, Values, print};
+use crate::cli::{Flag, Invocation, Values, print, warn};
 use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
 use crate::log;
 use crate::printer::{Format, Output, Text};
@@ -158,6 +159,11 @@ impl Session {
     pub(crate) fn open(invocation: &Invocation) -> Result<Session, Exit> {
         let mut flags = invocation.flags.clone();
         read_environment(&mut flags);
+        if !flags.text("auth-jwt-token").is_empty() {
+            invocation.warn_about_flags(&["user", "password"], "--auth-jwt-token is set");
+        } else if flags.text("user").is_empty() && !flags.text("password").is_empty() {
+            invocation.warn_about_flags(&["password"], "--user is not set");
+        }
         if flags.bool("debug") {
             print_environment(&flags);
         }
@@ -184,7 +190,10 @@ impl Session {
         let error = match self.block_on(async { tokio::time::timeout(limit, self.client.log_in_raw()).await }) {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(status)) => rpc::Error(status),
-            Err(_elapsed) => rpc::Error::deadline_exceeded(),
+            // The client already knows why it has no connection.
+            Err(_elapsed) => {
+                self.connection_error(Duration::from_millis(1)).unwrap_or_else(rpc::Error::deadline_exceeded)
+            }
         };
         rpc::log_failed_attempt(&self.endpoints[0], MethodId::Authenticate.method().path, 0, &error);
         Err(Exit::new(BAD_CONNECTION, error))
@@ -250,25 +259,43 @@ pub(crate) fn show(format: Format, output: &Output<'_>) -> Result<(), Exit> {
     print(&out)
 }
 
+/// Returns how much input a command reads for one request.
+pub(crate) fn input_limit(flags: &Values) -> usize {
+    let mut flags = flags.clone();
+    apply_environment(&mut flags);
+    crate::input::limit(flags.int("max-request-bytes"))
+}
+
 fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// Fills in unset flags from `ETCDCTL_*` variables, and warns about unrecognized variables.
-pub fn read_environment(flags: &mut Values) {
-    let mut known = Vec::new();
+/// Fills in unset flags from `ETCDCTL_*` variables. Returns the variables with invalid values, which etcdctl ignores.
+pub(crate) fn apply_environment(flags: &mut Values) -> Vec<String> {
+    let mut invalid = Vec::new();
     for flag in GLOBAL_FLAGS {
         let name = variable(flag.name);
-        if flags.changed(flag.name) || flags.find(flag.name).is_none() {
-            known.push(name);
-        } else if let Ok(value) = std::env::var(&name)
+        if !flags.changed(flag.name)
+            && flags.find(flag.name).is_some()
+            && let Ok(value) = std::env::var(&name)
             && !value.is_empty()
+            && let Err(error) = flags.set(flag.name, &value)
         {
-            // etcdctl ignores invalid values.
-            let _ = flags.set(flag.name, &value);
-            known.push(name);
+            invalid.push(format!("{name}: {error}"));
         }
     }
+    invalid
+}
+
+/// Fills in unset flags from `ETCDCTL_*` variables, and warns about invalid and unrecognized variables.
+pub fn read_environment(flags: &mut Values) {
+    for invalid in apply_environment(flags) {
+        warn(format_args!("ignoring {}", crate::redact_keys(&invalid)));
+    }
+    // etcdctl also reports an empty variable as unrecognized.
+    let has_value = |flag| std::env::var(variable(flag)).is_ok_and(|value| !value.is_empty());
+    let is_known = |flag: &&Flag| flags.changed(flag.name) || flags.find(flag.name).is_none() || has_value(flag.name);
+    let known: Vec<String> = GLOBAL_FLAGS.iter().filter(is_known).map(|flag| variable(flag.name)).collect();
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         if name.starts_with("ETCDCTL_") && !known.contains(&name) && !OTHER_VARIABLES.contains(&name.as_str()) {

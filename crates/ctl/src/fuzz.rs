@@ -12,6 +12,7 @@ use crate::printer::{Format, Output};
 
 /// Parses a line of `txn` input as both a comparison and an operation.
 pub fn txn_line(line: &[u8]) -> (Option<Compare>, Option<RequestOp>) {
+    crate::cli::silence_warnings();
     crate::command::txn::read_line(line)
 }
 

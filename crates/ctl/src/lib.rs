@@ -6,13 +6,16 @@ mod argify;
 #[doc(hidden)]
 pub mod cli;
 mod command;
+mod complete;
 #[doc(hidden)]
 pub mod connect;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
+mod input;
 mod printer;
 mod prompt;
 mod transfer;
+mod walk;
 
 pub use cetera_etcd::raw::redact_keys;
 // Older releases defined these here.
@@ -28,4 +31,15 @@ use std::ffi::OsString;
 /// Runs the command in `args`, which excludes the program name, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
     cli::main(&command::ROOT, args)
+}
+
+/// Works like [`main`], but reports an unreachable server in a sentence instead of with etcdctl's timeout and log.
+pub fn main_as_cetera(args: Vec<OsString>) -> i32 {
+    connect::unreachable::report_plainly();
+    main(args)
+}
+
+/// Returns the top-level commands.
+pub fn commands() -> &'static [cli::Command] {
+    command::ROOT.children
 }

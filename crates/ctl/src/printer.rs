@@ -2,13 +2,19 @@
 
 mod fields;
 mod json;
+mod listing;
 mod protobuf;
 mod simple;
 mod space;
 mod table;
 
 pub(crate) use crate::cli::bytes_text;
+pub(crate) use json::message::kv_fields;
+pub(crate) use json::writer::Object;
+pub(crate) use listing::{Listing, Row};
+pub(crate) use table::{PAIR_TITLES, lease_text, leases as lease_table, pair_cells};
 
+use crate::cli::report::is_control;
 use crate::exit::{BAD_FEATURE, Exit};
 use cetera_proto::ceterapb::FoldersResponse;
 use cetera_proto::etcdserverpb::{
@@ -74,7 +80,7 @@ pub(crate) enum Format {
     Fields { hex: bool },
     Json { hex: bool },
     Protobuf,
-    Table,
+    Table { hex: bool },
 }
 
 /// The bytes to write to stdout and stderr.
@@ -91,7 +97,7 @@ impl Format {
             "fields" => Some(Format::Fields { hex }),
             "json" => Some(Format::Json { hex }),
             "protobuf" => Some(Format::Protobuf),
-            "table" => Some(Format::Table),
+            "table" => Some(Format::Table { hex }),
             _ => None,
         }
     }
@@ -111,12 +117,21 @@ impl Format {
             Format::Fields { hex } => ("fields", fields::text(output, hex)),
             Format::Json { hex } => ("json", json::text(output, hex)),
             Format::Protobuf => ("protobuf", protobuf::bytes(output)),
-            Format::Table => ("table", table::text(output)),
+            Format::Table { hex } => ("table", table::text(output, hex)),
         };
         match out {
             Some(out) => Ok(Text { out, err: Vec::new() }),
             None => Err(Exit::new(BAD_FEATURE, format!("{name} not supported as output format"))),
         }
+    }
+}
+
+/// Formats a key or a value for one line of a terminal. Quotes it as Go does if it would be unsafe or ambiguous.
+pub(crate) fn printable(bytes: &[u8], hex: bool) -> String {
+    match str::from_utf8(bytes) {
+        _ if hex => bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect(),
+        Ok(text) if !text.contains(is_control) && !text.starts_with('"') && text.trim() == text => text.to_owned(),
+        _ => cetera_formats::quote(bytes),
     }
 }
 

@@ -1,9 +1,10 @@
 //! Reads passwords from standard input, in the same way for setting one and for logging in.
 
 use crate::exit::Exit;
+use crate::input;
 use rustix::process::{Signal, getpid, kill_process, kill_process_group};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
-use std::io::{self, BufRead, IsTerminal, Read, Write, stderr, stdin};
+use std::io::{self, IsTerminal, Read, Write, stderr, stdin};
 
 const SIGINT_EXIT_CODE: i32 = 130;
 
@@ -34,9 +35,7 @@ pub(crate) fn read_new_password() -> Result<String, Exit> {
 }
 
 fn read_line() -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    stdin().lock().read_until(b'\n', &mut line)?;
-    Ok(line)
+    input::read_line(stdin().lock(), input::DEFAULT_LIMIT)
 }
 
 /// Reads a line from the terminal without echo, then restores `settings`. Returns `None` on Ctrl-C.

@@ -38,6 +38,7 @@ pub(super) const MIGRATE: Command = Command {
 const STORAGE: (i64, i64) = (3, 7);
 
 fn defrag(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     if let Some(error) = missing(invocation, &["data-dir"]) {
         return misused(invocation, &error);
     }
@@ -58,6 +59,7 @@ fn defrag(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn migrate(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     if let Some(error) = missing(invocation, &["data-dir", "target-version"]) {
         return misused(invocation, &error);
     }

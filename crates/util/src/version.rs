@@ -9,7 +9,8 @@ pub(super) const COMMAND: Command = Command::new("version", "Prints the version 
 pub(super) const COMPLETION: Command =
     Command::new("completion [bash|zsh|fish|powershell]", "Generate completion script", completion);
 
-fn version(_: &Invocation) -> Result<(), Exit> {
+fn version(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     print(format!("etcdutl version: {VERSION}\nAPI version: {API_VERSION}\n").as_bytes())
 }
 

@@ -68,6 +68,7 @@ const RATES: [u32; 4] = [150, 1_000, 8_000, 15_000];
 const KEYS: [u64; 4] = [10_000, 100_000, 1_000_000, 3_000_000];
 
 fn performance(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let size = size(invocation)?;
     let session = Session::open(invocation)?;
     let clients = clients(&session, CLIENTS[size])?;
@@ -104,6 +105,7 @@ fn evaluate(outcome: &Outcome, rate: f64) -> Result<(), Exit> {
 }
 
 fn data_scale(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let size = size(invocation)?;
     let session = Session::open(invocation)?;
     let clients = clients(&session, CLIENTS[size])?;

@@ -27,6 +27,7 @@ pub(super) fn defragment(session: &Session, endpoint: &str, timeout: Duration) -
 }
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
     let mut failed = false;
     for endpoint in session.target_endpoints(invocation)? {

@@ -1,5 +1,7 @@
 //! Implements `del`.
 
+mod dry_run;
+
 use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation};
 use crate::connect::{Session, rpc};
@@ -21,14 +23,19 @@ pub(super) const COMMAND: Command = Command {
         Flag::bool("prev-kv", "return deleted key-value pairs"),
         Flag::bool("from-key", "delete keys that are greater than or equal to the given key using byte compare"),
         Flag::bool("range", "delete range of keys"),
+        Flag::bool("dry-run", "list the keys that would be deleted, without deleting them"),
     ],
     run: Some(run),
+    complete: Some(crate::complete::keys),
     ..Command::EMPTY
 };
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let delete = request(invocation)?;
     let session = Session::open(invocation)?;
+    if invocation.flags.bool("dry-run") {
+        return session.block_on(dry_run::run(&session, delete));
+    }
     let response = session.call(&delete)?;
     session.show(&Output::Delete(&response))
 }
@@ -49,7 +56,7 @@ pub(super) fn request(invocation: &Invocation) -> Result<DeleteRangeRequest, Exi
             return Err(Exit::bad_args(text));
         }
         delete.range_end = end.clone().into();
-        if !flags.bool("range") {
+        if !flags.bool("range") && !flags.bool("dry-run") {
             let (from, to) = (go::quote(&args[0]), go::quote(end));
             eprintln!(
                 "Warning: Keys between {from} and {to} will be deleted. Please interrupt the command within next \

@@ -30,6 +30,7 @@ fn enable(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn cancel(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     send(invocation, "cancel", DowngradeAction::Cancel, String::new())
 }
 

@@ -25,6 +25,7 @@ Requires a Cetera server; etcd does not support this command.",
         Flag::text("sort-by", "SIZE", "Sort by SIZE, LIVE, HISTORY, KEYS or REVISIONS (descending), or by PREFIX"),
     ],
     run: Some(run),
+    complete: Some(crate::complete::keys),
     ..Command::EMPTY
 };
 

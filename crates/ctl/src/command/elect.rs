@@ -37,10 +37,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         Some(_) if listen => return Err(Exit::bad_args("proposal given but -l is set")),
         _ => {}
     }
+    session.warn_without_server();
     let (client, format, name) = (session.without_timeout(), session.format, &args[0]);
     session.block_on(async {
-        let mut stop = Stop::new()?;
         let lease = concurrency::Session::new(&client).await.map_err(rpc::Error::from)?;
+        let mut stop = Stop::new()?;
         let result = match args.get(1) {
             Some(proposal) => campaign(&lease, stop, format, name, proposal).await,
             None => tokio::select! {

@@ -39,6 +39,7 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
 };
 
 fn health(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
     let mut checks = Vec::new();
     for endpoint in session.target_endpoints(invocation)? {
@@ -89,6 +90,7 @@ async fn alarms(client: &Client) -> String {
 }
 
 fn status(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
     let (list, failed) = query_each(&session, invocation, &StatusRequest {}, "status")?;
     session.show(&Output::Status(&list))?;
@@ -96,6 +98,7 @@ fn status(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn hash_kv(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
     let request = HashKvRequest { revision: invocation.flags.int("rev") };
     let (list, failed) = query_each(&session, invocation, &request, "hash")?;

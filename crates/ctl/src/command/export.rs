@@ -36,6 +36,7 @@ A summary goes to stderr.",
         Flag::bool("prefix", "Has no effect; the argument is always a prefix"),
     ],
     run: Some(run),
+    complete: Some(crate::complete::keys),
     ..Command::EMPTY
 };
 

@@ -30,6 +30,7 @@ pub(super) const COMMAND: Command = Command {
         Flag::bool("stream", "Use the RangeStream RPC"),
     ],
     run: Some(run),
+    complete: Some(crate::complete::keys),
     ..Command::EMPTY
 };
 
@@ -37,6 +38,9 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let get = request(invocation)?;
     let session = Session::open(invocation)?;
     let flags = &invocation.flags;
+    if flags.bool("stream") {
+        session.require_server()?;
+    }
     let response = match flags.bool("stream") {
         true => session.block_on(async {
             let streamed =
@@ -78,6 +82,7 @@ pub(super) fn request(invocation: &Invocation) -> Result<RangeRequest, Exit> {
         }
         get.range_end = end.clone().into();
     }
+    invocation.warn_after_args(2);
     get.limit = flags.int("limit");
     get.revision = flags.int("rev").max(0);
     get.set_sort_target(sort_target(flags.text("sort-by"))?);

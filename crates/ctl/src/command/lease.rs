@@ -4,13 +4,14 @@ use super::KEY_VALUE;
 use crate::cli::{Command, Flag, Invocation, print};
 use crate::connect::{Session, rpc};
 use crate::exit::{BAD_CONNECTION, ERROR, Exit};
-use crate::printer::Output;
+use crate::printer::{Format, Output, lease_table};
 use cetera_etcd::{Error, Header, LeaseLost, Renewal};
 use cetera_formats as go;
 use cetera_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-    ResponseHeader,
+    LeaseTimeToLiveResponse, ResponseHeader,
 };
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::time::Duration;
 
 const ONCE: Flag =
@@ -32,6 +33,8 @@ pub(super) const COMMAND: Command = Command {
     ..Command::EMPTY
 };
 
+/// The table of leases takes one request per lease. This many at once hide the latency without flooding the server.
+const DETAILS_IN_FLIGHT: usize = 32;
 /// How long the first renewal may take, since the TTL is not known yet (clientv3 `defaultTTL`).
 const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -57,6 +60,7 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease timetolive command needs lease ID as argument")?;
     let keys = invocation.flags.bool("keys");
     let session = Session::open(invocation)?;
+    session.require_server().map_err(bad_connection)?;
     let request = LeaseTimeToLiveRequest { id, keys };
     let response = session.call_with(&session.without_timeout(), &request).map_err(bad_connection)?;
     session.show(&Output::TimeToLive(&response, keys))?;
@@ -64,14 +68,32 @@ fn time_to_live(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let session = Session::open(invocation)?;
+    session.require_server().map_err(bad_connection)?;
     let response = session.call_with(&session.without_timeout(), &LeaseLeasesRequest {}).map_err(bad_connection)?;
-    session.show(&Output::Leases(&response))
+    if !matches!(session.format, Format::Table { .. }) {
+        return session.show(&Output::Leases(&response));
+    }
+    let details = stream::iter(&response.leases).map(|lease| details(&session, lease.id)).buffered(DETAILS_IN_FLIGHT);
+    let mut leases: Vec<_> = session.block_on(rpc::quietly(details.try_collect())).map_err(bad_connection)?;
+    // A lease may have expired since it was listed.
+    leases.retain(|(lease, _)| lease.granted_ttl > 0);
+    print(lease_table(&leases).as_bytes())
+}
+
+/// Returns the TTLs of a lease, and its number of keys if the user may read them.
+async fn details(session: &Session, id: i64) -> Result<(LeaseTimeToLiveResponse, Option<usize>), rpc::Error> {
+    match rpc::call(&session.client, &LeaseTimeToLiveRequest { id, keys: true }).await {
+        Ok(lease) => Ok((LeaseTimeToLiveResponse { keys: Vec::new(), ..lease }, Some(lease.keys.len()))),
+        Err(_) => Ok((rpc::call(&session.client, &LeaseTimeToLiveRequest { id, keys: false }).await?, None)),
+    }
 }
 
 fn keep_alive(invocation: &Invocation) -> Result<(), Exit> {
     let id = lease_id(invocation, "lease keep-alive command needs lease ID as argument")?;
     let session = Session::open(invocation)?;
+    session.require_server().map_err(bad_connection)?;
     if invocation.flags.bool("once") {
         let renewal = session.block_on(session.client.renew_lease(id)).map_err(bad_connection)?;
         show_renewal(&session, &renewal)?;

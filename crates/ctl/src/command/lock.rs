@@ -31,9 +31,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         _ => concurrency::Session::DEFAULT_TTL,
     };
     let session = Session::open(invocation)?;
+    session.warn_without_server();
     session.block_on(async {
-        let stop = Stop::new()?;
         let lease = concurrency::Session::with_ttl(&session.without_timeout(), ttl).await.map_err(rpc::Error::from)?;
+        // Until now, Ctrl-C has its default effect, which also ends the wait for an unreachable server.
+        let stop = Stop::new()?;
         let result = hold(&lease, stop, session.format, name, command).await;
         // etcdctl lets the lease expire instead of revoking it.
         lease.orphan();

@@ -70,6 +70,7 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
     let tls = tls(cert, key, cacert, flags.bool("dest-insecure-transport"), false)?;
     let user = user_and_password(flags.text("dest-user"), flags.text("dest-password"), "Destination Password: ")?;
     let session = Session::open(invocation)?;
+    session.warn_without_server();
     let destination = session.other_cluster_client(&String::from_utf8_lossy(destination), user, tls)?;
     let mirror = Mirror::new(session.without_timeout(), destination.with_timeout(None), flags)?;
     session.block_on(async {

@@ -99,6 +99,7 @@ fn update(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn list(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     let serializable = is_serializable(invocation.flags.text("consistency"))?;
     let session = Session::open(invocation)?;
     let response = session.call(&MemberListRequest { linearizable: !serializable })?;

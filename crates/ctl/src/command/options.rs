@@ -7,5 +7,6 @@ use crate::exit::Exit;
 pub(super) const COMMAND: Command = Command::new("options", "Show the global command-line flags", run).group(UTILITY);
 
 fn run(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     print(options(invocation.path[0]).as_bytes())
 }

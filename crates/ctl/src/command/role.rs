@@ -81,6 +81,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn grant(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(4);
     if invocation.args.len() < 3 {
         let text = "role grant command requires role name, permission type, and key [endkey] as its argument";
         return Err(Exit::bad_args(text));
@@ -100,6 +101,7 @@ fn grant(invocation: &Invocation) -> Result<(), Exit> {
 }
 
 fn revoke(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(3);
     if invocation.args.len() < 2 {
         let text = "role revoke-permission command requires role name and key [endkey] as its argument";
         return Err(Exit::bad_args(text));
@@ -128,6 +130,9 @@ fn range(invocation: &Invocation, first: usize) -> Result<(Vec<u8>, Vec<u8>), Ex
     let (prefix, from_key) = (invocation.flags.bool("prefix"), invocation.flags.bool("from-key"));
     let (key, end) = (invocation.args[first].clone(), invocation.args.get(first + 1));
     let both = || Exit::bad_args("--from-key and --prefix flags are mutually exclusive");
+    if let Some(end) = end.filter(|end| key.is_empty() && !end.is_empty()) {
+        crate::cli::warn_ignored(std::slice::from_ref(end), "a range cannot start at the empty key");
+    }
     match end {
         _ if key.is_empty() && prefix && from_key => Err(both()),
         // Keys cannot be empty, so use the smallest key.

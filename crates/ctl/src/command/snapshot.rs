@@ -76,6 +76,10 @@ fn download(invocation: &Invocation, path: &Path, destination: &Destination) -> 
         let text = format!("snapshot must be requested to one selected node, not multiple [{all}]");
         return Err(Exit::new(INTERRUPTED, text));
     };
+    let wait = session.config.dial_timeout.min(session.explicit_timeout.unwrap_or(std::time::Duration::MAX));
+    if let Some(error) = session.connection_error(wait) {
+        return Err(Exit::new(INTERRUPTED, error));
+    }
     let part = match destination {
         Destination::File(file) => Some(create_part_file(file)?),
         Destination::Stream => check_stream(path).map(|()| None)?,

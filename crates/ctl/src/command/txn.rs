@@ -1,16 +1,17 @@
 //! Implements `txn`, which reads a transaction from standard input.
 
 mod compare;
+mod sections;
 
 use super::{KEY_VALUE, del, get, put};
 use crate::argify::argify;
 use crate::cli::{Command, Flag, Invocation, parse_line, print};
-use crate::connect::Session;
+use crate::connect::{Session, input_limit};
 use crate::exit::{Exit, INVALID_INPUT};
 use crate::printer::Output;
 use cetera_proto::etcdserverpb::request_op::Request;
 use cetera_proto::etcdserverpb::{RequestOp, TxnRequest};
-use std::io::BufRead;
+use sections::Sections;
 
 pub(super) const COMMAND: Command = Command {
     usage: "txn [options]",
@@ -44,6 +45,9 @@ Refer to https://github.com/etcd-io/etcd/blob/main/etcdctl/README.md#txn-options
     ..Command::EMPTY
 };
 
+/// An error shows only this much of a line, so that it does not flood the terminal.
+const EXCERPT_BYTES_MAX: usize = 1_000;
+
 /// The commands allowed in a transaction.
 static OPERATIONS: [Command; 3] = [put::COMMAND, get::COMMAND, del::COMMAND];
 
@@ -54,52 +58,36 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         true => print(text.as_bytes()),
         false => Ok(()),
     };
+    let mut input = Sections::new(input_limit(&invocation.flags));
     prompt("compares:\n")?;
-    let compares = read_section(Some(("compares", "the success and failure requests")))?
+    let compares = input
+        .read(Some(("compares", "the success and failure requests")))?
         .iter()
         .map(|line| compare::parse(line))
         .collect::<Result<Vec<_>, _>>()?;
     prompt("success requests (get, put, del):\n")?;
-    let success = read_section(Some(("success requests", "the failure requests")))?
+    let success = input
+        .read(Some(("success requests", "the failure requests")))?
         .iter()
         .map(|line| operation(line))
         .collect::<Result<Vec<_>, _>>()?;
     prompt("failure requests (get, put, del):\n")?;
-    let failure = read_section(None)?.iter().map(|line| operation(line)).collect::<Result<Vec<_>, _>>()?;
+    let failure = input.read(None)?.iter().map(|line| operation(line)).collect::<Result<Vec<_>, _>>()?;
     let txn = TxnRequest { compare: compares, success, failure };
+    session.require_server()?;
     let response = session.call_with(&session.without_timeout(), &txn)?;
+    input.warn_about_rest();
     session.show(&Output::Txn(&response))
 }
 
-/// Reads the lines of one section, up to an empty line. `following` names this section and the ones that must follow
-/// it. It is `None` for the last section, which may also end at EOF.
-fn read_section(following: Option<(&str, &str)>) -> Result<Vec<Vec<u8>>, Exit> {
-    let mut stdin = std::io::stdin().lock();
-    let mut lines = Vec::new();
-    loop {
-        let mut line = Vec::new();
-        stdin.read_until(b'\n', &mut line).map_err(|e| Exit::new(INVALID_INPUT, e))?;
-        let is_end = line.last() != Some(&b'\n');
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii();
-        if !line.is_empty() {
-            lines.push(line.to_vec());
-        }
-        match following {
-            Some((section, missing)) if is_end => {
-                let text = format!(
-                    "unexpected end of input in the {section}: {missing} are missing \
-                     (end each section with an empty line)"
-                );
-                return Err(Exit::new(INVALID_INPUT, text));
-            }
-            _ if is_end || line.is_empty() => return Ok(lines),
-            _ => {}
-        }
-    }
+/// Returns the start of a line, for an error message.
+fn excerpt(line: &[u8]) -> String {
+    let more = if line.len() > EXCERPT_BYTES_MAX { "..." } else { "" };
+    format!("{}{more}", String::from_utf8_lossy(&line[..line.len().min(EXCERPT_BYTES_MAX)]))
 }
 
 fn operation(line: &[u8]) -> Result<RequestOp, Exit> {
-    let shown = String::from_utf8_lossy(line);
+    let shown = excerpt(line);
     let mut args = argify(line).map_err(|e| Exit::new(INVALID_INPUT, e))?;
     if args.len() < 2 {
         return Err(Exit::new(INVALID_INPUT, format!("invalid txn compare request: {shown}")));
@@ -108,8 +96,12 @@ fn operation(line: &[u8]) -> Result<RequestOp, Exit> {
     let invalid = || Exit::new(INVALID_INPUT, format!("invalid txn request: {shown}"));
     let command = OPERATIONS.iter().find(|c| c.name().as_bytes() == name).ok_or_else(invalid)?;
     let call = parse_line(command, args).map_err(|_| invalid())?;
+    if let Some(flag) = ["dry-run", "ttl"].into_iter().find(|flag| call.flags.changed(flag)) {
+        return Err(Exit::new(INVALID_INPUT, format!("invalid txn request: {shown} (txn does not support --{flag})")));
+    }
+    call.warn_about_flags(&["help", "print-value-only", "stream"], "it has no effect in a transaction");
     let request = match command.name() {
-        "put" => Request::RequestPut(put::request(&call)?),
+        "put" => Request::RequestPut(put::request(&call, false)?),
         "get" => Request::RequestRange(get::request(&call)?),
         _ => Request::RequestDeleteRange(del::request(&call)?),
     };

@@ -42,6 +42,9 @@ fn add(invocation: &Invocation) -> Result<(), Exit> {
     let given = name(invocation, "add")?;
     let flags = &invocation.flags;
     let (no_password, from_flag) = (flags.bool("no-password"), flags.text("new-user-password"));
+    if no_password {
+        invocation.warn_about_flags(&["new-user-password"], "--no-password is set");
+    }
     let (name, password) = match given.split_once(':') {
         _ if no_password => (given, String::new()),
         _ if !from_flag.is_empty() => (given, from_flag.to_string()),

@@ -6,6 +6,7 @@ use crate::exit::Exit;
 
 pub(super) const COMMAND: Command = Command::new("version", "Prints the version of etcdctl", run).group(UTILITY);
 
-fn run(_: &Invocation) -> Result<(), Exit> {
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.warn_after_args(0);
     print(format!("etcdctl version: {VERSION}\nAPI version: {API_VERSION}\n").as_bytes())
 }

@@ -5,9 +5,10 @@ mod words;
 use super::KEY_VALUE;
 use super::lock::{cannot_run, exit_text};
 use crate::argify::argify;
-use crate::cli::{Command, Flag, Invocation, Values, parse_line, print};
+use crate::cli::{Command, Flag, Invocation, Values, parse_line, print, warn_ignored};
 use crate::connect::{Session, rpc, show};
 use crate::exit::{ERROR, Exit, INTERRUPTED, INVALID_INPUT};
+use crate::input;
 use crate::printer::{Format, Output};
 use cetera_etcd::Client;
 use cetera_etcd::raw::RawWatcher;
@@ -17,7 +18,7 @@ use cetera_proto::mvccpb::Event;
 use cetera_proto::mvccpb::event::EventType;
 use std::convert::Infallible;
 use std::ffi::OsStr;
-use std::io::BufRead;
+use std::io;
 use std::os::unix::ffi::OsStrExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -35,6 +36,7 @@ pub(super) const COMMAND: Command = Command {
         Flag::bool("progress-notify", "get periodic watch progress notification from server"),
     ],
     run: Some(run),
+    complete: Some(crate::complete::keys),
     ..Command::EMPTY
 };
 
@@ -47,6 +49,9 @@ const PROGRESS_QUEUE: usize = 4;
 fn run(invocation: &Invocation) -> Result<(), Exit> {
     let environment = words::environment()?;
     if invocation.flags.bool("interactive") {
+        let reason = "with --interactive, each input line describes its own watch";
+        warn_ignored(&invocation.args, reason);
+        invocation.warn_about_flags(&["prefix", "rev", "prev-kv", "progress-notify"], reason);
         let session = Session::open(invocation)?;
         return session.block_on(async {
             tokio::select! {
@@ -89,6 +94,10 @@ fn request(words: &[Vec<u8>], flags: &Values) -> Result<WatchCreateRequest, Stri
         progress_notify: flags.bool("progress-notify"),
         ..Default::default()
     };
+    if words.len() > 2 {
+        // etcdctl drops the range end too.
+        warn_ignored(&words[1..], "watch takes one key or range; put -- before a command");
+    }
     if let [_, end] = words {
         if flags.bool("prefix") {
             return Err("`range_end` and `--prefix` are mutually exclusive".to_string());
@@ -178,8 +187,8 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
     let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
     loop {
         let line = tokio::select! {
-            line = lines.recv() => line.ok_or_else(|| {
-                Exit::new(INVALID_INPUT, "error reading watch request line: EOF")
+            line = lines.recv() => line.unwrap_or_else(|| Err(io::Error::other("EOF"))).map_err(|error| {
+                Exit::new(INVALID_INPUT, format!("error reading watch request line: {error}"))
             })?,
             Some(ended) = watches.join_next() => {
                 // A canceled watch has already printed its reason. A failed command ends all watches.
@@ -211,6 +220,7 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
                 }
             }
             b"progress" => {
+                warn_ignored(&args, "progress takes no arguments");
                 for sender in &progress_senders {
                     // Fails only if requests are already pending or the watch has ended.
                     let _ = sender.try_send(());
@@ -222,16 +232,15 @@ async fn interactive(client: Client, format: Format, environment: &[Vec<u8>]) ->
 }
 
 /// Reads lines from stdin on a separate thread, because the reads block.
-fn stdin_lines() -> mpsc::Receiver<Vec<u8>> {
+fn stdin_lines() -> mpsc::Receiver<io::Result<Vec<u8>>> {
     let (sender, receiver) = mpsc::channel(LINE_QUEUE);
     std::thread::spawn(move || {
-        let mut stdin = std::io::stdin().lock();
-        let mut line = Vec::new();
-        // The last line may have no newline.
-        while stdin.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
-            line.pop_if(|last| *last == b'\n');
-            if sender.blocking_send(std::mem::take(&mut line)).is_err() {
-                return;
+        loop {
+            match input::read_line(io::stdin().lock(), input::DEFAULT_LIMIT) {
+                Ok(line) if line.is_empty() => return Ok(()),
+                // The last line may have no newline.
+                Ok(line) => sender.blocking_send(Ok(line.strip_suffix(b"\n").unwrap_or(&line).to_vec()))?,
+                Err(error) => return sender.blocking_send(Err(error)),
             }
         }
     });

@@ -2,6 +2,7 @@
 //!
 //! The commands bypass the client's typed API because the output formats print every field of the wire messages.
 
+use super::unreachable;
 use crate::exit::Exit;
 use crate::log;
 use bytes::Bytes;
@@ -153,6 +154,7 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = &self.0;
         match status.code {
+            _ if status.unreachable && unreachable::is_plain() => f.write_str(&unreachable::sentence(&status.message)),
             _ if status.local || status.is_etcd() => f.write_str(&status.message),
             Code::DeadlineExceeded => f.write_str("context deadline exceeded"),
             Code::Canceled => f.write_str("context canceled"),
@@ -188,10 +190,19 @@ pub(crate) fn concurrency_error(error: cetera_etcd::Error) -> Exit {
     }
 }
 
+tokio::task_local! {
+    static QUIET: ();
+}
+
+/// Runs requests that etcdctl does not send, without clientv3's log of failed attempts.
+pub(crate) async fn quietly<T>(requests: impl Future<Output = T>) -> T {
+    QUIET.scope((), requests).await
+}
+
 /// Logs an attempt that the client reports as failed. Like clientv3, reports a connection failure as a timeout.
 pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
     let mut status = failed.status.clone();
-    if status.unreachable {
+    if status.unreachable && !unreachable::is_plain() {
         // clientv3 does not log individual connection attempts.
         if !failed.endpoint.is_empty() {
             return;
@@ -204,6 +215,9 @@ pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
 
 /// Logs the warning that clientv3 logs for every failed attempt.
 pub(super) fn log_failed_attempt(endpoint: &str, method: &str, attempt: u32, error: &Error) {
+    if QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && unreachable::is_plain()) {
+        return;
+    }
     let text = |s: &str| go::json_string(s.as_bytes());
     let fields = [
         ("target", text(&format!("etcd-endpoints:///{endpoint}"))),

@@ -2,8 +2,8 @@
 //!
 //! Protobuf messages omit zero fields. clientv3's own structs (leases, watches, endpoint lists) keep them.
 
-mod message;
-mod writer;
+pub(super) mod message;
+pub(super) mod writer;
 
 use super::Output;
 use cetera_proto::etcdserverpb::{Member, ResponseHeader};

@@ -3,9 +3,9 @@
 //! etcd limits a response by its number of keys, not by bytes. The client therefore rejects a large response before it
 //! is buffered, and the caller asks again for fewer keys.
 
-use crate::connect::{Session, rpc};
+use crate::connect::{Config, Session, rpc, unreachable};
 use crate::exit::Exit;
-use cetera_etcd::{Client, Code};
+use cetera_etcd::{Client, ClientBuilder, Code};
 
 /// The largest response for several keys. It bounds the client's memory.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
@@ -20,10 +20,13 @@ pub(crate) struct Bounded {
 
 impl Bounded {
     pub(crate) fn new(session: &Session) -> Result<Bounded, Exit> {
-        let builder = || session.config.plain_builder(&session.endpoints).wait_for_connection();
-        let limit = session.config.max_receive_bytes.unwrap_or(usize::MAX).min(RESPONSE_BYTES_MAX);
-        let several = builder().max_receive_bytes(limit).build().map_err(Exit::bad_args)?;
-        Ok(Bounded { several, single: builder().build().map_err(Exit::bad_args)? })
+        Bounded::with(session.config.plain_builder(&session.endpoints).wait_for_connection(), &session.config)
+    }
+
+    pub(crate) fn with(builder: ClientBuilder, config: &Config) -> Result<Bounded, Exit> {
+        let limit = config.max_receive_bytes.unwrap_or(usize::MAX).min(RESPONSE_BYTES_MAX);
+        let several = builder.clone().max_receive_bytes(limit).build().map_err(Exit::bad_args)?;
+        Ok(Bounded { several, single: builder.build().map_err(Exit::bad_args)? })
     }
 
     /// Sends a request whose response has at most `keys` pairs.
@@ -44,7 +47,7 @@ pub(crate) fn is_too_large(error: &rpc::Error) -> bool {
 /// Describes a failed request, with the remedy for connection problems and timeouts.
 pub(crate) fn describe(error: &rpc::Error) -> String {
     match error.0.code {
-        _ if error.0.unreachable => format!("cannot connect: {}", error.0.message),
+        _ if error.0.unreachable => unreachable::sentence(&error.0.message),
         Code::DeadlineExceeded => format!("{error}; to wait longer for each request, raise --command-timeout"),
         _ => error.to_string(),
     }

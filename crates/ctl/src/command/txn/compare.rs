@@ -1,5 +1,6 @@
 //! Parses a transaction comparison: `target("key") op "value"`.
 
+use crate::cli::warn_ignored;
 use crate::exit::{Exit, INVALID_INPUT};
 use cetera_formats::{parse_int, quote, scan_quoted};
 use cetera_proto::etcdserverpb::Compare;
@@ -10,7 +11,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Compare, Exit> {
 }
 
 fn condition(line: &[u8]) -> Result<Compare, String> {
-    let shown = String::from_utf8_lossy(line);
+    let shown = super::excerpt(line);
     let Some(paren) = line.iter().position(|&b| b == b'(') else {
         return Err(format!("malformed comparison: {shown}"));
     };
@@ -62,7 +63,10 @@ fn parts(text: &[u8]) -> (Parts, bool) {
             return None;
         }
         parts.op = String::from_utf8_lossy(&rest[..end]).into_owned();
-        let (value, _) = scan_quoted(rest[end..].trim_ascii_start())?;
+        let (value, rest) = scan_quoted(rest[end..].trim_ascii_start())?;
+        if !rest.is_empty() {
+            warn_ignored(&[rest.trim_ascii().to_vec()], "write one comparison per line");
+        }
         parts.value = value;
         Some(())
     })();

@@ -29,7 +29,7 @@ pub(super) fn header_fields(o: &mut Object, header: &Option<ResponseHeader>) {
 }
 
 /// Renders a response: its header, if present, and then the fields that `fill` adds.
-pub(super) fn response(response_header: &Option<ResponseHeader>, fill: impl FnOnce(&mut Object)) -> String {
+pub(crate) fn response(response_header: &Option<ResponseHeader>, fill: impl FnOnce(&mut Object)) -> String {
     object(|o| {
         o.optional("header", response_header.as_ref().map(header));
         fill(o);
@@ -37,14 +37,16 @@ pub(super) fn response(response_header: &Option<ResponseHeader>, fill: impl FnOn
 }
 
 fn kv(kv: &KeyValue) -> String {
-    object(|o| {
-        o.bytes_unless_empty("key", &kv.key);
-        o.scalar_unless_zero("create_revision", kv.create_revision);
-        o.scalar_unless_zero("mod_revision", kv.mod_revision);
-        o.scalar_unless_zero("version", kv.version);
-        o.bytes_unless_empty("value", &kv.value);
-        o.scalar_unless_zero("lease", kv.lease);
-    })
+    object(|o| kv_fields(o, kv))
+}
+
+pub(crate) fn kv_fields(o: &mut Object, kv: &KeyValue) {
+    o.bytes_unless_empty("key", &kv.key);
+    o.scalar_unless_zero("create_revision", kv.create_revision);
+    o.scalar_unless_zero("mod_revision", kv.mod_revision);
+    o.scalar_unless_zero("version", kv.version);
+    o.bytes_unless_empty("value", &kv.value);
+    o.scalar_unless_zero("lease", kv.lease);
 }
 
 pub(super) fn event(event: &Event) -> String {

@@ -6,11 +6,11 @@ use cetera_formats::json_string;
 use std::fmt::Display;
 
 /// A JSON object under construction.
-pub(super) struct Object {
+pub(crate) struct Object {
     text: String,
 }
 
-pub(super) fn object(fill: impl FnOnce(&mut Object)) -> String {
+pub(crate) fn object(fill: impl FnOnce(&mut Object)) -> String {
     let mut object = Object { text: String::from("{") };
     fill(&mut object);
     object.text + "}"
@@ -37,19 +37,23 @@ impl Object {
         }
     }
 
+    pub(crate) fn nested(&mut self, name: &str, fill: impl FnOnce(&mut Object)) {
+        self.json(name, &object(fill));
+    }
+
     /// Adds a number or a boolean.
-    pub(super) fn scalar(&mut self, name: &str, value: impl Display) {
+    pub(crate) fn scalar(&mut self, name: &str, value: impl Display) {
         self.json(name, &value.to_string());
     }
 
     /// Adds a number unless it is zero, or a boolean unless it is false.
-    pub(super) fn scalar_unless_zero<N: Display + Default + PartialEq>(&mut self, name: &str, value: N) {
+    pub(crate) fn scalar_unless_zero<N: Display + Default + PartialEq>(&mut self, name: &str, value: N) {
         if value != N::default() {
             self.scalar(name, value);
         }
     }
 
-    pub(super) fn text(&mut self, name: &str, value: &str) {
+    pub(crate) fn text(&mut self, name: &str, value: &str) {
         self.json(name, &json_string(value.as_bytes()));
     }
 
@@ -59,7 +63,7 @@ impl Object {
         }
     }
 
-    pub(super) fn bytes_unless_empty(&mut self, name: &str, value: &[u8]) {
+    pub(crate) fn bytes_unless_empty(&mut self, name: &str, value: &[u8]) {
         if !value.is_empty() {
             self.json(name, &base64(value));
         }

@@ -1,5 +1,5 @@
-# Completes etcdctl in PowerShell.
-Register-ArgumentCompleter -Native -CommandName etcdctl -ScriptBlock {
+# Completes cetera in PowerShell.
+Register-ArgumentCompleter -Native -CommandName cetera -ScriptBlock {
     param($word, $line, $cursor)
     $words = @($line.CommandElements | ForEach-Object { "$_" })
     # PowerShell drops empty arguments to native programs.

@@ -1,0 +1,35 @@
+//! Warns about input that a command accepts, as etcd's tools do, but does not use.
+
+use std::fmt::Display;
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use cetera_formats::{quote, redact_keys};
+
+/// A warning shows only this much of the input, so that it stays readable.
+const SHOWN_CHARS_MAX: usize = 80;
+
+static IS_SILENT: AtomicBool = AtomicBool::new(false);
+
+/// Turns warnings off for this process. A fuzzer would print millions.
+pub fn silence_warnings() {
+    IS_SILENT.store(true, Ordering::Relaxed);
+}
+
+/// Prints a warning on stderr.
+pub fn warn(text: impl Display) {
+    if !IS_SILENT.load(Ordering::Relaxed) {
+        let _ = writeln!(std::io::stderr(), "Warning: {text}");
+    }
+}
+
+/// Warns that `words` are ignored, unless there are none.
+pub fn warn_ignored(words: &[Vec<u8>], reason: &str) {
+    if words.is_empty() {
+        return;
+    }
+    let text = redact_keys(&String::from_utf8_lossy(&words.join(&b' '))).into_owned();
+    let shown: String = text.chars().take(SHOWN_CHARS_MAX).collect();
+    let more = if shown.len() < text.len() { "..." } else { "" };
+    warn(format_args!("ignoring {}{more}: {reason}", quote(shown.as_bytes())));
+}

@@ -1,0 +1,30 @@
+//! Tests the commands and conveniences that etcdctl lacks, against both Cetera and etcd.
+
+/// Defines two tests for each function that takes a [`store::Store`]: one with Cetera and one with etcd.
+macro_rules! with_both_servers {
+    ($($name:ident),* $(,)?) => {$(
+        mod $name {
+            #[test]
+            fn cetera() {
+                super::$name(&crate::store::Store::start(crate::CETERA.as_ref()));
+            }
+
+            #[test]
+            #[ignore = "needs REAL_ETCD"]
+            fn etcd() {
+                super::$name(&crate::store::Store::start(&cetera_testbed::etcd::etcd_program("etcd")));
+            }
+        }
+    )*};
+}
+
+mod completion;
+mod input;
+mod prompt;
+mod reading;
+mod store;
+mod terminal;
+mod usage;
+mod writing;
+
+const CETERA: &str = env!("CARGO_BIN_EXE_cetera");
