@@ -320,6 +320,7 @@ fn decodes(method: MethodId, bytes: &Bytes) -> Result<(), prost::DecodeError> {
         Search => ceterapb::SearchResponse,
         History => ceterapb::HistoryResponse,
         Numbers => ceterapb::NumbersResponse,
+        Changes => ceterapb::ChangesResponse,
         Folders => ceterapb::FoldersResponse,
         MigrationStatus => ceterapb::MigrationStatusResponse,
         MigrationFinalize => ceterapb::MigrationFinalizeResponse,

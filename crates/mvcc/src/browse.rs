@@ -71,8 +71,8 @@ impl Needle {
         Needle { finder: memmem::Finder::new(&text).into_owned(), ignore_case }
     }
 
-    fn is_in(&self, key: &[u8], lower: &mut Vec<u8>) -> bool {
-        if !self.ignore_case {
+    pub(crate) fn is_in(&self, key: &[u8], lower: &mut Vec<u8>) -> bool {
+        if !self.ignore_case || self.finder.needle().is_empty() {
             return self.finder.find(key).is_some();
         }
         lower.clear();

@@ -25,6 +25,7 @@ mod kept;
 pub mod past;
 mod query;
 mod range;
+mod recent;
 mod scan;
 mod store;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub use self::{
     past::{KeyRevision, KeyRevision as LiveKey},
     query::{RangeQuery, SortOrder, SortTarget, UnknownSortOption},
     range::{KVS_TAG, RESPONSE_BYTES_MAX, RangeTotals},
+    recent::{Recent, RecentQuery},
     scan::{Allowance, Measure, Measured, Scan, Selection, Walk},
     store::{Store, StoreRewrite},
     tree::{Key, KeyEnd, Records, Totals},

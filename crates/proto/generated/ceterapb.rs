@@ -222,6 +222,64 @@ pub struct Change {
     #[prost(int64, tag = "5")]
     pub revision: i64,
 }
+/// Changes are ordered newest first, and by key within a revision. Compacted changes are never returned.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangesRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// Selects the keys that contain this substring, ignoring the case of ASCII letters.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub contains: ::prost::bytes::Bytes,
+    /// Selects only deletions that can be undone: the key is still deleted, and a Range at `mod_revision - 1` reads it.
+    #[prost(bool, tag = "3")]
+    pub deleted: bool,
+    /// Inclusive bounds. 0 means no bound.
+    #[prost(int64, tag = "4")]
+    pub min_revision: i64,
+    #[prost(int64, tag = "5")]
+    pub max_revision: i64,
+    /// At `max_revision`, selects only the keys after this one. To fetch the next page, set both from the last change.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub after: ::prost::bytes::Bytes,
+    /// Maximum number of changes. 0 means 1000, which is also the upper limit.
+    #[prost(int64, tag = "7")]
+    pub limit: i64,
+    /// The first key to examine. Set to `rest` from the previous response.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub start: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<super::etcdserverpb::ResponseHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub changes: ::prost::alloc::vec::Vec<KeyChange>,
+    /// Whether the examined keys have more selected changes.
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+    /// Number of examined keys that have a selected change.
+    #[prost(int64, tag = "4")]
+    pub keys: i64,
+    /// A call examines at most 100000 keys. If this is not empty, repeat the call with `start` and merge the responses.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub rest: ::prost::bytes::Bytes,
+    /// 0 if the store was never compacted.
+    #[prost(int64, tag = "6")]
+    pub compact_revision: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyChange {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "2")]
+    pub mod_revision: i64,
+    /// 0 for a deletion.
+    #[prost(int64, tag = "3")]
+    pub version: i64,
+    /// Size of the key and value that were written or deleted.
+    #[prost(int64, tag = "4")]
+    pub bytes: i64,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MigrationStatusRequest {
 }

@@ -147,6 +147,7 @@ methods! {
         History "History" Unary,
         Numbers "Numbers" Unary,
         Folders "Folders" Unary,
+        Changes "Changes" Unary,
     }
     Migration "ceterapb.Migration" {
         MigrationStatus "Status" Unary,

@@ -1,5 +1,5 @@
 //! Implements the Browse service, a Cetera extension that lists folders and their sizes, searches key names, and
-//! returns the history of a key.
+//! returns the history of a key or a prefix.
 //!
 //! Requests are served from the local state. They run on background threads in bounded steps, so that they do not delay
 //! other responses.
@@ -7,10 +7,11 @@
 mod search;
 
 use bytes::Bytes;
-use cetera_mvcc::{View, prefix_end};
+use cetera_mvcc::{Needle, RecentQuery, View, prefix_end};
 use cetera_proto::ceterapb::{
-    Change, Child, ChildrenRequest, ChildrenResponse, Folder, FoldersRequest, FoldersResponse, HistoryRequest,
-    HistoryResponse, MemberProgress, NumbersResponse, SearchRequest, SlowDisk,
+    Change, ChangesRequest, ChangesResponse, Child, ChildrenRequest, ChildrenResponse, Folder, FoldersRequest,
+    FoldersResponse, HistoryRequest, HistoryResponse, KeyChange, MemberProgress, NumbersResponse, SearchRequest,
+    SlowDisk,
 };
 use cetera_proto::services::MethodId;
 use cetera_state::auth::Requirement;
@@ -26,10 +27,12 @@ use crate::status::{Code, Error, other, unimplemented};
 use crate::transport::{CallId, JobOutput, Status};
 
 const RESPONSE_ITEMS_MAX: usize = 1_000;
-/// A page of children ends early once its names take this much, because a single key can be very long.
+/// A page ends early once its names take this much, because a single key can be very long.
 const NAMES_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of folders in one response, and of keys scanned for it (about 100 ms of work).
 const FOLDERS_MAX: (usize, usize) = (10_000, 1_000_000);
+/// Maximum number of keys examined for one list of changes, which takes a few milliseconds and megabytes.
+const CHANGES_KEYS_MAX: usize = 100_000;
 /// Maximum length of a delimiter, which is normally a single character.
 const DELIMITER_BYTES_MAX: usize = 16;
 
@@ -60,6 +63,11 @@ impl<N: NodeAccess> Service<N> for Browse {
                 }
                 cx.check(&call.caller, Requirement::Read { key: &request.key, range_end: &[] })?;
                 cx.work(call.id, WorkKind::Response, move |view| Ok(history(view, &request).encode_to_vec().into()))
+            }
+            MethodId::Changes => {
+                let request: ChangesRequest = decode(body)?;
+                check_prefix(cx, &call.caller, &request.prefix)?;
+                cx.work(call.id, WorkKind::Response, move |view| Ok(changes(view, &request).encode_to_vec().into()))
             }
             MethodId::Search => {
                 let request: SearchRequest = decode_of_stream(body)?;
@@ -184,4 +192,31 @@ fn history(view: &View, request: &HistoryRequest) -> HistoryResponse {
     let changes: Vec<_> = changes.collect();
     let more = changes.len() == limit && found.next().is_some();
     HistoryResponse { header: None, changes, more }
+}
+
+fn changes(view: &View, request: &ChangesRequest) -> ChangesResponse {
+    let query = RecentQuery {
+        prefix: &request.prefix,
+        needle: Needle::new(&request.contains, true),
+        deleted: request.deleted,
+        min_revision: request.min_revision,
+        max_revision: if request.max_revision > 0 { request.max_revision } else { i64::MAX },
+        after: &request.after,
+        limit: limit(request.limit, RESPONSE_ITEMS_MAX),
+    };
+    let found = view.recent(&query, &request.start, CHANGES_KEYS_MAX, NAMES_BYTES_MAX);
+    let changes = found.changes.into_iter().map(|(key, change)| {
+        let mod_revision = change.modified.main;
+        let pair = if change.is_tombstone() { view.get(&key, mod_revision - 1).ok().flatten() } else { Some(change) };
+        let bytes = pair.map_or(0, |pair| pair.location.len.into());
+        KeyChange { key: key.into(), mod_revision, version: change.version, bytes }
+    });
+    ChangesResponse {
+        header: None,
+        changes: changes.collect(),
+        more: found.more,
+        keys: found.keys as i64,
+        rest: found.rest.unwrap_or_default().into(),
+        compact_revision: view.compacted().max(0),
+    }
 }

@@ -55,7 +55,7 @@ pub(crate) fn required_permission(method: &Method) -> Option<Requirement<'static
         // Checked on the underlying keys.
         M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Leader | M::Observe | M::Resign => None,
         // Checked on the prefix or the key.
-        M::Children | M::Folders | M::Search | M::History => None,
+        M::Children | M::Folders | M::Changes | M::Search | M::History => None,
         // Depends on whether the cluster is migrating.
         M::MigrationStatus => None,
         // Open to all clients.

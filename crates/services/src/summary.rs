@@ -172,6 +172,7 @@ fn read(method: MethodId, body: Bytes) -> Result<RequestSummary, DecodeError> {
         M::Resign => with_leader(summary, v3electionpb::ResignRequest::decode(body)?.leader, "delete"),
         M::History => summary.keys("read", ceterapb::HistoryRequest::decode(body)?.key, Bytes::new()),
         M::Children => with_prefix(summary, ceterapb::ChildrenRequest::decode(body)?.prefix),
+        M::Changes => with_prefix(summary, ceterapb::ChangesRequest::decode(body)?.prefix),
         M::Folders => with_prefix(summary, ceterapb::FoldersRequest::decode(body)?.prefix),
         M::Search => with_prefix(summary, ceterapb::SearchRequest::decode(body)?.prefix),
         _ => summarize_auth(summary, method, body)?,

@@ -208,7 +208,7 @@ async fn arbitrary_requests_of_a_restricted_user_reveal_no_other_keys() {
     println!("{} responses", findings.responses);
     use MethodId as M;
     let readers = [M::Range, M::RangeStream, M::Put, M::DeleteRange, M::Txn, M::Watch, M::LeaseTimeToLive, M::Leader];
-    for method in readers.into_iter().chain([M::Observe, M::Children, M::Folders, M::Search, M::History]) {
+    for method in readers.into_iter().chain([M::Observe, M::Children, M::Folders, M::Changes, M::Search, M::History]) {
         assert!(findings.answered.contains(&method), "every {method:?} request failed, so none could have leaked");
     }
 }
@@ -247,7 +247,7 @@ async fn reads_of_a_restricted_user_do_not_depend_on_other_keys() {
     let mut deployment = Deployment::start(Place::alone().expect("free ports"), &[]).await;
     let mut client = Client::new(&deployment.place.client, Security::Plaintext);
     client.token = Some(deployment.tokens.restricted.clone());
-    let reads = [M::Range, M::Txn, M::Leader, M::Children, M::Folders, M::Search, M::History];
+    let reads = [M::Range, M::Txn, M::Leader, M::Children, M::Folders, M::Changes, M::Search, M::History];
     let mut before = Vec::new();
     for seed in seeds() {
         let mut rng = Rng::new(seed);

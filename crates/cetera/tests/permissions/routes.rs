@@ -89,7 +89,7 @@ fn access(method: MethodId, groups: &[Group]) -> Access {
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Txn | M::Watch => Access::Keys,
         M::LeaseRevoke | M::LeaseKeepAlive | M::LeaseTimeToLive => Access::Keys,
         M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Leader | M::Observe | M::Resign => Access::Keys,
-        M::Children | M::Folders | M::Search | M::History => Access::Keys,
+        M::Children | M::Folders | M::Changes | M::Search | M::History => Access::Keys,
         // Requires read permission for the keys of all leases, which only root has here.
         M::LeaseLeases => Access::Root,
         M::Compact | M::Defragment | M::Hash | M::HashKv | M::Snapshot | M::MoveLeader | M::Downgrade => Access::Root,
@@ -231,7 +231,7 @@ fn request(method: MethodId, identity: Identity, serial: usize) -> Vec<u8> {
     let key = |number, name: &str| bytes_field(number, format!("{folder}/{name}").as_bytes());
     match method {
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Unlock | M::History => key(1, "scratch"),
-        M::Children | M::Folders | M::Search | M::Leader | M::Observe => key(1, "e"),
+        M::Children | M::Folders | M::Changes | M::Search | M::Leader | M::Observe => key(1, "e"),
         M::Lock | M::Campaign => key(1, &format!("lock-{serial}")),
         M::Watch => bytes_field(1, &key(1, "scratch")),
         M::Txn => bytes_field(1, &key(3, "scratch")),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cetera_rng::Rng;
 
 use super::{empty_store, finish_compaction, write};
-use crate::{Child, Needle, View};
+use crate::{Child, Needle, RecentQuery, View};
 
 /// Lists all children, page by page.
 fn children(view: &View, prefix: &[u8], delimiter: &[u8], page: usize) -> Vec<Child> {
@@ -140,4 +140,23 @@ fn a_cursor_outside_the_prefix_is_clamped_to_it() {
         let folders: Vec<_> = folders.into_iter().map(|folder| folder.name).collect();
         assert_eq!((&children[..], &folders[..]), (expected, expected), "after {after}");
     }
+}
+
+#[test]
+fn recent_changes_bound_the_keys_examined_and_the_names_returned() {
+    let mut store = empty_store(1 << 20);
+    for key in [b"a", b"b", b"c"] {
+        write(&mut store, |txn| _ = txn.put(key, b"value", 0));
+    }
+    let view = store.view().unwrap();
+    let needle = Needle::new(b"", false);
+    let query =
+        RecentQuery { prefix: b"", needle, deleted: false, min_revision: 0, max_revision: 9, after: b"", limit: 9 };
+    let list = |start: &[u8], keys_max, names_bytes_max| {
+        let found = view.recent(&query, start, keys_max, names_bytes_max);
+        (found.changes.into_iter().flat_map(|(key, _)| key).collect::<Vec<_>>(), found.more, found.rest)
+    };
+    assert_eq!(list(b"", 2, 9), (b"ba".to_vec(), false, Some(b"c".to_vec())));
+    assert_eq!(list(b"c", 2, 9), (b"c".to_vec(), false, None));
+    assert_eq!(list(b"", 3, 2), (b"cb".to_vec(), true, None));
 }

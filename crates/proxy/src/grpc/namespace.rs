@@ -87,7 +87,7 @@ pub(super) fn enter(namespace: &Namespace, method: M, payload: Payload) -> Resul
         M::Leader | M::Observe => changed(payload, |request: &mut LeaderRequest| full(&mut request.name)),
         M::Proclaim => changed(payload, |request: &mut ProclaimRequest| of_leader(&mut request.leader)),
         M::Resign => changed(payload, |request: &mut ResignRequest| of_leader(&mut request.leader)),
-        M::Children | M::Search | M::History | M::Numbers | M::Folders => {
+        M::Children | M::Search | M::History | M::Numbers | M::Folders | M::Changes => {
             Err(Status::new(Code::Unimplemented, format!("{} is not supported with --namespace", method.method().path)))
         }
         // The watch service adds the prefix itself.
@@ -101,7 +101,7 @@ pub(super) fn has_keys(method: M) -> bool {
         M::Range | M::RangeStream | M::Put | M::DeleteRange | M::Txn | M::LeaseTimeToLive => true,
         M::Lock | M::Campaign | M::Leader | M::Observe => true,
         M::Watch | M::Unlock | M::Proclaim | M::Resign | unchanged!() => false,
-        M::Children | M::Search | M::History | M::Numbers | M::Folders => false,
+        M::Children | M::Search | M::History | M::Numbers | M::Folders | M::Changes => false,
     }
 }
 
@@ -138,7 +138,7 @@ pub(super) fn leave(namespace: &Namespace, method: M, payload: Payload) -> Resul
             response.kv.iter_mut().for_each(|kv| leave_kv(namespace, kv));
         }),
         M::Watch | M::Unlock | M::Proclaim | M::Resign | unchanged!() => Ok(payload),
-        M::Children | M::Search | M::History | M::Numbers | M::Folders => Ok(payload),
+        M::Children | M::Search | M::History | M::Numbers | M::Folders | M::Changes => Ok(payload),
     }
 }
 

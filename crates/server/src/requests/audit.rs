@@ -336,7 +336,7 @@ fn is_audited(method: MethodId) -> bool {
         M::MemberList | M::Status | M::Hash | M::HashKv | M::AuthStatus | M::MigrationStatus => false,
         M::UserGet | M::UserList | M::RoleGet | M::RoleList => false,
         M::HealthCheck | M::HealthList | M::HealthWatch => false,
-        M::Children | M::Folders | M::Search | M::History | M::Numbers => false,
+        M::Children | M::Folders | M::Changes | M::Search | M::History | M::Numbers => false,
     }
 }
 

@@ -5,6 +5,7 @@ use cetera_proto::ceterapb::*;
 use super::*;
 
 const CHILDREN: &str = "/ceterapb.Browse/Children";
+const CHANGES: &str = "/ceterapb.Browse/Changes";
 const FOLDERS: &str = "/ceterapb.Browse/Folders";
 const SEARCH: &str = "/ceterapb.Browse/Search";
 const HISTORY: &str = "/ceterapb.Browse/History";
@@ -142,6 +143,42 @@ fn history_lists_the_changes_of_a_key() {
 }
 
 #[test]
+fn changes_lists_a_prefix_newest_first() {
+    fn list(harness: &mut Harness, request: ChangesRequest) -> String {
+        let response: ChangesResponse = harness.ok(CHANGES, &ChangesRequest { prefix: "b".into(), ..request });
+        let changes = response.changes.iter().map(|it| format!("{}@{}", it.key.escape_ascii(), it.mod_revision));
+        changes.chain(response.more.then(|| "more".to_owned())).collect::<Vec<_>>().join(" ")
+    }
+    let harness = &mut Harness::new();
+    for key in ["b1", "b2", "b3", "a", "c"] {
+        harness.put(key, "v");
+    }
+    let delete = DeleteRangeRequest { key: "a".into(), range_end: "d".into(), ..Default::default() };
+    let _: DeleteRangeResponse = harness.ok(DELETE, &delete);
+    harness.put("b2", "again");
+    let all = ChangesRequest::default;
+    let deleted = || ChangesRequest { deleted: true, ..all() };
+    for (request, expected) in [
+        (all(), "b2@8 b1@7 b2@7 b3@7 b3@4 b2@3 b1@2"),
+        (ChangesRequest { limit: 2, ..all() }, "b2@8 b1@7 more"),
+        (ChangesRequest { max_revision: 7, after: "b1".into(), ..all() }, "b2@7 b3@7 b3@4 b2@3 b1@2"),
+        (ChangesRequest { min_revision: 7, contains: "B2".into(), ..all() }, "b2@8 b2@7"),
+        (deleted(), "b1@7 b3@7"),
+        (ChangesRequest { max_revision: 7, after: "b1".into(), ..deleted() }, "b3@7"),
+        (ChangesRequest { start: "a".into(), ..deleted() }, "b1@7 b3@7"),
+        (ChangesRequest { start: "b2".into(), ..deleted() }, "b3@7"),
+        (ChangesRequest { start: "c".into(), ..deleted() }, ""),
+    ] {
+        assert_eq!(list(harness, request.clone()), expected, "{request:?}");
+    }
+    for (revision, expected) in [(6, "b1@7 b3@7"), (7, "")] {
+        let _: CompactionResponse = harness.ok(COMPACT, &CompactionRequest { revision, physical: false });
+        assert_eq!(list(harness, deleted()), expected);
+    }
+    assert_eq!(list(harness, all()), "b2@8");
+}
+
+#[test]
 fn users_see_only_the_keys_that_their_roles_allow() {
     let mut harness = Harness::with_users();
     let (root, alice) = (harness.log_in("root"), harness.log_in("alice"));
@@ -153,6 +190,8 @@ fn users_see_only_the_keys_that_their_roles_allow() {
         let expected = if allowed { Some(ok()) } else { denied.clone() };
         assert_eq!(harness.end(who, CHILDREN, &below(prefix_of)), expected, "{prefix_of}");
         assert_eq!(harness.end(who, SEARCH, &prefix(prefix_of)), expected, "{prefix_of}");
+        let changes = ChangesRequest { prefix: prefix_of.into(), ..Default::default() };
+        assert_eq!(harness.end(who, CHANGES, &changes), expected, "{prefix_of}");
         let folders = FoldersRequest { prefix: prefix_of.into(), delimiter: "/".into(), ..Default::default() };
         assert_eq!(harness.end(who, FOLDERS, &folders), expected, "{prefix_of}");
     }
