@@ -19,6 +19,9 @@ test("the backup status follows the archive", async () => {
   const shown = (role: "region" | "banner", name = "") =>
     expect.poll(() => poll(page).then(() => page.getByRole(role, { name }).innerText()));
   await shown("region", "Backup").toMatch(/Healthy\s+Timeline 1.*Restorable to\s+Revision 2\s+\d{4}-/s);
+  // The automatic check must not pass for a run of `cetera backup verify`.
+  await shown("region", "Backup").toMatch(/Base last read back\s+\d{4}-.*run: cetera backup verify/s);
+  await shown("region", "Backup").not.toMatch(/verification|verified/i);
 
   // A file in place of the directory makes every upload fail.
   renameSync(archive, join(directory, "moved"));

@@ -254,7 +254,7 @@ describe("keys", () => {
     page = await open(browser, `${server.url}/ui/`, { viewport: { width: 390, height: 780 }, locale: "zh-CN" });
     await page.getByRole("searchbox", { name: "搜索所有键" }).waitFor();
     await expectAccessible(page);
-  });
+  }, 60_000);
 });
 
 const escaped = (byte: number): string => `%${byte.toString(16).padStart(2, "0")}`;

@@ -68,3 +68,25 @@ export async function expectAccessible(page: Page): Promise<void> {
   const grave = found.filter(({ impact }) => impact === "serious" || impact === "critical");
   expect(grave.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join("\n")}`)).toEqual([]);
 }
+
+/** Fails if the parts of a heading row touch, a short heading wraps, or anything sticks out sideways. */
+export async function expectTidy(page: Page): Promise<void> {
+  const problems = await page.evaluate(() => {
+    const found: string[] = [];
+    for (const box of document.querySelectorAll("html, main, dialog, header, .card, .state")) {
+      if (box.scrollWidth > box.clientWidth + 1) found.push(`overflows: ${box.textContent}`);
+    }
+    for (const row of document.querySelectorAll(".top, .card > header, .change-list header, .bar, figcaption")) {
+      const parts = Array.from(row.children, (part) => part.getBoundingClientRect()).filter(({ width }) => width > 0);
+      const touch = (a: DOMRect, b: DOMRect) =>
+        a !== b && a.left < b.right + 4 && b.left < a.right + 4 && a.top < b.bottom && b.top < a.bottom;
+      if (parts.some((a) => parts.some((b) => touch(a, b)))) found.push(`collides: ${row.textContent}`);
+    }
+    for (const title of document.querySelectorAll(".card > header > :is(h1, h2)")) {
+      if (title.clientHeight > 1.5 * parseFloat(getComputedStyle(title).lineHeight))
+        found.push(`wraps: ${title.textContent}`);
+    }
+    return found;
+  });
+  expect(problems).toEqual([]);
+}

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { AccessView } from "./access/AccessView";
 import { fetchBackup } from "./api/backup";
 import { connected } from "./api/http";
 import { fetchPermissions } from "./api/permissions";
@@ -25,7 +26,12 @@ const POLL_MS = 2000;
 /** The backup status is polled less often, because each request returns all of the member's metrics. */
 const BACKUP_POLL_MS = 10_000;
 
-const VIEWS: Record<Name, () => ComponentChildren> = { keys: KeysView, live: LiveView, cluster: ClusterView };
+const VIEWS: Record<Name, () => ComponentChildren> = {
+  keys: KeysView,
+  live: LiveView,
+  cluster: ClusterView,
+  access: AccessView,
+};
 
 export function App() {
   const [isHelping, setHelping] = useState(false);

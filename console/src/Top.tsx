@@ -1,5 +1,6 @@
 import { backup } from "./api/backup";
 import { connected } from "./api/http";
+import { permissions } from "./api/permissions";
 import { hasLeader, isReadOnly, status } from "./api/server";
 import { logOut, session } from "./api/session";
 import { go, route, views } from "./route";
@@ -24,19 +25,21 @@ export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: ()
         Cetera
       </a>
       <nav aria-label={text.menu}>
-        {views.map((view) => (
-          <a
-            key={view}
-            href={`#/${view}`}
-            aria-current={route.value.view === view ? "page" : undefined}
-            onClick={(event) => {
-              event.preventDefault();
-              go({ view, key: undefined });
-            }}
-          >
-            {text.views[view]}
-          </a>
-        ))}
+        {views
+          .filter((view) => view !== "access" || permissions.value?.isRoot)
+          .map((view) => (
+            <a
+              key={view}
+              href={`#/${view}`}
+              aria-current={route.value.view === view ? "page" : undefined}
+              onClick={(event) => {
+                event.preventDefault();
+                go({ view, key: undefined });
+              }}
+            >
+              {text.views[view]}
+            </a>
+          ))}
       </nav>
       <div class="state" role="status">
         {(backupState === "failing" || backupState === "lagging" || backupState === "interrupted") && (
@@ -63,7 +66,7 @@ export function Top({ onHelp, onReadOnly }: { onHelp: () => void; onReadOnly: ()
       <div class="tools">
         {session.value && (
           <button type="button" class="quiet" title={text.login.leave} onClick={logOut}>
-            <Icon name="user" /> {session.value.user}
+            <Icon name="user" /> <span class="user">{session.value.user}</span>
           </button>
         )}
         <button

@@ -11,6 +11,8 @@ test("every key round-trips through the URL", () => {
   for (const key of ["/a/b", "", "100%", "#?&=", all, undefined]) {
     const route = { view: "keys", key } as const;
     expect(read(write(route))).toEqual(route);
+    const folder = { view: "keys", key: undefined, folder: { prefix: key ?? "", tab: "deleted" } } as const;
+    expect(read(write(folder))).toEqual(folder);
   }
   expect(write({ view: "keys", key: "/a b" })).toBe("#/keys//a%20b");
   expect(read("#/nothing/x").view).toBe("keys");

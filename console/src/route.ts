@@ -3,26 +3,38 @@ import { computed, effect, signal } from "@preact/signals";
 import { loginWanted, session } from "./api/session";
 import type { Bytes } from "./bytes";
 
-export const views = ["keys", "live", "cluster"] as const;
+export const views = ["keys", "live", "cluster", "access"] as const;
 export type View = (typeof views)[number];
+
+export const folderTabs = ["changes", "deleted"] as const;
+
+export interface FolderRoute {
+  prefix: Bytes;
+  tab: (typeof folderTabs)[number];
+}
 
 export interface Route {
   view: View;
   /** The open key, if any. */
   key: Bytes | undefined;
+  /** The folder that is open instead of a key. */
+  folder?: FolderRoute;
 }
 
-/** Parses a URL fragment such as `#/keys/KEY`, where the key is percent-encoded. */
+/** Parses a URL fragment such as `#/keys/KEY` or `#/deleted/PREFIX`, where the key is percent-encoded. */
 export function read(hash: string): Route {
   const [, name, rest] = /^#\/(\w+)(?:\/(.*))?$/s.exec(hash) ?? [];
   const view = views.find((known) => known === name) ?? "keys";
   const key = rest?.replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
-  return { view, key: key === undefined || /[^\0-\xff]/.test(key) ? undefined : key };
+  if (key === undefined || /[^\0-\xff]/.test(key)) return { view, key: undefined };
+  const tab = folderTabs.find((known) => known === name);
+  return tab ? { view, key: undefined, folder: { prefix: key, tab } } : { view, key };
 }
 
-export function write({ view, key }: Route): string {
+export function write({ view, key, folder }: Route): string {
   const escape = (byte: string) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0").toUpperCase()}`;
-  return key === undefined ? `#/${view}` : `#/${view}/${key.replace(/[^\w./:@=+-]/g, escape)}`;
+  const name = folder?.prefix ?? key;
+  return name === undefined ? `#/${view}` : `#/${folder?.tab ?? view}/${name.replace(/[^\w./:@=+-]/g, escape)}`;
 }
 
 /** The ID of the session in use; `undefined` without a session and while its token is expired. */
@@ -37,7 +49,7 @@ function claimEntry(): Route {
   const owner: unknown = history.state;
   const id = activeId.peek() ?? null;
   if (owner === id) return found;
-  const allowed = owner === null ? found : { ...found, key: undefined };
+  const allowed = owner === null ? found : { view: found.view, key: undefined };
   history.replaceState(id, "", write(allowed));
   return allowed;
 }
@@ -56,8 +68,12 @@ effect(() => {
 
 export function go(to: Route): void {
   // A request that completes after the session has ended must not put its key in the address.
-  if (loginWanted.value && to.key !== undefined) return;
+  if (loginWanted.value && (to.key !== undefined || to.folder)) return;
   location.hash = write(to);
   route.value = to;
   claimEntry();
+}
+
+export function openFolder(prefix: Bytes, tab: FolderRoute["tab"]): void {
+  go({ view: "keys", key: undefined, folder: { prefix, tab } });
 }

@@ -23,7 +23,8 @@ export interface Backup {
   lagSeconds: number;
   lagEntries: number;
   lastBase: number;
-  lastVerified: number;
+  /** When the leader last read a base back. `cetera backup verify` leaves no record. */
+  lastReadBack: number;
   gaps: number;
   lastGap: number;
 }
@@ -66,7 +67,7 @@ export function readBackup(metrics: string): Backup | "off" | "unknown" {
     lagSeconds,
     lagEntries: value("lag_entries"),
     lastBase: value("last_base_timestamp_seconds"),
-    lastVerified: value("last_verified_timestamp_seconds"),
+    lastReadBack: value("last_verified_timestamp_seconds"),
     gaps: value("gaps"),
     lastGap: value("last_gap_timestamp_seconds"),
   };

@@ -1,4 +1,4 @@
-/** Reads and writes many keys per request, for export and import. */
+/** Reads and writes many keys per request, for export, import and restore. */
 import { toBase64, type Bytes } from "../bytes";
 import type { Range } from "../ranges";
 import { call } from "./http";
@@ -31,11 +31,14 @@ export async function page({ key, end }: Range, revision: number, limit: number,
 }
 
 /** Reads keys in one transaction. A key that does not exist yields `undefined`. */
-export async function getAll(keys: Bytes[], abort: AbortSignal): Promise<(Pair | undefined)[]> {
+export async function getAll(
+  keys: { key: Bytes; revision?: number }[],
+  abort: AbortSignal,
+): Promise<(Pair | undefined)[]> {
   interface Reply {
     responses?: { response_range?: { kvs?: PairJson[] } }[];
   }
-  const success = keys.map((key) => ({ request_range: { key: toBase64(key) } }));
+  const success = keys.map(({ key, revision }) => ({ request_range: { key: toBase64(key), revision } }));
   const reply = await call<Reply>("/v3/kv/txn", { success }, abort);
   return keys.map((_, at) => reply.responses?.[at]?.response_range?.kvs?.map(pair)[0]);
 }

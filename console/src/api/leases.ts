@@ -28,5 +28,11 @@ export async function timeToLive(id: string, keys: boolean, abort?: AbortSignal)
   const reply = await call<Reply>("/v3/lease/timetolive", { ID: id, keys }, abort);
   const left = Number(reply.TTL ?? 0);
   if (left < 0) return undefined;
-  return { id, left, granted: Number(reply.grantedTTL ?? 0), keys: (reply.keys ?? []).map((key) => atob(key)) };
+  // The server rounds down, so it reports 0 for a lease that is still alive.
+  return {
+    id,
+    left: Math.max(1, left),
+    granted: Number(reply.grantedTTL ?? 0),
+    keys: (reply.keys ?? []).map((key) => atob(key)),
+  };
 }

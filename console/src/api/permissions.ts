@@ -1,8 +1,8 @@
 /** Tracks the user's permissions, so that the console offers only the actions that the server would allow. */
 import { computed, signal } from "@preact/signals";
-import { fromBase64, type Bytes } from "../bytes";
+import type { Bytes } from "../bytes";
 import { ALL_KEYS, covers, intersect, prefixRange, range, union, type Range } from "../ranges";
-import { call } from "./http";
+import { authStatus, grantsOf, rolesOf, ROOT } from "./auth";
 import { isReadWrite, status } from "./server";
 import { session } from "./session";
 
@@ -31,7 +31,8 @@ const editable = computed(() => (isReadWrite.value ? (permissions.value?.editabl
 export const mayCreate = computed(() => editable.value.length > 0);
 export const mayEdit = (key: Bytes): boolean => covers(editable.value, range(key));
 export const mayDeleteFolder = (prefix: Bytes): boolean => covers(editable.value, prefixRange(prefix));
-/** Snapshots, compaction and leadership transfers require the `root` role. */
+export const mayEditSome = (prefix: Bytes): boolean => intersect(editable.value, [prefixRange(prefix)]).length > 0;
+/** Snapshots, compaction, leadership transfers and changes to users and roles require the `root` role. */
 export const mayMaintain = computed(() => isReadWrite.value && permissions.value?.isRoot === true);
 
 /** Refreshes a user's permissions. This takes one request unless users or roles have changed. */
@@ -41,7 +42,7 @@ export function fetchPermissions(user: string): Promise<Permissions> {
 }
 
 async function refresh(user: string): Promise<Permissions> {
-  const { enabled, authRevision } = await call<{ enabled?: boolean; authRevision?: string }>("/v3/auth/status", {});
+  const { enabled, authRevision } = await authStatus();
   const at = enabled ? authRevision : "disabled";
   if (fetched.value && at === fetchedAt) return fetched.value;
   const found = enabled ? await readRoles(user) : UNRESTRICTED;
@@ -51,18 +52,12 @@ async function refresh(user: string): Promise<Permissions> {
 }
 
 async function readRoles(user: string): Promise<Permissions> {
-  const { roles = [] } = await call<{ roles?: string[] }>("/v3/auth/user/get", { name: user });
+  const roles = await rolesOf(user);
   // A user can have the `root` role without that role having been created.
-  if (roles.includes("root")) return UNRESTRICTED;
-  interface Role {
-    perm?: { permType?: string; key?: string; range_end?: string }[];
-  }
-  const all = await Promise.all(roles.map((role) => call<Role>("/v3/auth/role/get", { role })));
-  const granted = (type: "READ" | "WRITE") =>
-    all
-      .flatMap((role) => role.perm ?? [])
-      .filter(({ permType = "READ" }) => permType === type || permType === "READWRITE")
-      .map((grant) => range(fromBase64(grant.key), fromBase64(grant.range_end)));
+  if (roles.includes(ROOT)) return UNRESTRICTED;
+  const all = (await Promise.all(roles.map((role) => grantsOf(role)))).flat();
+  const granted = (wanted: "READ" | "WRITE") =>
+    all.filter(({ type }) => type === wanted || type === "READWRITE").map(({ key, end }) => range(key, end));
   const readGrants = granted("READ");
   const readable = union(readGrants);
   return { isRoot: false, readGrants, readable, editable: intersect(readable, union(granted("WRITE"))) };

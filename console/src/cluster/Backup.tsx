@@ -59,11 +59,14 @@ function Details({ now }: { now: Status }) {
           {text.duration(Math.round(now.lagSeconds))}
         </Fact>
         <Fact name={text.lastBase}>{time(now.lastBase) ?? text.notYet}</Fact>
-        <Fact name={text.lastVerified}>{time(now.lastVerified) ?? text.notYet}</Fact>
+        <Fact name={text.lastReadBack}>{time(now.lastReadBack) ?? text.notYet}</Fact>
         <Fact name={text.gaps} detail={now.gaps > 0 ? time(now.lastGap) : undefined}>
           {count(now.gaps)}
         </Fact>
       </dl>
+      <p class="foot dim">
+        {text.readBackWhy} <code>cetera backup verify URL</code>
+      </p>
     </>
   );
 }

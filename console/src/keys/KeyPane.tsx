@@ -1,9 +1,10 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { get, type Pair } from "../api/keys";
-import { timeToLive } from "../api/leases";
 import { mayEdit, permissions } from "../api/permissions";
 import { announceWrite, isReadWrite, moment } from "../api/server";
 import { decode, type Bytes } from "../bytes";
+import { Revoke } from "../live/Revoke";
+import { useTimeLeft } from "../live/timeLeft";
 import { go } from "../route";
 import { hexId, plain, size } from "../text";
 import { Icon } from "../ui/Icon";
@@ -27,6 +28,7 @@ export function KeyPane({ name }: { name: Bytes }) {
   const [found, setFound] = useState<Found | undefined>(undefined);
   const [tab, setTab] = useState<"value" | "history">("value");
   const [asking, setAsking] = useState<Asking | undefined>(undefined);
+  const [revoking, setRevoking] = useState<string | undefined>(undefined);
   const now = moment.value;
   const [written, setWritten] = useState(0);
 
@@ -88,7 +90,7 @@ export function KeyPane({ name }: { name: Bytes }) {
           <Icon name="copy" />
         </button>
       </header>
-      {pair && <Facts pair={pair} />}
+      {pair && <Facts pair={pair} onRevoke={() => setRevoking(pair.lease)} />}
       {error !== undefined && (
         <p class="message error" role="alert">
           {reason(error)}
@@ -154,14 +156,15 @@ export function KeyPane({ name }: { name: Bytes }) {
           )}
         </div>
       )}
+      {revoking !== undefined && <Revoke id={revoking} onClose={() => setRevoking(undefined)} />}
       {asking === "copy" && pair && <CopyAs pair={pair} onClose={() => setAsking(undefined)} />}
       {asking === "remove" && pair && <Remove pair={pair} onClose={() => setAsking(undefined)} onWritten={onWritten} />}
     </article>
   );
 }
 
-function Facts({ pair }: { pair: Pair }) {
-  const { key: text } = words.value;
+function Facts({ pair, onRevoke }: { pair: Pair; onRevoke: () => void }) {
+  const { key: text, revoke } = words.value;
   return (
     <ul class="facts">
       <li>{size(pair.value.length)}</li>
@@ -169,6 +172,13 @@ function Facts({ pair }: { pair: Pair }) {
       {pair.version > 1 && <li>{text.changed(pair.modified)}</li>}
       <li>{text.created(pair.created)}</li>
       {pair.lease !== "0" && <LeaseLeft key={pair.lease} id={pair.lease} />}
+      {pair.lease !== "0" && mayEdit(pair.key) && (
+        <li>
+          <button type="button" class="link" onClick={onRevoke}>
+            {revoke.run}
+          </button>
+        </li>
+      )}
       {isReadWrite.value && permissions.value && !mayEdit(pair.key) && (
         <li>
           <Icon name="lock" /> {text.readOnly}
@@ -181,27 +191,11 @@ function Facts({ pair }: { pair: Pair }) {
 /** Shows a lease ID and its remaining TTL. */
 function LeaseLeft({ id }: { id: string }) {
   const { key: text } = words.value;
-  const [left, setLeft] = useState<number | undefined>(undefined);
-  useEffect(() => {
-    const abort = new AbortController();
-    const ask = () => {
-      timeToLive(id, false, abort.signal).then(
-        (lease) => setLeft(lease?.left),
-        // On failure, only the ID is shown.
-        () => undefined,
-      );
-    };
-    ask();
-    const timer = setInterval(ask, 1000);
-    return () => {
-      clearInterval(timer);
-      abort.abort();
-    };
-  }, [id]);
+  const left = useTimeLeft(id);
   return (
     <li class="lease">
       <Icon name="clock" /> {text.lease(hexId(id))}
-      {left !== undefined && <strong> {text.leaseLeft(left)}</strong>}
+      {left !== undefined && left > 0 && <strong> {text.leaseLeft(left)}</strong>}
     </li>
   );
 }

@@ -2,14 +2,17 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { mayCreate } from "../api/permissions";
 import { isReadOnly } from "../api/server";
 import type { Bytes } from "../bytes";
+import { FolderPane } from "../folder/FolderPane";
 import { ReadOnlyHelp } from "../ReadOnly";
-import { go, route } from "../route";
+import { go, openFolder, route } from "../route";
 import { size } from "../text";
 import { Export } from "../transfer/Export";
 import { openImport } from "../transfer/importing";
 import { Icon } from "../ui/Icon";
+import { IconButton } from "../ui/IconButton";
 import { isComposing, isShortcut } from "../ui/keyboard";
-import { copy, reason } from "../ui/notice";
+import { LoadError } from "../ui/LoadError";
+import { copy } from "../ui/notice";
 import { words } from "../words";
 import { create } from "./editing";
 import { Hits } from "./Hits";
@@ -20,21 +23,24 @@ import { cursor, delimiter, failure, follow, here, loadTop, reveal, separate, to
 
 const DELIMITERS = ["/", ":", ".", "-"];
 
-/** Shows the key tree next to the selected key. */
+/** Shows the key tree next to the selected key or folder. */
 export function KeysView() {
-  const { tree, empty, retry, exporting, importing } = words.value;
+  const { tree, empty, exporting, importing } = words.value;
   const [exported, setExported] = useState<Bytes | undefined>(undefined);
   const input = useRef<HTMLInputElement>(null);
-  const key = route.value.key;
+  const { key, folder } = route.value;
+  const prefix = folder?.prefix;
   const search = current.value;
 
   useEffect(follow, []);
   useEffect(followSearch, []);
   // A deferred effect would undo an arrow key pressed before the next paint.
   useLayoutEffect(() => {
-    cursor.value = key;
+    cursor.value = key ?? prefix;
     if (key !== undefined) void reveal(key);
-  }, [key]);
+    // The folder itself stays expanded or collapsed.
+    else if (prefix) void reveal(prefix.slice(0, -1));
+  }, [key, prefix]);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (!isShortcut(event)) return;
@@ -54,7 +60,7 @@ export function KeysView() {
   const { keys, bytes } = top.value ?? { keys: 0, bytes: 0 };
   const isEmpty = top.value?.keys === 0;
   return (
-    <main class={`keys ${key !== undefined ? "has-key" : isEmpty ? "is-empty" : ""}`}>
+    <main class={`keys ${key !== undefined || folder ? "has-pane" : isEmpty ? "is-empty" : ""}`}>
       <section class="side">
         <header>
           <div class="search">
@@ -87,35 +93,11 @@ export function KeysView() {
               <kbd aria-hidden="true">/</kbd>
             )}
           </div>
-          <button
-            type="button"
-            class="quiet square"
-            aria-label={exporting.title}
-            title={exporting.title}
-            onClick={() => setExported(here.value)}
-          >
-            <Icon name="download" />
-          </button>
-          {mayCreate.value && (
-            <button
-              type="button"
-              class="quiet square"
-              aria-label={importing.title}
-              title={importing.title}
-              onClick={openImport}
-            >
-              <Icon name="upload" />
-            </button>
-          )}
+          <IconButton icon="revert" label={words.value.folder.open} onClick={() => openFolder("", "deleted")} />
+          <IconButton icon="download" label={exporting.title} onClick={() => setExported(here.value)} />
+          {mayCreate.value && <IconButton icon="upload" label={importing.title} onClick={openImport} />}
         </header>
-        {failure.value !== undefined && !search && (
-          <div class="message error" role="alert">
-            <p>{reason(failure.value)}</p>
-            <button type="button" onClick={() => void loadTop()}>
-              {retry}
-            </button>
-          </div>
-        )}
+        {!search && <LoadError error={failure.value} onRetry={() => void loadTop()} />}
         {search ? <Hits search={search} /> : <Tree />}
         <footer>
           <span>
@@ -142,6 +124,8 @@ export function KeysView() {
       </section>
       {key !== undefined ? (
         <KeyPane name={key} />
+      ) : folder ? (
+        <FolderPane key={prefix} {...folder} />
       ) : isEmpty ? (
         <article class="pane welcome">
           <h1>{empty.title}</h1>
@@ -160,6 +144,9 @@ export function KeysView() {
               {importing.title}
             </button>
           )}
+          <button type="button" class="only-narrow" onClick={() => openFolder("", "deleted")}>
+            {words.value.folder.open}
+          </button>
           {isReadOnly.value && <ReadOnlyHelp />}
         </article>
       ) : (

@@ -1,45 +1,24 @@
-import { useState } from "preact/hooks";
 import { remove, type Pair } from "../api/keys";
-import { Dialog } from "../ui/Dialog";
+import { ActionDialog, Refusal } from "../ui/ActionDialog";
 import { KeyText } from "../ui/KeyText";
-import { reason, notify } from "../ui/notice";
-import { FormError } from "../ui/FormError";
 import { words } from "../words";
 import { forget } from "./search";
 
 /** Asks for confirmation, then deletes a key if it is unchanged. */
 export function Remove({ pair, onClose, onWritten }: { pair: Pair; onClose: () => void; onWritten: () => void }) {
-  const { remove: text, key, cancel, edit } = words.value;
-  const [error, setError] = useState<string | undefined>(undefined);
+  const { remove: text, key, edit } = words.value;
   const run = async () => {
-    try {
-      const written = await remove(pair.key, pair.modified);
-      if (!written.done) {
-        setError(written.now ? edit.conflict : edit.conflictGone);
-        return;
-      }
-      notify(text.done);
-      forget(pair.key);
-      onWritten();
-    } catch (caught) {
-      setError(reason(caught));
-    }
+    const written = await remove(pair.key, pair.modified);
+    if (!written.done) throw new Refusal(written.now ? edit.conflict : edit.conflictGone);
+    forget(pair.key);
+    onWritten();
   };
   return (
-    <Dialog title={text.title} onClose={onClose}>
+    <ActionDialog title={text.title} label={key.remove} done={text.done} danger run={run} onClose={onClose}>
       <p class="subject">
         <KeyText bytes={pair.key} />
       </p>
       <p>{text.text}</p>
-      <FormError text={error} />
-      <footer>
-        <button type="button" onClick={onClose}>
-          {cancel}
-        </button>
-        <button type="button" class="danger filled" onClick={() => void run()}>
-          {key.remove}
-        </button>
-      </footer>
-    </Dialog>
+    </ActionDialog>
   );
 }

@@ -2,6 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import { measure, removeAll, type Extent } from "../api/keys";
 import { announceWrite } from "../api/server";
 import type { Bytes } from "../bytes";
+import { openFolder } from "../route";
 import { plain, size } from "../text";
 import { Dialog } from "../ui/Dialog";
 import { KeyText } from "../ui/KeyText";
@@ -48,6 +49,8 @@ export function RemoveFolder({ prefix, onClose }: { prefix: Bytes; onClose: () =
       notify(text.done(deleted));
       onClose();
       announceWrite();
+      // The folder has left the tree, so show where the deletion can be undone.
+      openFolder(prefix, "deleted");
     } catch (caught) {
       setError(reason(caught));
     } finally {

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { mayDeleteFolder } from "../api/permissions";
 import type { Bytes } from "../bytes";
-import { go, route } from "../route";
+import { go, openFolder, route } from "../route";
 import { count, plain, size } from "../text";
 import { Icon } from "../ui/Icon";
 import { KeyText } from "../ui/KeyText";
@@ -23,7 +23,7 @@ export function Tree() {
   const { tree } = words.value;
   const [removing, remove] = useState<Bytes | undefined>(undefined);
   const all = rows.value;
-  const shown = route.value.key;
+  const { key, folder } = route.value;
   const at = place(all);
 
   const moveTo = (row: Row | undefined) => {
@@ -64,8 +64,13 @@ export function Tree() {
   };
   const choose = (child: { name: string; isPrefix: boolean }) => {
     cursor.value = child.name;
-    if (child.isPrefix) toggle(child.name);
-    else go({ view: "keys", key: child.name });
+    if (!child.isPrefix) {
+      go({ view: "keys", key: child.name });
+      return;
+    }
+    toggle(child.name);
+    // On a narrow screen, the folder's pane would replace the tree, so the row has a button for it.
+    if (!matchMedia("(max-width: 760px)").matches) openFolder(child.name, folder?.tab ?? "changes");
   };
 
   return (
@@ -92,7 +97,7 @@ export function Tree() {
               id={`row-${index}`}
               role="treeitem"
               aria-level={depth + 1}
-              aria-selected={child.name === shown}
+              aria-selected={child.name === (child.isPrefix ? folder?.prefix : key)}
               aria-expanded={child.isPrefix ? isOpen(child.name) : undefined}
               class={child.name === marked() ? "row at" : "row"}
               style={{ paddingLeft: `${8 + depth * 14}px` }}
@@ -102,6 +107,20 @@ export function Tree() {
               <span class={child.isPrefix ? "name folder" : "name"} title={plain(child.name)}>
                 <KeyText bytes={child.name.slice(row.parent.length) || delimiter.value} />
               </span>
+              {child.isPrefix && (
+                <button
+                  type="button"
+                  class="quiet square"
+                  aria-label={words.value.folder.details}
+                  onKeyDown={(event) => event.stopPropagation()}
+                  onClick={(event) => {
+                    event.stopPropagation();
+                    openFolder(child.name, "changes");
+                  }}
+                >
+                  <Icon name="clock" />
+                </button>
+              )}
               {child.isPrefix && mayDeleteFolder(child.name) && (
                 <button
                   type="button"

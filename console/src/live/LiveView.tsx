@@ -1,12 +1,9 @@
-import { useEffect } from "preact/hooks";
 import { Contests } from "./Contests";
 import { Leases } from "./Leases";
-import { follow } from "./leases";
 import { Watch } from "./Watch";
 
 /** Shows watch events, leases, locks and elections in real time. */
 export function LiveView() {
-  useEffect(follow, []);
   return (
     <main class="live">
       <Watch />

@@ -1,29 +1,52 @@
 /** Polls leases and detects the locks and elections that use them. */
-import { signal } from "@preact/signals";
+import { computed, signal } from "@preact/signals";
 import { call } from "../api/http";
 import { timeToLive, type Lease } from "../api/leases";
+import { loadAll } from "../api/loadAll";
+import { encode } from "../bytes";
+import { hexId } from "../text";
 import { findContests, type Contest } from "./locks";
 
 export interface Known extends Lease {
-  /** When the lease was fetched. */
-  at: number;
   /** When the lease was first found to have expired. */
   endedAt?: number;
 }
 
-/** The maximum number of leases fetched. */
+/** The maximum number of leases fetched, and of further ones whose ID matches the filter. */
 const LEASES_MAX = 300;
+const MATCHES_MAX = 30;
+/** Enough rows to fill the card. */
+const EARLY_MAX = 12;
 /** Each lease and lock costs a request, so each adds this much to the polling interval. */
 const PER_REQUEST_MS = 20;
 const POLL_MS = 1000;
 /** How long an expired lease stays visible. */
-export const ENDED_MS = 4000;
-const AT_ONCE = 6;
+const ENDED_MS = 4000;
 
 export const leases = signal<Known[]>([]);
 export const count = signal(0);
 export const contests = signal<Contest[]>([]);
 export const failure = signal<unknown>(undefined);
+export const filter = signal("");
+/** Counts the leases that this page has revoked, so that polling can restart after each. */
+export const revocations = signal(0);
+
+/** Accepts the hexadecimal form with or without leading zeros, and the whole decimal form. */
+function matchesId(id: string): boolean {
+  const text = filter.value.trim().toLowerCase();
+  return id === text || hexId(id).padStart(16, "0").includes(text);
+}
+
+export const matching = computed(() => {
+  const text = encode(filter.value);
+  return leases.value.filter(({ id, keys }) => matchesId(id) || keys.some((key) => key.includes(text)));
+});
+
+/** Removes a revoked lease, which would otherwise be shown as expired. */
+export function forget(id: string): void {
+  leases.value = leases.value.filter((lease) => lease.id !== id);
+  revocations.value++;
+}
 
 /** Polls until the returned function is called. */
 export function follow(): () => void {
@@ -49,31 +72,26 @@ export function follow(): () => void {
 async function renew(abort: AbortSignal): Promise<void> {
   const reply = await call<{ leases?: { ID?: string }[] }>("/v3/lease/leases", {}, abort);
   const ids = (reply.leases ?? []).map((lease) => lease.ID ?? "0");
-  const found = await loadAll(
-    ids.slice(0, LEASES_MAX).map((id) => async (): Promise<Known | undefined> => {
-      const lease = await timeToLive(id, true, abort);
-      return lease && { ...lease, at: Date.now() };
-    }),
-  );
-  const now = Date.now();
+  // The server lists leases by expiry, so every renewal reorders them. Keep the ones that are already shown.
+  const place = new Map(leases.value.map((lease, at) => [lease.id, at]));
+  const first = [...ids.filter((id) => place.has(id)), ...ids.filter((id) => !place.has(id))].slice(0, LEASES_MAX);
+  const matches = filter.value ? ids.filter(matchesId).slice(0, MATCHES_MAX) : [];
+  const wanted = new Set([...matches, ...first]);
+  const load = (some: string[]) => loadAll(some.map((id) => () => timeToLive(id, true, abort)));
+  // A long list takes seconds, so the first new leases and matches appear before the rest.
+  const early = [...wanted].filter((id) => !place.has(id)).slice(0, EARLY_MAX);
+  const found = await load(early);
+  leases.value = [...found, ...leases.value];
+  count.value = ids.length;
+  found.push(...(await load([...wanted].filter((id) => !early.includes(id)))));
+  const now = performance.now();
   // A lease may have expired after it was listed.
-  const living = new Set([...found.map((lease) => lease.id), ...ids.slice(LEASES_MAX)]);
+  const living = new Set([...found.map((lease) => lease.id), ...ids.filter((id) => !wanted.has(id))]);
   const ended = leases.value
     .filter((lease) => !living.has(lease.id) && now - (lease.endedAt ?? now) < ENDED_MS)
     .map((lease) => ({ ...lease, endedAt: lease.endedAt ?? now }));
-  // New leases go on top; existing rows keep their order.
-  const place = new Map(leases.value.map((lease, at) => [lease.id, at]));
-  leases.value = [...found, ...ended].sort((a, b) => (place.get(a.id) ?? -1) - (place.get(b.id) ?? -1));
-  count.value = ids.length;
+  // The rows keep their order, and any further new leases follow them.
+  const rank = ({ id }: Known) => place.get(id) ?? (early.includes(id) ? -1 : place.size);
+  leases.value = [...found, ...ended].sort((a, b) => rank(a) - rank(b));
   contests.value = await loadAll(findContests(found, abort));
-}
-
-/** Runs a few loaders at a time, and returns the items that still exist. */
-async function loadAll<Item>(loaders: (() => Promise<Item | undefined>)[]): Promise<Item[]> {
-  const found: Item[] = [];
-  for (let at = 0; at < loaders.length; at += AT_ONCE) {
-    const some = await Promise.all(loaders.slice(at, at + AT_ONCE).map((load) => load()));
-    for (const item of some) if (item) found.push(item);
-  }
-  return found;
 }

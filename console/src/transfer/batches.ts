@@ -1,6 +1,6 @@
 /** Splits a list of keys into transactions that the server accepts. */
 import { ApiError } from "../api/http";
-import type { Entry } from "./format";
+import type { Bytes } from "../bytes";
 
 /** These fit the defaults of `--max-txn-ops` and `--max-request-bytes`. */
 const KEYS_MAX = 128;
@@ -10,8 +10,9 @@ const BYTES_MAX = 512 << 10;
  * Calls `send` with consecutive batches, and checks `abort` between them. If the server has lower limits, it rejects a
  * batch without applying it, and the batch is halved.
  */
-export async function inBatches<Item extends Entry>(
+export async function inBatches<Item extends { key: Bytes }>(
   items: Item[],
+  valueBytes: (item: Item) => number,
   send: (batch: Item[]) => Promise<void>,
   abort: AbortSignal,
 ): Promise<void> {
@@ -22,7 +23,7 @@ export async function inBatches<Item extends Entry>(
     // A write names its key twice. The first item is always sent, whatever its size.
     const batch = items
       .slice(at, at + keysMax)
-      .filter(({ key, value }, index) => (bytes += 2 * key.length + value.length) <= BYTES_MAX || index === 0);
+      .filter((item, index) => (bytes += 2 * item.key.length + valueBytes(item)) <= BYTES_MAX || index === 0);
     try {
       await send(batch);
       at += batch.length;
@@ -33,5 +34,5 @@ export async function inBatches<Item extends Entry>(
   }
 }
 
-const isTooLarge = (error: unknown): boolean =>
+export const isTooLarge = (error: unknown): boolean =>
   error instanceof ApiError && error.isRejection && /too many operations|too large|larger than|413/.test(error.message);

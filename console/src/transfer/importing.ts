@@ -96,8 +96,7 @@ export async function compare(load: () => Entry[] | Promise<Entry[]>): Promise<v
     const entries: Compared[] = [];
     const gone = new Map([["0", false]]);
     const read = async (batch: Entry[]) => {
-      const keys = batch.map(({ key }) => key);
-      const found = await getAll(keys, abort);
+      const found = await getAll(batch, abort);
       const leases = [...new Set(batch.map(({ lease }) => lease))].filter((id) => !gone.has(id));
       await Promise.all(leases.map(async (id) => gone.set(id, !(await timeToLive(id, false, abort)))));
       abort.throwIfAborted();
@@ -108,7 +107,7 @@ export async function compare(load: () => Entry[] | Promise<Entry[]>): Promise<v
       });
       step.value = { is: "comparing", done: entries.length, of: all.length };
     };
-    await inBatches(all, read, abort);
+    await inBatches(all, ({ value }) => value.length, read, abort);
     if (!abort.aborted) step.value = { is: "previewing", entries };
   } catch (error) {
     if (!abort.aborted) step.value = { is: "choosing", error };
@@ -135,7 +134,7 @@ export async function write(): Promise<void> {
     written += batch.length;
   };
   try {
-    await inBatches(puts, send, abort);
+    await inBatches(puts, ({ value }) => value.length, send, abort);
   } catch (caught) {
     error = caught;
   }

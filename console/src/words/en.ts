@@ -4,7 +4,7 @@ const keys = (number: number) => (number === 1 ? "1 key" : `${count(number)} key
 
 export const en = {
   language: "English",
-  views: { keys: "Keys", live: "Live", cluster: "Cluster" },
+  views: { keys: "Keys", live: "Live", cluster: "Cluster", access: "Access" },
   menu: "Views",
   lost: "Cannot reach the server. Retrying…",
   noLeader: "No leader: writes are unavailable and data may be stale.",
@@ -60,7 +60,7 @@ export const en = {
     text: "New keys appear here automatically. To create one from a terminal, run:",
     create: "Create a key",
     pick: "No key selected",
-    pickText: "Select a key to view its value, history and lease.",
+    pickText: "Select a key to view its value, history and lease, or a folder to view its size and changes.",
   },
 
   key: {
@@ -124,11 +124,115 @@ export const en = {
   removeFolder: {
     title: "Delete this folder?",
     extent: (number: number, bytes: string) => `${keys(number)} with this prefix, ${bytes}.`,
-    text: "Watchers are notified immediately. You can restore each key from its history until it is compacted.",
+    text: "Watchers are notified immediately. You can restore the keys from the trash until the history is compacted.",
     confirm: "To confirm, type the folder name:",
     run: (number: number) => `Delete ${keys(number)}`,
     grown: "Nothing was deleted because keys were added to this folder. Review the new count and try again.",
     done: (number: number) => `${keys(number)} deleted`,
+  },
+
+  folder: {
+    open: "Trash",
+    details: "Folder details",
+    tabs: { changes: "Recent changes", deleted: "Deleted keys" },
+    filter: "Filter by key",
+    deletedCount: (number: number, isRest: boolean) =>
+      isRest ? `${keys(number)} from this page on` : `${keys(number)} can be restored`,
+    deletedAt: (revision: number) => `Deleted at revision ${count(revision)}`,
+    undo: "Undo",
+    restoreKey: "Restore this key",
+    restoreAll: "Restore all",
+    restoreMatching: "Restore matches",
+    noDeleted: "No deleted keys to restore.",
+    noChanges: "No recent changes.",
+    compacted: (revision: number) =>
+      `History up to revision ${count(revision)} was compacted. Those changes are not listed, and keys deleted by then can be restored only from a backup.`,
+    previous: "Previous page",
+    next: "Next page",
+  },
+
+  restore: {
+    title: "Restore deleted keys",
+    text: "Each key is created again with its last value and lease, and watchers are notified. The key of a released lock takes that lock again. A key that exists again is never overwritten.",
+    dropLeases: "Include keys whose lease has ended. They will never expire.",
+    run: (number: number) => `Restore ${keys(number)}`,
+    progress: (done: number, of: number) => `Processed ${count(done)} of ${keys(of)}`,
+    stopped: "The restore stopped early. Keys that are still deleted remain in the list.",
+    outcomes: {
+      restored: (number: number) => `Restored ${keys(number)}.`,
+      recreated: (number: number) => `Skipped ${keys(number)} that had been created again.`,
+      compacted: (number: number) => `Skipped ${keys(number)} whose history was compacted.`,
+      leaseGone: (number: number) =>
+        `Skipped ${keys(number)} whose lease has ended. To include such keys, restore again and select that option.`,
+      forbidden: (number: number) => `Skipped ${keys(number)} without permission to write the key or use its lease.`,
+      tooLarge: (number: number) => `Skipped ${keys(number)} too large for the server's --max-request-bytes.`,
+    },
+  },
+
+  revoke: {
+    title: "Revoke this lease?",
+    extent: (number: number) => (number > 0 ? `This deletes ${keys(number)}.` : "No keys are attached."),
+    text: "The lease's client can no longer renew it, and loses any lock or leadership that depends on it. A lease cannot be restored.",
+    run: "Revoke lease",
+    done: "Lease revoked",
+    gone: "The lease has already expired or been revoked.",
+    grown: "The lease was not revoked because keys were attached to it. Review the new list and try again.",
+  },
+
+  access: {
+    needsRoot: "Managing users and roles requires the root role.",
+    disabled:
+      "Authentication is off, so every client has full access. To enable it, add a user named root, grant it the root role, and run:",
+  },
+
+  users: {
+    title: "Users",
+    add: "Add user",
+    filter: "Filter users",
+    none: "No users yet.",
+    you: "(you)",
+    repeat: "Repeat password",
+    mismatch: "The passwords do not match.",
+    noPassword: "Client certificate only; cannot use the console",
+    setPassword: "Change password",
+    passwordText:
+      "The user's tokens stop working, and its clients need the new password. A certificate-only user still cannot log in with a password.",
+    remove: "Delete user",
+    removeText: "Clients that authenticate as this user lose access immediately. This cannot be undone.",
+    removeSelf: "This is your own user. You will be logged out and cannot log in with it again.",
+    role: "Role",
+    noRoles: "No roles",
+    grant: "Grant role",
+    hasAll: "The user already has every role.",
+    grantRoot: "The root role allows access to all keys, and full control of users and the cluster.",
+    revoke: "Revoke role",
+    revokeText: "The user immediately loses the access that only this role provides, including open watches.",
+    revokeSelf:
+      "This is your own root role. You will lose access to this page, and only another administrator can give it back.",
+  },
+
+  roles: {
+    title: "Roles",
+    add: "Add role",
+    filter: "Filter roles",
+    none: "No roles yet.",
+    name: "Role name",
+    root: "Allows every operation",
+    remove: "Delete role",
+    removeText:
+      "Every user with this role immediately loses the access that only this role provides. This cannot be undone.",
+    noPermissions: "No permissions",
+    grant: "Grant permission",
+    type: "Allows",
+    types: { READ: "Read", WRITE: "Write", READWRITE: "Read and write" },
+    scope: "Applies to",
+    scopes: { prefix: "Prefix", key: "Key", range: "Range", from: "Keys from", all: "All keys" },
+    start: "First key",
+    end: "Range end (excluded)",
+    emptyRange: "The range end must sort after the first key.",
+    replaces: "This replaces:",
+    revoke: "Revoke permission",
+    revokeText: "Users with this role immediately lose this access, unless another permission covers it.",
   },
 
   exporting: {
@@ -256,6 +360,8 @@ export const en = {
     kinds: { created: "created", changed: "modified", deleted: "deleted" },
     leases: "Leases",
     firstOf: (shown: number, all: number) => `Showing ${count(shown)} of ${count(all)}`,
+    findLease: "Find by lease ID or key",
+    noMatch: "No matching leases. Only the keys of listed leases are searched.",
     noLeases: "No active leases. When a lease expires, its keys are deleted.",
     seconds: (left: number, granted: number) => `${count(left)} of ${count(granted)} s`,
     ended: "Expired",
@@ -301,7 +407,7 @@ export const en = {
     compactWhy: "Free up space by permanently deleting old revisions.",
     compactAsk: "Compact history?",
     compactText: (revision: string) =>
-      `This permanently deletes all history before revision ${revision}. Current values are not affected.`,
+      `This permanently deletes all history before revision ${revision}. Deleted keys can no longer be restored. Current values are not affected.`,
     compacted: "History compacted",
     hour: "Last hour",
     requests: "Requests",
@@ -361,7 +467,9 @@ export const en = {
           ? `${Math.round(seconds / 60)} min`
           : `${count(Math.round(seconds / 3600))} h`,
     lastBase: "Last base snapshot",
-    lastVerified: "Last verification",
+    lastReadBack: "Base last read back",
+    readBackWhy:
+      "The leader automatically reads back only the newest base snapshot. To check that the archive can be restored, run:",
     gaps: "Gaps",
     timeline: (number: number) => `Timeline ${number}`,
     notYet: "None yet",
@@ -373,11 +481,11 @@ export const en = {
       ["/", "Search keys"],
       ["↑ ↓", "Select the previous or next row"],
       ["→ ←", "Expand or collapse a folder"],
-      ["Enter", "Open the selected key"],
+      ["Enter", "Open the selected key or folder"],
       ["e", "Edit the open key"],
       ["n", "Create a key"],
       ["Delete", "Delete the selected key or folder"],
-      ["1 2 3", "Switch views"],
+      ["1 2 3 4", "Switch views"],
       ["?", "Show keyboard shortcuts"],
     ] as [string, string][],
   },

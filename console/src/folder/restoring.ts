@@ -1,0 +1,95 @@
+/** Writes the last values of deleted keys back, holding one page of names and one batch of values at a time. */
+import { getAll, putAll, type Put } from "../api/bulk";
+import { changes, type KeyChange, type Query } from "../api/changes";
+import { ApiError } from "../api/http";
+import { timeToLive } from "../api/leases";
+import { mayEdit } from "../api/permissions";
+import { inBatches, isTooLarge } from "../transfer/batches";
+
+export const OUTCOMES = ["restored", "recreated", "compacted", "leaseGone", "forbidden", "tooLarge"] as const;
+export type Outcome = (typeof OUTCOMES)[number];
+
+/** The deletions that the user has confirmed. */
+export interface Selection {
+  /** The first page. */
+  changes: KeyChange[];
+  keys: number;
+  /** The revision of the last compaction when the keys were counted. */
+  compacted: number;
+  /** Selects the remaining pages, if there are any. */
+  query: Query | undefined;
+}
+
+export const PAGE = 1000;
+
+type Report = (outcome: Outcome, keys: number) => void;
+
+/**
+ * Restores the keys that do not exist. A key rejoins its lease. If the lease has ended, the key is skipped, or with
+ * `dropLeases` restored without one.
+ */
+export async function restore(selection: Selection, dropLeases: boolean, report: Report, abort: AbortSignal) {
+  let { changes: page, query } = selection;
+  let unlisted = selection.keys - page.length;
+  for (;;) {
+    const allowed = page.filter(({ key }) => mayEdit(key));
+    report("forbidden", page.length - allowed.length);
+    const send = async (batch: KeyChange[]) => {
+      const puts = await read(batch, report, abort);
+      await write(await withLeases(puts, dropLeases, report, abort), report);
+    };
+    await inBatches(allowed, ({ bytes }) => bytes, send, abort);
+    if (!query) return;
+    const next = await changes({ ...query, after: page.at(-1) }, PAGE, abort);
+    // A deletion leaves the list when it is compacted or its key is written.
+    report(next.compacted > selection.compacted ? "compacted" : "recreated", unlisted - next.keys);
+    page = next.changes;
+    unlisted = next.keys - page.length;
+    if (!next.more) query = undefined;
+  }
+}
+
+async function read(batch: KeyChange[], report: Report, abort: AbortSignal): Promise<Put[]> {
+  try {
+    const pairs = await getAll(
+      batch.map(({ key, revision }) => ({ key, revision: revision - 1 })),
+      abort,
+    );
+    return pairs.flatMap((pair) => (pair ? [{ ...pair, modified: 0 }] : []));
+  } catch (error) {
+    if (!(error instanceof ApiError && error.message.includes("compacted"))) throw error;
+    const newer = batch.filter(({ revision }) => revision !== batch.at(-1)?.revision);
+    report("compacted", batch.length - newer.length);
+    return read(newer, report, abort);
+  }
+}
+
+async function withLeases(puts: Put[], dropLeases: boolean, report: Report, abort: AbortSignal): Promise<Put[]> {
+  const gone = new Set<string>();
+  for (const id of new Set(puts.map(({ lease }) => lease))) {
+    if (id !== "0" && !(await timeToLive(id, false, abort))) gone.add(id);
+  }
+  if (dropLeases) return puts.map((put) => (gone.has(put.lease) ? { ...put, lease: "0" } : put));
+  const kept = puts.filter(({ lease }) => !gone.has(lease));
+  report("leaseGone", puts.length - kept.length);
+  return kept;
+}
+
+/** Halves a transaction that had no effect until the keys that cannot be written are isolated. */
+async function write(puts: Put[], report: Report): Promise<void> {
+  if (puts.length === 0) return;
+  const outcome = await putAll(puts).then((done): Outcome => (done ? "restored" : "recreated"), outcomeOf);
+  if (outcome === "restored" || puts.length === 1) {
+    report(outcome, puts.length);
+    return;
+  }
+  await write(puts.slice(0, puts.length >> 1), report);
+  await write(puts.slice(puts.length >> 1), report);
+}
+
+function outcomeOf(error: unknown): Outcome {
+  if (isTooLarge(error)) return "tooLarge";
+  if (error instanceof ApiError && error.isForbidden) return "forbidden";
+  if (error instanceof ApiError && error.message.includes("lease not found")) return "leaseGone";
+  throw error;
+}
