@@ -1,16 +1,22 @@
 //! Reads command lines, with editing and history on a terminal, and splits them into words as a shell does.
 
-use std::io::{self, BufRead as _, ErrorKind, IsTerminal as _, Read as _, Stdin, stdin, stdout};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, stdin, stdout};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-use liner::{BasicCompleter, Context, Editor, Emacs, History, KeyMap as _};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
-use termion::event::Key;
-use termion::input::{Keys, TermRead as _};
+use rustyline::error::ReadlineError;
+use rustyline::{
+    Cmd, ConditionalEventHandler, Config, DefaultEditor, Event, EventContext, EventHandler, KeyEvent, RepeatCount,
+};
 
 use super::say;
 
 const PROMPT: &str = "> ";
+const NOT_TEXT: &str = "the line is not UTF-8 text";
+/// The terminals that the editor does not support.
+const PLAIN_TERMINALS: [&str; 3] = ["dumb", "cons25", "emacs"];
 /// The operating system would not pass a longer command line to `ctl`.
 const LINE_BYTES_MAX: u64 = 2 << 20;
 
@@ -34,13 +40,15 @@ pub(super) struct Prompt {
 impl Prompt {
     /// Starts the thread, which calls `deliver` once per request until the end of input.
     pub(super) fn start(deliver: impl Fn(Input) + Send + 'static) -> Prompt {
-        let can_draw = stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
-        let settings = tcgetattr(stdin()).ok().filter(|_| can_draw);
-        let ((requests, requested), can_edit) = (sync_channel(1), settings.is_some());
+        let can_draw = stdout().is_terminal()
+            && std::env::var_os("TERM")
+                .is_none_or(|name| !PLAIN_TERMINALS.iter().any(|plain| name.eq_ignore_ascii_case(plain)));
+        let editable = tcgetattr(stdin()).ok().filter(|_| can_draw);
+        let (settings, mut editor) = editable.and_then(|settings| Some((settings, Editor::new().ok()?))).unzip();
+        let (requests, requested) = sync_channel(1);
         std::thread::spawn(move || {
-            let (mut history, mut keys) = (History::new(), stdin().keys());
             for () in requested {
-                match if can_edit { edit_line(&mut history, &mut keys) } else { read_line() } {
+                match editor.as_mut().map_or_else(read_line, Editor::read_line) {
                     Ok(Input::Eof) | Err(_) => return deliver(Input::Eof),
                     Ok(input) => deliver(input),
                 }
@@ -82,34 +90,45 @@ impl Prompt {
     }
 }
 
-fn edit_line(history: &mut History, keys: &mut Keys<Stdin>) -> io::Result<Input> {
-    say("\r");
-    let mut context = Context::new();
-    let mut editor = Editor::new(stdout(), liner::Prompt::from(PROMPT), None, &mut context)?;
-    let (mut bindings, mut completer) = (Emacs::new(), BasicCompleter::new(Vec::<String>::new()));
-    loop {
-        let (key, is_empty) = (keys.next().ok_or(ErrorKind::UnexpectedEof)??, editor.current_buffer().is_empty());
-        if key == Key::Char('\t') {
-            // The editor would drop a pasted tab.
-            editor.insert_after_cursor('\t')?;
-            continue;
-        }
-        // The editor gets the history only on demand. Otherwise, it would show old commands while the user types.
-        if matches!(key, Key::Up | Key::Ctrl('p' | 'r' | 's') | Key::Alt('<' | '.')) {
-            editor.context().history.buffers.clone_from(&history.buffers);
-        }
-        match bindings.handle_key(key, &mut editor, &mut completer) {
-            Ok(true) => break,
-            Ok(false) => {}
-            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
-            Err(_) => return Ok(if is_empty { Input::Interrupt } else { Input::Line(Ok(Vec::new())) }),
-        }
+struct Editor {
+    lines: DefaultEditor,
+    ctrl_c: CtrlC,
+}
+
+/// Records whether Ctrl-C was pressed on an empty line.
+#[derive(Clone, Default)]
+struct CtrlC(Arc<AtomicBool>);
+
+impl ConditionalEventHandler for CtrlC {
+    fn handle(&self, _: &Event, _: RepeatCount, _: bool, context: &EventContext<'_>) -> Option<Cmd> {
+        self.0.store(context.line().is_empty(), Ordering::Relaxed);
+        Some(Cmd::Interrupt)
     }
-    let line = String::from(editor);
-    if !line.trim().is_empty() {
-        history.push(line.as_str().into())?;
+}
+
+impl Editor {
+    fn new() -> rustyline::Result<Editor> {
+        // Bracketed paste would join several pasted commands into one.
+        let config = Config::builder().auto_add_history(true).bracketed_paste(false).build();
+        let (mut lines, ctrl_c) = (DefaultEditor::with_config(config)?, CtrlC::default());
+        lines.bind_sequence(KeyEvent::ctrl('C'), EventHandler::Conditional(Box::new(ctrl_c.clone())));
+        // The editor would drop a pasted tab.
+        lines.bind_sequence(KeyEvent::from('\t'), Cmd::Insert(1, "\t".to_owned()));
+        Ok(Editor { lines, ctrl_c })
     }
-    Ok(Input::Line(split(&line)))
+
+    fn read_line(&mut self) -> io::Result<Input> {
+        Ok(match self.lines.readline(PROMPT) {
+            Ok(line) => Input::Line(split(&line)),
+            Err(ReadlineError::Interrupted) if self.ctrl_c.0.swap(false, Ordering::Relaxed) => Input::Interrupt,
+            Err(ReadlineError::Interrupted) => Input::Line(Ok(Vec::new())),
+            Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                Input::Line(Err(NOT_TEXT.to_owned()))
+            }
+            Err(ReadlineError::Eof) => Input::Eof,
+            Err(error) => return Err(io::Error::other(error)),
+        })
+    }
 }
 
 fn read_line() -> io::Result<Input> {
@@ -120,7 +139,7 @@ fn read_line() -> io::Result<Input> {
             stdin().lock().skip_until(b'\n')?;
             Err("the line is too long".to_owned())
         }
-        _ => str::from_utf8(&line).map_err(|_| "the line is not UTF-8 text".to_owned()).and_then(split),
+        _ => str::from_utf8(&line).map_err(|_| NOT_TEXT.to_owned()).and_then(split),
     }))
 }
 
