@@ -76,8 +76,10 @@ pub struct Cache {
 
 struct State {
     kvs: BTreeMap<Bytes, KeyValue>,
-    /// The revision that `kvs` reflects.
+    /// The revision that the watch has reached.
     revision: i64,
+    /// A revision at which a read found `kvs` to be current. It can be ahead of the watch.
+    confirmed: i64,
     /// Recent events, oldest first.
     history: VecDeque<Event>,
     /// The first revision for which `history` is complete.
@@ -102,11 +104,11 @@ impl Cache {
 
     /// Returns the revision that the cache reflects.
     pub fn revision(&self) -> i64 {
-        self.state.borrow().revision
+        self.state.borrow().current()
     }
 
-    /// Returns `true` while the cache is not receiving updates: it is disconnected or reloading, or its member does not
-    /// respond or has no leader. The last two conditions take about four seconds to detect.
+    /// Returns `true` while the cache is not receiving updates: it is disconnected or reloading, or its member has
+    /// no leader or needs more than half a second to respond. The last two conditions take up to four seconds to detect.
     ///
     /// A cache that is not stale still lags slightly behind writes; see [`Cache::catch_up`].
     pub fn is_stale(&self) -> bool {
@@ -130,7 +132,7 @@ impl Cache {
         loop {
             let (cached, reloads, progress) = {
                 let state = self.state.borrow();
-                (state.revision, state.reloads, state.progress.clone())
+                (state.current(), state.reloads, state.progress.clone())
             };
             let current = self.client.get(&self.prefix).prefix().count_only().await?.revision();
             if current < cached {
@@ -148,16 +150,39 @@ impl Cache {
     /// Waits briefly for the cache to reach `revision`, and returns whether it did.
     async fn reaches(&self, revision: i64) -> Result<bool, Error> {
         // Until the watch has resumed, the cached revision may belong to the history before a restore.
-        let is_reached = |state: &State| state.revision >= revision && state.progress.queue.connection().is_some();
+        let is_reached = |state: &State| state.current() >= revision && state.progress.queue.connection().is_some();
         let mut state = self.state.subscribe();
         if !is_reached(&state.borrow()) {
             // An idle watch only advances its revision when the client requests progress.
             state.borrow().progress.request();
         }
-        match timeout(PROGRESS_INTERVAL, state.wait_for(|state| is_reached(state) || state.failure.is_some())).await {
-            Ok(Ok(state)) => state.failure.clone().map_or(Ok(true), Err),
-            _ => Ok(false),
+        if let Ok(Ok(state)) =
+            timeout(PROGRESS_INTERVAL, state.wait_for(|state| is_reached(state) || state.failure.is_some())).await
+        {
+            return state.failure.clone().map_or(Ok(true), Err);
         }
+        let connection = state.borrow().progress.queue.connection();
+        if connection.is_some_and(|connection| self.client.is_proxy(&connection) == Some(true)) {
+            self.confirm(revision).await;
+        }
+        Ok(false)
+    }
+
+    /// Advances to `revision` if the keys are the same there, because etcd's proxy ignores progress requests.
+    async fn confirm(&self, revision: i64) {
+        let version = |state: &State| (state.current(), state.reloads);
+        let before @ (cached, _) = version(&self.state.borrow());
+        let newer = self.client.get(&self.prefix).prefix().min_mod_revision(cached + 1).keys_only().limit(1);
+        let found = match newer.clone().revision(revision).await {
+            Err(Error::Compacted { .. }) => newer.await.map(|found| (found.revision(), found)),
+            found => found.map(|found| (revision, found)),
+        };
+        let Ok((revision, found)) = found else { return };
+        self.state.send_modify(|state| {
+            if version(state) == before && found.kvs.is_empty() && found.count == state.kvs.len() as i64 {
+                state.confirmed = state.confirmed.max(revision);
+            }
+        });
     }
 
     /// Returns a stream of all keys that start with `prefix`, followed by each change.
@@ -223,12 +248,28 @@ impl State {
         let revision = found.revision();
         let kvs = found.into_iter().map(|kv| (kv.key.clone(), kv)).collect();
         let (history, history_from) = (VecDeque::new(), revision + 1);
-        State { kvs, revision, history, history_from, progress: watcher.progress(), reloads, failure: None }
+        State {
+            kvs,
+            revision,
+            confirmed: 0,
+            history,
+            history_from,
+            progress: watcher.progress(),
+            reloads,
+            failure: None,
+        }
+    }
+
+    /// Returns the revision that `kvs` reflects.
+    fn current(&self) -> i64 {
+        self.revision.max(self.confirmed)
     }
 
     fn apply(&mut self, events: Vec<Event>, revision: i64) {
         for event in events {
-            Change::from(event.clone()).apply(&mut self.kvs);
+            if event.revision() > self.confirmed {
+                Change::from(event.clone()).apply(&mut self.kvs);
+            }
             self.history.push_back(event);
         }
         while self.history.len() > MAX_HISTORY
@@ -246,7 +287,7 @@ impl State {
         };
         let kvs: Vec<KeyValue> =
             self.kvs.range((Bound::Included(prefix.clone()), end)).map(|(_, kv)| kv.clone()).collect();
-        let header = Header { revision: self.revision, ..Header::default() };
+        let header = Header { revision: self.current(), ..Header::default() };
         GetResponse { header, count: kvs.len() as i64, kvs, more: false }
     }
 }
@@ -325,6 +366,7 @@ impl Subscriber {
         let from = if std::mem::replace(reloads, state.reloads) == state.reloads { *next } else { 0 };
         *next = from.max(state.revision + 1);
         if from < state.history_from {
+            *next = state.current() + 1;
             return vec![Change::All(state.with_prefix(prefix))];
         }
         let new = state.history.partition_point(|event| event.revision() < from);

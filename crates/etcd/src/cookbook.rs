@@ -74,6 +74,7 @@
 //!
 //! ```
 //! # cetera_testing::example! { |client|
+//! # const RETRY_DELAY: std::time::Duration = std::time::Duration::ZERO;
 //! # async fn send_mail(_: &[u8]) -> Result<(), ()> { Err(()) }
 //! let (mail, dead) = (client.work_queue("/mail"), client.work_queue("/mail/dead"));
 //! mail.enqueue("welcome message").await?;
@@ -82,6 +83,7 @@
 //!     if job.deliveries() > 5 {
 //!         dead.enqueue(&job.item().value).await?;
 //!     } else if send_mail(&job.item().value).await.is_err() {
+//!         tokio::time::sleep(RETRY_DELAY).await;
 //!         continue; // Dropping the job returns its item to the queue.
 //!     }
 //!     if let Err(error) = job.ack().await {

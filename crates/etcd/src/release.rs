@@ -14,6 +14,7 @@ use std::time::Duration;
 use std::{process, thread};
 
 use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -23,6 +24,8 @@ use crate::{Client, Error, LeaseId, Txn};
 
 /// The longest time by which releases delay the exit of the process.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often an unanswered request is sent again during that time.
+const RESEND_INTERVAL: Duration = Duration::from_millis(380);
 /// The delay after a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -142,7 +145,16 @@ fn move_to_background(id: u64) {
     let Some(release) = lock(&UNFINISHED).get_mut(&id).and_then(Option::take) else { return };
     let release = Release { client: release.client.standby(), ..release };
     background().spawn(async move {
-        release.send().await;
+        // etcd takes seconds to fail a request that it forwarded to a stalled leader, so do not wait for that.
+        let mut attempts = JoinSet::new();
+        for delay in (0..).map(|n| RESEND_INTERVAL * n).take_while(|&delay| delay < EXIT_TIMEOUT) {
+            let release = release.clone();
+            attempts.spawn(async move {
+                sleep(delay).await;
+                release.send().await;
+            });
+        }
+        attempts.join_next().await;
         finish(id);
     });
 }

@@ -7,7 +7,12 @@ use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Kind, Outcome};
 
-on_both_servers!(other_watches_do_not_block_progress, progress_never_overtakes_events, batches_are_whole_revisions);
+on_both_servers!(
+    a_proxy_does_not_mix_up_watches_or_block_a_cache,
+    other_watches_do_not_block_progress,
+    progress_never_overtakes_events,
+    batches_are_whole_revisions
+);
 
 async fn other_watches_do_not_block_progress(kind: Kind) -> Outcome {
     let (_cluster, client) = Cluster::start(kind, 1).await?;
@@ -60,5 +65,23 @@ async fn batches_are_whole_revisions(kind: Kind) -> Outcome {
             assert_eq!(batch.iter().flatten().map(Change::revision).collect::<Vec<_>>(), expected);
         }
     }
+    Ok(())
+}
+
+async fn a_proxy_does_not_mix_up_watches_or_block_a_cache(kind: Kind) -> Outcome {
+    let (cluster, client) = Cluster::start(kind, 1).await?;
+    let (_proxy, proxied) = cluster.start_proxy()?;
+    let cache = proxied.cache("quiet").await?;
+    let mut creating = tokio::task::JoinSet::new();
+    for key in (0..40).map(|n| n.to_string()) {
+        let watch = proxied.watch(&key);
+        creating.spawn(async move { (key, watch.await) });
+    }
+    for (key, watcher) in creating.join_all().await {
+        client.put(&key, "").await?;
+        assert_eq!(watcher?.try_next().await?.ok_or("no event")?.kv().key, key);
+    }
+    cache.catch_up().await?;
+    assert_eq!(cache.revision(), client.get("quiet").await?.revision());
     Ok(())
 }

@@ -24,6 +24,15 @@ impl Client {
         connection.probe(self.metadata(&self.core.tokens.current(), None), interval);
     }
 
+    /// Returns whether a connection leads to a gRPC proxy. If that is not known yet, starts a probe to find out.
+    pub(crate) fn is_proxy(&self, connection: &Arc<Connection>) -> Option<bool> {
+        let is_proxy = connection.health.is_proxy();
+        if is_proxy.is_none() {
+            self.probe(connection, Duration::MAX);
+        }
+        is_proxy
+    }
+
     /// Waits until `connection` is stalled and another one responds. Returns the error for abandoning it.
     pub(super) async fn superseded(&self, connection: &Connection) -> Status {
         loop {

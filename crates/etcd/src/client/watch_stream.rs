@@ -1,7 +1,8 @@
 //! Multiplexes watches on one stream, and reconnects when the stream fails.
 //!
-//! A task owns the stream. The server responds to create requests in order, so each "created" response belongs to the
-//! oldest pending request. After that, the server's watch ID identifies the watch.
+//! A task owns the stream. Each "created" response belongs to the oldest pending request, and after that the server's
+//! watch ID identifies the watch. etcd's proxy reorders these responses, so the task sends one create request at a time
+//! unless it knows that the endpoint is a member.
 //!
 //! The task never waits for a reader. If a watch buffers too much, the task cancels only that watch on the server, and
 //! recreates it at the next revision once the reader has caught up.
@@ -41,6 +42,8 @@ const NO_ID: i64 = -1;
 const MONITOR_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval between history checks behind a proxy, if no watch is monitored.
 const UNMONITORED_INTERVAL: Duration = Duration::from_secs(10);
+/// With this many create requests queued, a probe to find out whether they can be sent together is worthwhile.
+const MANY_CREATES: usize = 16;
 /// The most progress notifications that can be waiting in etcd's send queue (contract W-19).
 const MAX_QUEUED_NOTIFICATIONS: u32 = 128;
 
@@ -85,6 +88,8 @@ struct Hub {
     commands: UnboundedReceiver<Command>,
     /// All watches, including paused ones, keyed by the address of their queue.
     watches: HashMap<usize, Watched>,
+    /// Watches whose create request has not been sent yet.
+    unsent: VecDeque<Arc<Queue>>,
     /// Watches that are waiting for a "created" response, in request order, each with the value of
     /// `unanswered_progress` at its request.
     pending: VecDeque<(Arc<Queue>, u32)>,
@@ -107,7 +112,7 @@ enum State {
     Idle,
     /// The watch ran on an earlier stream, and is waiting for the history check.
     Interrupted,
-    /// The create request has been sent.
+    /// The create request is queued or in flight.
     Requested,
     /// The watch is active with this ID.
     Active(i64),
@@ -123,6 +128,7 @@ impl Hub {
             client,
             commands,
             watches: HashMap::new(),
+            unsent: VecDeque::new(),
             pending: VecDeque::new(),
             unanswered_progress: 0,
             created: HashMap::new(),
@@ -178,6 +184,7 @@ impl Hub {
     /// Processes commands between streams. Returns `false`, and detaches this task from the client, if there are no
     /// watches left.
     fn has_watches(&mut self) -> bool {
+        self.unsent.clear();
         self.pending.clear();
         self.created.clear();
         self.unanswered_progress = 0;
@@ -205,7 +212,7 @@ impl Hub {
             self.client.open(MethodId::Watch, &self.token, *choice).await?;
         let (client, connection) = (Client::on(Arc::clone(&self.client.core)), Arc::clone(responses.connection()));
         *choice = Choice::Not(connection.id);
-        self.create_all(State::Idle, &mut requests);
+        self.create_all(State::Idle);
 
         // The watches that the running history check applies to.
         let (mut checked, mut checked_at) = (self.established(), Instant::now());
@@ -216,6 +223,7 @@ impl Hub {
         let mut response_timer = pin!(sleep(PROBE_DELAY));
         let mut expects_response = false;
         while !self.watches.is_empty() {
+            self.send_creates(&client, &connection, &mut requests);
             if requests.is_waiting() && !expects_response && client.core.balancer.len() > 1 {
                 expects_response = true;
                 response_timer.set(sleep(PROBE_DELAY));
@@ -243,7 +251,7 @@ impl Hub {
                     monitor.set(sleep(MONITOR_INTERVAL));
                     let is_monitored = self.monitor(&client, &connection);
                     let is_due = is_monitored || checked_at.elapsed() >= UNMONITORED_INTERVAL;
-                    if connection.health.is_proxy() && is_due && checked.is_empty() {
+                    if connection.health.is_proxy() == Some(true) && is_due && checked.is_empty() {
                         (checked, checked_at) = (self.established(), Instant::now());
                         let positions = positions(&checked).map(Position::without_count).collect();
                         check.set(history::is_rolled_back(&client, positions));
@@ -281,32 +289,38 @@ impl Hub {
                 self.dispatch(Command::Forget(queue), requests);
             }
         } else {
-            self.create_all(State::Interrupted, requests);
+            self.create_all(State::Interrupted);
         }
     }
 
-    fn create_all(&mut self, state: State, requests: &mut Requests) {
-        let watches = self.watches.values().filter(|watched| watched.state == state);
-        let queues: Vec<_> = watches.map(|watched| Arc::clone(&watched.queue)).collect();
-        queues.into_iter().for_each(|queue| self.send_create(queue, requests));
+    fn create_all(&mut self, state: State) {
+        for watched in self.watches.values_mut().filter(|watched| watched.state == state) {
+            watched.state = State::Requested;
+            self.unsent.push_back(Arc::clone(&watched.queue));
+        }
     }
 
-    /// Sends a create request, unless the watch is paused.
-    fn send_create(&mut self, queue: Arc<Queue>, requests: &mut Requests) {
-        let mut state = State::Idle;
-        if let Some(create) = queue.request() {
-            requests.push(&request(RequestUnion::CreateRequest(create)));
-            self.pending.push_back((Arc::clone(&queue), self.unanswered_progress));
-            state = State::Requested;
+    /// Sends as many queued create requests as is safe. Skips watches that are paused or have ended.
+    fn send_creates(&mut self, client: &Client, connection: &Arc<Connection>, requests: &mut Requests) {
+        let is_member = self.unsent.len() >= MANY_CREATES && client.is_proxy(connection) == Some(false);
+        while (self.pending.is_empty() || is_member)
+            && let Some(queue) = self.unsent.pop_front()
+        {
+            if let Some(create) = queue.request() {
+                requests.push(&request(RequestUnion::CreateRequest(create)));
+                self.pending.push_back((queue, self.unanswered_progress));
+            } else if let Some(watched) = self.watches.get_mut(&address(&queue)) {
+                watched.state = State::Idle;
+            }
         }
-        self.watches.insert(address(&queue), Watched { queue, state });
     }
 
     fn dispatch(&mut self, command: Command, requests: &mut Requests) {
         match command {
             Command::Create(queue) => {
                 if self.watches.get(&address(&queue)).is_none_or(|watched| watched.state == State::Idle) {
-                    self.send_create(queue, requests);
+                    self.unsent.push_back(Arc::clone(&queue));
+                    self.watches.insert(address(&queue), Watched { queue, state: State::Requested });
                 }
             }
             Command::Forget(queue) => {
@@ -376,7 +390,7 @@ impl Hub {
             Some(watched) => {
                 watched.state = State::Active(id);
                 if queue.attach(connection, unanswered_progress.min(MAX_QUEUED_NOTIFICATIONS)) {
-                    // The reader's request may have been lost with an earlier stream.
+                    // The reader's request may have preceded the create request, or been lost with an earlier stream.
                     self.request_progress(requests);
                 }
                 queue.created(response.header.unwrap_or_default());

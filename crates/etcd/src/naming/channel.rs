@@ -47,7 +47,7 @@ impl Service {
 
     /// Works like [`Service::channel`], but builds each endpoint with a closure.
     ///
-    /// Use this to configure TLS or timeouts. Return `None` to skip an instance.
+    /// Use this to configure TLS, or timeouts for instances that hang. Return `None` to skip an instance.
     ///
     /// ```
     /// # cetera_testing::example! { |client|

@@ -6,7 +6,7 @@
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use ::bytes::Bytes;
@@ -39,7 +39,7 @@ pub(crate) struct Health {
     /// The start time and the task of the latest probe.
     probe: Mutex<Option<(Instant, AbortHandle)>>,
     is_learner: AtomicBool,
-    is_proxy: AtomicBool,
+    is_proxy: OnceLock<bool>,
     /// A key that the client has permission to read, if one is known.
     pub(crate) readable_key: Mutex<Option<Bytes>>,
 }
@@ -55,9 +55,9 @@ impl Health {
         let _ = self.stalled.subscribe().wait_for(|&stalled| stalled).await;
     }
 
-    /// Returns `true` if the latest probe found a gRPC proxy.
-    pub(crate) fn is_proxy(&self) -> bool {
-        self.is_proxy.load(Ordering::Relaxed)
+    /// Returns whether the endpoint is a gRPC proxy, once a probe has found out.
+    pub(crate) fn is_proxy(&self) -> Option<bool> {
+        self.is_proxy.get().copied()
     }
 
     /// Returns `true` if the latest probe has completed, and was not rejected by a learner.
@@ -109,8 +109,7 @@ impl Probe {
         let request = encode(&MemberListRequest { linearizable: true });
         let members: MemberListResponse =
             unary(&self.0, MethodId::MemberList, metadata.clone(), request, MAX_RESPONSE_BYTES).await?;
-        if members.header.is_none_or(|header| header.cluster_id == 0) {
-            self.0.health.is_proxy.store(true, Ordering::Relaxed);
+        if *self.0.health.is_proxy.get_or_init(|| members.header.is_none_or(|header| header.cluster_id == 0)) {
             let key = lock(&self.0.health.readable_key).clone().unwrap_or(OPEN);
             let request = encode(&RangeRequest { key, count_only: true, ..Default::default() });
             unary::<RangeResponse>(&self.0, MethodId::Range, metadata.clone(), request, MAX_RESPONSE_BYTES).await?;
