@@ -11,7 +11,7 @@ const SHOWN_CHARS_MAX: usize = 80;
 
 static IS_SILENT: AtomicBool = AtomicBool::new(false);
 
-/// Turns warnings off for this process. A fuzzer would print millions.
+/// Turns [`warn`] off for this process, so that its output matches that of etcd's tools.
 pub fn silence_warnings() {
     IS_SILENT.store(true, Ordering::Relaxed);
 }
@@ -19,8 +19,13 @@ pub fn silence_warnings() {
 /// Prints a warning on stderr.
 pub fn warn(text: impl Display) {
     if !IS_SILENT.load(Ordering::Relaxed) {
-        let _ = writeln!(std::io::stderr(), "Warning: {text}");
+        warn_always(text);
     }
+}
+
+/// Prints a warning that cannot be silenced, for commands that etcd's tools do not have.
+pub fn warn_always(text: impl Display) {
+    let _ = writeln!(std::io::stderr(), "Warning: {text}");
 }
 
 /// Warns that `words` are ignored, unless there are none.

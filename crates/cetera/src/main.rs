@@ -35,7 +35,10 @@ fn main() {
     let word = first.filter(|word| name != "etcd" || cetera_proxy::knows(word));
     let code = match word {
         _ if name == "etcdctl" => cetera_ctl::main(args),
-        _ if name == "etcdutl" => cetera_util::main(args),
+        _ if name == "etcdutl" => {
+            cetera_args::silence_warnings();
+            cetera_util::main(args)
+        }
         Some("util") => cetera_util::main(args.split_off(1)),
         Some("ctl") => cetera_ctl::main_as_cetera(args.split_off(1)),
         Some("completion") => usage::completion(&args[1..]),

@@ -13,6 +13,7 @@ pub mod connect;
 pub mod fuzz;
 mod input;
 mod printer;
+mod program;
 mod prompt;
 mod transfer;
 mod walk;
@@ -30,13 +31,14 @@ use std::ffi::OsString;
 
 /// Runs the command in `args`, which excludes the program name, and returns the process's exit code.
 pub fn main(args: Vec<OsString>) -> i32 {
+    cli::silence_warnings();
     cli::main(&command::ROOT, args)
 }
 
-/// Works like [`main`], but reports an unreachable server in a sentence instead of with etcdctl's timeout and log.
+/// Works like [`main`], but warns about ignored input, has more tables, and reports an unreachable server plainly.
 pub fn main_as_cetera(args: Vec<OsString>) -> i32 {
-    connect::unreachable::report_plainly();
-    main(args)
+    program::set_cetera();
+    cli::main(&command::ROOT, args)
 }
 
 /// Returns the top-level commands.

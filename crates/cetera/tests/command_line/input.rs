@@ -6,7 +6,8 @@ with_both_servers!(ignored_input_causes_a_warning, oversized_input_is_refused);
 
 /// T-33.
 fn ignored_input_causes_a_warning(store: &Store) {
-    assert_eq!(store.reports("etcdctl put k good evening; etcdctl get k", 0, "\"evening\""), "OK\nk\ngood\n");
+    assert_eq!(store.run("etcdctl put k good evening", 0), ("OK\n".to_owned(), String::new()));
+    assert_eq!(store.reports("cetera put k good evening; cetera get k", 0, "\"evening\""), "OK\nk\ngood\n");
     for (script, code, ignored) in [
         (r"cetera get a b $'\e'", 0, r#""\x1b""#),
         ("cetera put k -h", 0, "the arguments"),

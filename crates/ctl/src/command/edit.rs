@@ -80,6 +80,13 @@ fn as_text<'a>(old: &[u8], mut edited: &'a [u8]) -> Result<&'a [u8], String> {
 }
 
 async fn save(session: &Session, old: &KeyValue, value: &[u8]) -> Result<PutResponse, String> {
+    let conflict =
+        || format!("{} was changed or deleted while you were editing it, so nothing was saved", quoted(&old.key));
+    // After a restore, another value can have the same revision. A value comparison would double the request.
+    let current = rpc::get(&session.client, old.key.clone()).await.map_err(|error| describe(&error))?;
+    if current.kvs.iter().any(|current| current != old) {
+        return Err(conflict());
+    }
     let unchanged = Compare {
         key: old.key.clone(),
         target: CompareTarget::Mod as i32,
@@ -89,12 +96,12 @@ async fn save(session: &Session, old: &KeyValue, value: &[u8]) -> Result<PutResp
     let (key, value, ignore_lease) = (old.key.clone(), value.to_vec().into(), old.lease != 0);
     let request = Some(Request::RequestPut(PutRequest { key, value, ignore_lease, ..Default::default() }));
     let txn = TxnRequest { compare: vec![unchanged], success: vec![RequestOp { request }], failure: Vec::new() };
-    let response = rpc::call(&session.client, &txn).await.map_err(|error| describe(&error))?;
+    let response = rpc::call(&session.client, &txn).await.map_err(|error| {
+        let is_in_doubt = cetera_etcd::Error::from(error.0.clone()).is_transient();
+        describe(&error) + if is_in_doubt { "; the value may have been saved" } else { "" }
+    })?;
     if !response.succeeded {
-        return Err(format!(
-            "{} was changed or deleted while you were editing it, so nothing was saved",
-            quoted(&old.key)
-        ));
+        return Err(conflict());
     }
     Ok(PutResponse { header: response.header, prev_kv: None })
 }

@@ -3,7 +3,7 @@
 mod replay;
 
 use super::KEY_VALUE;
-use crate::cli::{Command, Flag, Invocation, warn};
+use crate::cli::{Command, Flag, Invocation, warn_always};
 use crate::connect::Session;
 use crate::exit::Exit;
 use crate::printer::{Listing, Object, Row, kv_fields, lease_text, printable};
@@ -51,10 +51,10 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
         let count = listing.count;
         listing.finish(Some(replay.header), |o| o.scalar_unless_zero("compact_revision", replay.compacted))?;
         if count == 0 {
-            warn(format_args!("found no changes to {}", quoted(key)));
+            warn_always(format_args!("found no changes to {}", quoted(key)));
         }
         if replay.compacted > 0 && (limit == 0 || count < limit as u64) {
-            warn(format_args!("the history before revision {} has been compacted", replay.compacted));
+            warn_always(format_args!("the history before revision {} has been compacted", replay.compacted));
         }
         Ok(())
     })

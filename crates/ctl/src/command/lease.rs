@@ -72,7 +72,7 @@ fn list(invocation: &Invocation) -> Result<(), Exit> {
     let session = Session::open(invocation)?;
     session.require_server().map_err(bad_connection)?;
     let response = session.call_with(&session.without_timeout(), &LeaseLeasesRequest {}).map_err(bad_connection)?;
-    if !matches!(session.format, Format::Table { .. }) {
+    if !matches!(session.format, Format::Table { .. }) || !crate::program::is_cetera() {
         return session.show(&Output::Leases(&response));
     }
     let details = stream::iter(&response.leases).map(|lease| details(&session, lease.id)).buffered(DETAILS_IN_FLIGHT);

@@ -2,7 +2,7 @@
 
 use super::KEY_VALUE;
 use super::get::is_serializable;
-use crate::cli::{Command, Flag, Invocation, Values, warn};
+use crate::cli::{Command, Flag, Invocation, Values, warn_always};
 use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::printer::{Listing, Object, Row, printable};
@@ -94,7 +94,7 @@ async fn list(session: &Session, name: &[u8], depth: usize, flags: &Values) -> R
         }
     }
     if listing.count == 0 && !name.is_empty() && session.format.is_simple() {
-        warn(format_args!("no key starts with {}", quoted(&prefix)));
+        warn_always(format_args!("no key starts with {}", quoted(&prefix)));
     }
     listing.finish(header, |_| {})
 }

@@ -154,7 +154,9 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = &self.0;
         match status.code {
-            _ if status.unreachable && unreachable::is_plain() => f.write_str(&unreachable::sentence(&status.message)),
+            _ if status.unreachable && crate::program::is_cetera() => {
+                f.write_str(&unreachable::sentence(&status.message))
+            }
             _ if status.local || status.is_etcd() => f.write_str(&status.message),
             Code::DeadlineExceeded => f.write_str("context deadline exceeded"),
             Code::Canceled => f.write_str("context canceled"),
@@ -202,7 +204,7 @@ pub(crate) async fn quietly<T>(requests: impl Future<Output = T>) -> T {
 /// Logs an attempt that the client reports as failed. Like clientv3, reports a connection failure as a timeout.
 pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
     let mut status = failed.status.clone();
-    if status.unreachable && !unreachable::is_plain() {
+    if status.unreachable && !crate::program::is_cetera() {
         // clientv3 does not log individual connection attempts.
         if !failed.endpoint.is_empty() {
             return;
@@ -215,7 +217,7 @@ pub(super) fn on_failed_attempt(failed: &FailedAttempt<'_>) {
 
 /// Logs the warning that clientv3 logs for every failed attempt.
 pub(super) fn log_failed_attempt(endpoint: &str, method: &str, attempt: u32, error: &Error) {
-    if QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && unreachable::is_plain()) {
+    if QUIET.try_with(|()| ()).is_ok() || (error.0.unreachable && crate::program::is_cetera()) {
         return;
     }
     let text = |s: &str| go::json_string(s.as_bytes());

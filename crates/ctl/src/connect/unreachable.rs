@@ -4,19 +4,7 @@
 
 use super::{Session, rpc};
 use cetera_proto::etcdserverpb::MemberListRequest;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-
-static IS_PLAIN: AtomicBool = AtomicBool::new(false);
-
-/// Selects the plain reports for this process.
-pub(crate) fn report_plainly() {
-    IS_PLAIN.store(true, Ordering::Relaxed);
-}
-
-pub(super) fn is_plain() -> bool {
-    IS_PLAIN.load(Ordering::Relaxed)
-}
 
 /// Describes the connection failures, which name their endpoints.
 pub(crate) fn sentence(failures: &str) -> String {
@@ -38,7 +26,7 @@ impl Session {
 
     /// Waits for a connection, and returns the reason if there is none. Does nothing as etcdctl.
     pub(crate) fn connection_error(&self, timeout: Duration) -> Option<rpc::Error> {
-        if !is_plain() || timeout.is_zero() {
+        if !crate::program::is_cetera() || timeout.is_zero() {
             return None;
         }
         let probe = MemberListRequest { linearizable: false };

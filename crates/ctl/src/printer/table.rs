@@ -10,7 +10,9 @@ pub(crate) const PAIR_TITLES: &[&str] = &["key", "create rev", "mod rev", "versi
 /// Returns `None` if the output is not a list.
 pub(super) fn text(output: &Output<'_>, hex: bool) -> Option<Vec<u8>> {
     let (titles, rows) = match output {
-        Output::Get(r) => return Some(of_text(PAIR_TITLES, r.kvs.iter().map(|pair| pair_cells(pair, hex)))),
+        Output::Get(r) if crate::program::is_cetera() => {
+            return Some(of_text(PAIR_TITLES, r.kvs.iter().map(|pair| pair_cells(pair, hex))));
+        }
         Output::MemberList(r) => member_rows(r),
         Output::Health(list) => health_rows(list),
         Output::Status(list) => status_rows(list),

@@ -3,7 +3,7 @@
 //! Only a watch reveals deletions, but it does not say when it has reached the present. The replay of an existing key
 //! ends at its last change. That of a missing key ends at a progress notification.
 
-use crate::cli::warn;
+use crate::cli::warn_always;
 use crate::connect::{Session, rpc};
 use crate::exit::Exit;
 use crate::transfer::client::describe;
@@ -51,7 +51,7 @@ impl<'a> Replay<'a> {
             Err(_) if self.may_be_complete() => {
                 // etcd's proxy ignores progress requests. A lost server must still be an error.
                 read(self.session, &self.key, 0).await?;
-                warn("the server did not confirm within --command-timeout that this history is complete");
+                warn_always("the server did not confirm within --command-timeout that this history is complete");
                 return Ok(None);
             }
             Err(_) => return Err(Exit::error(describe(&rpc::Error::deadline_exceeded()))),
