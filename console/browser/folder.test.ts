@@ -90,9 +90,11 @@ test("a restore spans pages and request limits, and never overwrites a key", asy
   await dialog().waitFor();
   const recreated = ["/many/10/5", "/many/21/5"];
   for (const key of recreated) await server.put(key, "new");
-  expect(await confirm("1,202 keys")).toBe("Restored 1,200 keys. Skipped 2 keys that had been created again.");
+  await server.put("/many/10/77", "deleted again");
+  remove("/many/10/77");
+  expect(await confirm("1,202 keys")).toBe("Restored 1,199 keys. Skipped 3 keys that had changed in the meantime.");
   for (const key of recreated) expect(await server.get(key)).toBe("new");
-  expect(await pairs("/many/")).toHaveLength(1202);
+  expect(await pairs("/many/")).toHaveLength(1201);
 });
 
 test("a key rejoins its lease, and outlives an ended lease only on request", async () => {

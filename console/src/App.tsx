@@ -2,7 +2,6 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access/AccessView";
 import { fetchBackup } from "./api/backup";
-import { connected } from "./api/http";
 import { fetchPermissions } from "./api/permissions";
 import { fetchSettings, fetchStatus } from "./api/server";
 import { loginWanted, session } from "./api/session";
@@ -37,9 +36,8 @@ export function App() {
   const [isHelping, setHelping] = useState(false);
   const [showsReadOnlyHelp, showReadOnlyHelp] = useState(false);
 
-  useEffect(() => {
-    void fetchSettings().catch(() => (connected.value = false));
-  }, []);
+  // A restarted server may have another `--console` mode.
+  useEffect(() => poll(POLL_MS, () => void fetchSettings().catch(() => undefined)), []);
   useEffect(
     () =>
       poll(POLL_MS, () => {

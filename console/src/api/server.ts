@@ -61,7 +61,7 @@ export const isReadOnly = computed(() => mode.value === "read-only");
 
 export async function fetchSettings(): Promise<void> {
   const response = await fetch("./settings.json");
-  const settings = (await response.json()) as { mode?: string };
+  const settings = response.status === 404 ? {} : ((await response.json()) as { mode?: string });
   mode.value = settings.mode;
 }
 

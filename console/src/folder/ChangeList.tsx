@@ -36,7 +36,7 @@ export function ChangeList({ prefix, deleted }: { prefix: Bytes; deleted: boolea
 
   const ask = (only: Pick<Query, "revision">) => {
     const query = { prefix, contains, deleted, ...only };
-    changes(query, PAGE).then((first) => select({ ...first, query: first.more ? query : undefined }), notifyError);
+    changes(query, PAGE).then((first) => select({ ...first, query }), notifyError);
   };
   const row = (change: KeyChange) => (
     <li key={`${change.revision} ${change.key}`} class={change.kind}>
@@ -54,7 +54,15 @@ export function ChangeList({ prefix, deleted }: { prefix: Bytes; deleted: boolea
         <IconButton
           icon="revert"
           label={text.restoreKey}
-          onClick={() => select({ changes: [change], keys: 1, compacted: 0, query: undefined })}
+          onClick={() =>
+            select({
+              changes: [change],
+              keys: 1,
+              more: false,
+              compacted: 0,
+              query: { prefix, contains: change.key, deleted },
+            })
+          }
         />
       )}
     </li>

@@ -1,11 +1,12 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ConnectionError } from "../api/http";
 import { announceWrite } from "../api/server";
+import { loginWanted } from "../api/session";
 import { Progress } from "../transfer/Progress";
 import { Dialog } from "../ui/Dialog";
 import { FormError } from "../ui/FormError";
 import { KeySample } from "../ui/KeySample";
-import { reason } from "../ui/notice";
+import { notify, reason } from "../ui/notice";
 import { words } from "../words";
 import { OUTCOMES, restore, type Outcome, type Selection } from "./restoring";
 
@@ -26,6 +27,8 @@ export function Restore({ selection, onClose }: { selection: Selection; onClose:
     try {
       await restore(selection, dropLeases, report, abort.signal);
     } catch (caught) {
+      // The login form replaces this dialog.
+      if (loginWanted.value) notify(text.stopped, true);
       setError(
         abort.signal.aborted
           ? text.stopped

@@ -16,8 +16,9 @@ export interface Selection {
   keys: number;
   /** The revision of the last compaction when the keys were counted. */
   compacted: number;
-  /** Selects the remaining pages, if there are any. */
-  query: Query | undefined;
+  query: Query;
+  /** Whether `query` has further pages to restore. */
+  more: boolean;
 }
 
 export const PAGE = 1000;
@@ -29,8 +30,9 @@ type Report = (outcome: Outcome, keys: number) => void;
  * `dropLeases` restored without one.
  */
 export async function restore(selection: Selection, dropLeases: boolean, report: Report, abort: AbortSignal) {
-  let { changes: page, query } = selection;
-  let unlisted = selection.keys - page.length;
+  let [more, after] = [selection.more, selection.changes.at(-1)];
+  let unlisted = selection.keys - selection.changes.length;
+  let page = await stillDeleted(selection, report, abort);
   for (;;) {
     const allowed = page.filter(({ key }) => mayEdit(key));
     report("forbidden", page.length - allowed.length);
@@ -39,14 +41,25 @@ export async function restore(selection: Selection, dropLeases: boolean, report:
       await write(await withLeases(puts, dropLeases, report, abort), report);
     };
     await inBatches(allowed, ({ bytes }) => bytes, send, abort);
-    if (!query) return;
-    const next = await changes({ ...query, after: page.at(-1) }, PAGE, abort);
+    if (!more) return;
+    const next = await changes({ ...selection.query, after }, PAGE, abort);
     // A deletion leaves the list when it is compacted or its key is written.
     report(next.compacted > selection.compacted ? "compacted" : "recreated", unlisted - next.keys);
     page = next.changes;
     unlisted = next.keys - page.length;
-    if (!next.more) query = undefined;
+    [more, after] = [next.more, page.at(-1)];
   }
+}
+
+/** Returns the deletions of the first page that are still their keys' latest changes. The dialog may be old. */
+async function stillDeleted({ changes: listed, query }: Selection, report: Report, abort: AbortSignal) {
+  const now = await changes({ ...query, after: { key: "", revision: listed[0]?.revision ?? 0 } }, PAGE, abort);
+  const revisions = new Map(now.changes.map(({ key, revision }) => [key, revision]));
+  const kept = listed.filter(({ key, revision }) => revisions.get(key) === revision);
+  const compacted = listed.filter(({ key, revision }) => revisions.get(key) !== revision && revision <= now.compacted);
+  report("compacted", compacted.length);
+  report("recreated", listed.length - kept.length - compacted.length);
+  return kept;
 }
 
 async function read(batch: KeyChange[], report: Report, abort: AbortSignal): Promise<Put[]> {

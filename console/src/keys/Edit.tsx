@@ -1,5 +1,5 @@
 import { useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { put, SAME_LEASE, type Pair } from "../api/keys";
+import { get, put, SAME_LEASE, type Pair, type Written } from "../api/keys";
 import { mayEdit } from "../api/permissions";
 import { announceWrite } from "../api/server";
 import { decode, encode, fromArray } from "../bytes";
@@ -48,7 +48,10 @@ function Form({ draft }: { draft: Draft }) {
   const isForbidden = key !== "" && !mayEdit(key);
   const canSave = !isBusy && !isForbidden && value !== undefined;
 
-  const write = (bytes: string, over: Pair | undefined) => {
+  const write = async (bytes: string, over: Pair | undefined): Promise<Written> => {
+    // After a restore from a snapshot, another value can have the same revision.
+    const now = over && (await get(key));
+    if (now?.value !== over?.value) return { done: false, now };
     const modified = over?.modified ?? 0;
     if (lifetime === "new") return putWithNewLease(key, bytes, seconds, modified);
     const lease = lifetime === "keep" ? (pair?.lease ?? "0") : "0";

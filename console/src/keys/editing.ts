@@ -4,7 +4,7 @@ import type { Pair } from "../api/keys";
 import { isDiscarded } from "../api/session";
 import { decode, encode, type Bytes } from "../bytes";
 import * as hex from "../value/hex";
-import { endLinesAs } from "../value/lines";
+import { endLinesAs, survivesTextArea } from "../value/lines";
 
 /** Larger binary values are replaced by upload, because browsers take seconds to lay out that much hex. */
 const HEX_MAX = 16 << 10;
@@ -70,15 +70,21 @@ export function from(base: Pair): Pick<Draft, "base" | "text" | "file"> {
   return { base, text, file: form === "file" ? base.value : undefined };
 }
 
+/** Returns the value as text, if it can be edited as text without changing its other bytes. */
+function textOf(value: Bytes): string | undefined {
+  const text = decode(value);
+  return text !== undefined && survivesTextArea(text) ? text : undefined;
+}
+
 /** Chooses the editor for a value: text, hex for binary, or file upload for large binary. */
 export function formOf(value: Bytes): "text" | "hex" | "file" {
-  if (decode(value) !== undefined) return "text";
+  if (textOf(value) !== undefined) return "text";
   return value.length > HEX_MAX ? "file" : "hex";
 }
 
 /** Returns the value to write, or `undefined` if the hex input is invalid. */
 export function valueOf({ base, text, file }: Draft): Bytes | undefined {
   if (file !== undefined) return file;
-  const was = decode(base?.value ?? "");
+  const was = textOf(base?.value ?? "");
   return was === undefined ? hex.read(text) : encode(endLinesAs(was, text));
 }

@@ -1,6 +1,7 @@
 /** Shows brief success and error notifications. */
-import { signal } from "@preact/signals";
+import { effect, signal } from "@preact/signals";
 import { ConnectionError, ApiError } from "../api/http";
+import { loginWanted } from "../api/session";
 import { words } from "../words";
 
 interface Notice {
@@ -10,12 +11,16 @@ interface Notice {
 
 const SHOWN_MS = 4000;
 const notice = signal<Notice | undefined>(undefined);
-let timer: ReturnType<typeof setTimeout> | undefined;
+
+// The login form hides notices, so their time starts after it.
+effect(() => {
+  if (!notice.value || loginWanted.value) return;
+  const timer = setTimeout(() => (notice.value = undefined), SHOWN_MS);
+  return () => clearTimeout(timer);
+});
 
 export function notify(text: string, isError = false): void {
   notice.value = { text, isError };
-  clearTimeout(timer);
-  timer = setTimeout(() => (notice.value = undefined), SHOWN_MS);
 }
 
 /** Returns the message to display for an error. */

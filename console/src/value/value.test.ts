@@ -4,7 +4,7 @@ import { goLiteral, rustLiteral, shellWord, toRead, toWrite } from "./copy";
 import { formats, show } from "./format";
 import * as hex from "./hex";
 import { prettyPrint } from "./json";
-import { endLinesAs } from "./lines";
+import { endLinesAs, survivesTextArea } from "./lines";
 
 test("JSON keeps its numbers and its order", () => {
   const text = '{"b":9007199254740993,"a":[1.10,{}],"s":"a,{b}:\\"","b":[]}';
@@ -65,5 +65,6 @@ test("copied snippets quote keys and values", () => {
 test("an edit preserves CRLF line endings", () => {
   expect(endLinesAs("a\r\nb\r\n", "a\nb\nc\n")).toBe("a\r\nb\r\nc\r\n");
   expect(endLinesAs("a\r\nb\r\n", "a\r\nb\r\n")).toBe("a\r\nb\r\n");
+  expect(["a\n", "a\r\n", "a\rb", "a\nb\r\n"].map(survivesTextArea)).toEqual([true, true, false, false]);
   for (const before of ["", "a\nb\n", "a\nb\r\n", "\n\r\n"]) expect(endLinesAs(before, "a\nb")).toBe("a\nb");
 });

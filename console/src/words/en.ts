@@ -160,7 +160,7 @@ export const en = {
     stopped: "The restore stopped early. Keys that are still deleted remain in the list.",
     outcomes: {
       restored: (number: number) => `Restored ${keys(number)}.`,
-      recreated: (number: number) => `Skipped ${keys(number)} that had been created again.`,
+      recreated: (number: number) => `Skipped ${keys(number)} that had changed in the meantime.`,
       compacted: (number: number) => `Skipped ${keys(number)} whose history was compacted.`,
       leaseGone: (number: number) =>
         `Skipped ${keys(number)} whose lease has ended. To include such keys, restore again and select that option.`,

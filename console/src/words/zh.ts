@@ -159,7 +159,7 @@ export const zh: Words = {
     stopped: "恢复已中止，尚未恢复的键仍在列表中。",
     outcomes: {
       restored: (number) => `已恢复 ${keys(number)}。`,
-      recreated: (number) => `跳过 ${keys(number)}：已被重新创建。`,
+      recreated: (number) => `跳过 ${keys(number)}：期间已发生变更。`,
       compacted: (number) => `跳过 ${keys(number)}：历史已被压缩。`,
       leaseGone: (number) => `跳过 ${keys(number)}：租约已结束。如需恢复，请重试并勾选相应选项。`,
       forbidden: (number) => `跳过 ${keys(number)}：无权写入该键或使用其租约。`,
