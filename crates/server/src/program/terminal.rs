@@ -15,7 +15,6 @@ Usage: cetera [flags]   Start a server (by default at http://localhost:2379)
 
 Commands:
   ctl                 Read and write keys and manage a cluster, like etcdctl
-  get, put, ls, ...   Short for ctl get, ctl put, ctl ls and so on
   util                Inspect and restore snapshots offline, like etcdutl
   backup              List, verify and restore continuous backups
   migrate             Check, follow and finalize a migration from etcd
@@ -23,7 +22,6 @@ Commands:
   config              Show the effective configuration: cetera config show
   gateway             Run a TCP proxy in front of a cluster
   grpc-proxy          Run a gRPC proxy that shares watches between clients
-  completion          Print a shell completion script
 
 Common flags:
   --name NAME                     Name of this member
