@@ -9,9 +9,10 @@ use std::time::Instant;
 pub(crate) type Result<T = ()> = std::result::Result<T, String>;
 
 /// The cargo arguments of every debug build in a test run. Other packages or features would recompile dependencies.
-/// The simulator is too slow without optimization, so it has its own profile.
-pub(crate) const WORKSPACE: [&str; 4] =
-    ["--locked", "--workspace", "--exclude=cetera-sim", "--features=cetera/fault-hooks"];
+/// The simulator is too slow without optimization, so it has its own profile. The client without TLS shares its source
+/// with `cetera-etcd`, whose unit tests and examples do not apply to it, so it is built only as a dependency.
+pub(crate) const WORKSPACE: [&str; 5] =
+    ["--locked", "--workspace", "--exclude=cetera-sim", "--exclude=cetera-etcd-plain", "--features=cetera/fault-hooks"];
 
 /// Returns the repository root.
 pub(crate) fn root() -> PathBuf {
