@@ -35,7 +35,7 @@ fn assert_same_output(file: &Path) {
 async fn a_cetera_snapshot_restores_into_etcd() {
     let folder = tempfile::tempdir().expect("a folder");
     for (seed, user) in [(1, None), (2, ROOT)] {
-        let server = Server::start().expect("a server");
+        let server = keeping_alarms().start().expect("a server");
         let here = server.endpoint();
         fill(&client(here, None), seed).await;
         if user.is_some() {
@@ -49,6 +49,11 @@ async fn a_cetera_snapshot_restores_into_etcd() {
     }
 }
 
+/// Returns the options of a server that, like etcd, never clears a NOSPACE alarm by itself.
+fn keeping_alarms() -> Options {
+    Options::new().flag("nospace-alarm-clears", "false")
+}
+
 /// Restores a snapshot of an etcd to a member, and that one's to an etcd: all three tell the same.
 async fn go_round(etcd: &Etcd, user: Option<(&'static str, &'static str)>, folder: &Path) {
     let from = etcd.endpoints[0].as_str();
@@ -58,7 +63,7 @@ async fn go_round(etcd: &Etcd, user: Option<(&'static str, &'static str)>, folde
     let place = Place::alone().expect("free ports");
     restore_as(&place, ours(), &theirs, &data);
     let server =
-        Options::new().directory(&data).flag("name", &place.name).start().expect("it starts on what was restored");
+        keeping_alarms().directory(&data).flag("name", &place.name).start().expect("it starts on what was restored");
     let here = server.endpoint();
     assert_same((from, user), (here, user)).await;
     save(here, user, &again).await;
