@@ -5,6 +5,7 @@
 
 mod archive;
 mod base;
+mod member;
 mod overlap;
 mod reader;
 mod replay;
@@ -21,6 +22,7 @@ use cetera_state::{State, StateExport};
 
 pub use self::{
     archive::{Archive, Gap, gaps, time_text},
+    member::{Created, create_member},
     reader::{Counts, Observer, Phase, Reader},
     select::Target,
     verify::{Verified, verify},

@@ -66,6 +66,12 @@ bugs! {
     PromotedUnready = "promoted-unready",
     /// A member whose disk was wiped starts as a new member and votes.
     EmptiedMemberVotes = "emptied-member-votes",
+    /// A wiped `auto` member takes its initial ID again if the other members have no leader.
+    WipedMemberKeepsId = "wiped-member-keeps-id",
+    /// The leader replaces a member that it is in contact with, if another process has the same name.
+    ActiveMemberReplaced = "active-member-replaced",
+    /// Only the leader that admitted a learner promotes it.
+    LearnerForgotten = "learner-forgotten",
 
     // Lagging members.
     /// A member keeps its old membership when it installs a snapshot.

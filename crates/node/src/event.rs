@@ -14,6 +14,7 @@ use cetera_state::member::{Member, MemberChange};
 use cetera_state::{Applied, ApplyError, StateExport};
 use cetera_storage::wal::WalBatch;
 
+use crate::auto::{JoinReply, Report};
 use crate::job::{Job, JobDone};
 use crate::migration::Comparison;
 pub use crate::migration::Implementation;
@@ -160,6 +161,10 @@ pub enum Event {
     Archived(Unarchived),
     Job(JobDone),
     Migration(MigrationEvent),
+    /// Asks for this member's report.
+    Report(Ticket),
+    /// An empty process asks to join. The shell has just fetched this report from each of its peer URLs.
+    Join(Ticket, Box<Report>),
     /// The shell is shutting down. The node rejects new requests and fails the waiting ones.
     Stop,
 }
@@ -232,6 +237,8 @@ pub enum Reply {
     Checked(Result<(), AuthError>),
     /// Lease IDs, ordered by expiry.
     Leases(Vec<i64>),
+    Report(Box<Report>),
+    Join(Box<JoinReply>),
     /// The request was rejected or timed out. The [`Rejection`] says whether its outcome is known.
     Rejected(Rejection),
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cetera_raft::CommitNotice;
 use cetera_state::auth::Revocations;
 
+use crate::auto::learners::Attendance;
 use crate::busy::BusyMembers;
 use crate::limits;
 use crate::published::MemberProgress;
@@ -18,6 +19,7 @@ pub(crate) struct Leader {
     pub(crate) id_term: u64,
     /// When this member last tried to hand over because of its slow disk.
     pub(crate) handover_ms: u64,
+    pub(crate) attendance: Attendance,
     pub(crate) busy_members: BusyMembers,
     pub(crate) revocations: Revocations,
     /// The other members' progress as of the last tick.

@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod auto;
 mod busy;
 mod checkpoint_sink;
 mod checkpoints;

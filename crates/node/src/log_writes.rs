@@ -121,6 +121,11 @@ impl LogWrites {
         self.changes.push_back((write, id, reply));
     }
 
+    /// Returns whether a power loss could undo an applied membership change on this member.
+    pub(crate) fn has_unsynced_change(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
     /// Takes the next held response whose write is durable, with its request ID.
     pub(crate) fn next_durable(&mut self) -> Option<(u64, Reply)> {
         let written = self.in_flight.front().map_or(u64::MAX, |write| write.number);

@@ -19,6 +19,7 @@
 //! - Background slices are bounded, and run after the batch's replies have been produced.
 
 mod apply;
+mod auto;
 mod background;
 mod catch_up;
 mod commit_notice;

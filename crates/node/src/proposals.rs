@@ -144,9 +144,13 @@ impl Proposals {
 
     /// Assigns an ID to one of the node's own requests and encodes it. The request bypasses permission checks.
     pub(crate) fn own_request(&mut self, request: pb::InternalRaftRequest) -> (u64, Bytes) {
-        self.own_requests = self.own_requests.wrapping_add(1);
-        let id = self.own_requests | NODE_REQUEST_BIT;
+        let id = self.own_request_id();
         let header = Some(system_header(id));
         (id, pb::InternalRaftRequest { header, ..request }.encode_to_vec().into())
+    }
+
+    pub(crate) fn own_request_id(&mut self) -> u64 {
+        self.own_requests = self.own_requests.wrapping_add(1);
+        self.own_requests | NODE_REQUEST_BIT
     }
 }

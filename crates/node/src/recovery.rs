@@ -52,6 +52,7 @@ pub use self::alone::Forced;
 pub use self::restored::{
     annotate_etcd_entry, create_initial_log, create_restored, write_checkpoint, write_etcd_history,
 };
+use crate::auto::Policy;
 use crate::event::Fatal;
 use crate::evidence;
 use crate::history::HistoryFile;
@@ -83,6 +84,7 @@ pub struct Start {
     pub pre_vote: bool,
     /// See [`NodeConfig::yields_on_stall`].
     pub yields_on_stall: bool,
+    pub joins: Policy,
     /// See [`limits::backlog_bytes`].
     pub backlog_bytes: usize,
     /// A value that differs at every startup.
@@ -124,6 +126,7 @@ impl Default for Start {
             election_ms: 1_000,
             pre_vote: true,
             yields_on_stall: true,
+            joins: Policy::default(),
             backlog_bytes: limits::backlog_bytes(usize::MAX),
             nonce: 0,
             now_ms: 0,
@@ -217,6 +220,23 @@ pub fn open(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Opened, Star
 /// query the other members before creating it.
 pub fn reopen(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start) -> Result<Option<Opened>, StartError> {
     open_or_create(vfs, dir, start, false)
+}
+
+/// Removes the empty log of an interrupted first start, so that the member can be created under another ID. Call this
+/// only after [`reopen`] has returned `None`. Returns the lock on the directory.
+pub fn discard_unfinished(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<DataDir, StartError> {
+    let data_dir = ownership::open(vfs, dir)?;
+    let wal = data_dir.wal_dir();
+    if ownership::had_log(vfs.as_ref(), dir)? {
+        return Err(format!("{}: the write-ahead log has lost its entries; nothing was changed", wal.display()).into());
+    }
+    for name in
+        vfs.list(&wal).map_err(storage)?.iter().filter(|name| name.ends_with(".wal") && datadir::is_wal_file(name))
+    {
+        vfs.remove(&wal.join(name)).map_err(storage)?;
+    }
+    vfs.sync_dir(&wal).map_err(storage)?;
+    Ok(data_dir)
 }
 
 fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> Result<Option<Opened>, StartError> {
@@ -333,6 +353,7 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
         etcd_flags: start.etcd_flags,
         backlog_bytes: start.backlog_bytes,
         yields_on_stall: start.yields_on_stall,
+        joins: start.joins,
     };
     let log = checkpoint.map_or(0, |(_, log)| log);
     let is_broken = corrupt.found.is_some();

@@ -23,6 +23,12 @@ pub struct Archive {
 impl Archive {
     /// Lists the archive, which may be in use. Fails if it has no timeline.
     pub fn load(store: &dyn Store) -> Result<Self, Error> {
+        let missing = || Error::other("there is no backup archive at this location; use the server's --backup-url");
+        Self::find(store)?.ok_or_else(missing)
+    }
+
+    /// Works like [`Archive::load`], but returns `None` if there is no timeline.
+    pub fn find(store: &dyn Store) -> Result<Option<Self>, Error> {
         let mut archive = Self { catalogs: Vec::new(), unreadable: Vec::new() };
         let mut last = 0;
         for number in catalog::numbers(store)? {
@@ -48,10 +54,7 @@ impl Archive {
                 archive.add_damaged(catalog, Error::corrupt(&layout::timeline(number), "it is missing"));
             }
         }
-        if archive.catalogs.is_empty() && archive.unreadable.is_empty() {
-            return Err(Error::other("there is no backup archive at this location; use the server's --backup-url"));
-        }
-        Ok(archive)
+        Ok(Some(archive).filter(|it| !it.catalogs.is_empty() || !it.unreadable.is_empty()))
     }
 
     fn add_damaged(&mut self, mut catalog: Catalog, error: Error) {

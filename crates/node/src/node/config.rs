@@ -3,6 +3,7 @@
 use cetera_state::EtcdFlags;
 use cetera_storage::wal::WalReader;
 
+use crate::auto::Policy;
 use crate::health::Trust;
 use crate::history::{History, HistoryFile};
 use crate::retention::Unarchived;
@@ -33,6 +34,7 @@ pub struct NodeConfig {
     pub backlog_bytes: usize,
     /// Whether a leader with a slow disk hands over to a member with a faster one.
     pub yields_on_stall: bool,
+    pub joins: Policy,
 }
 
 impl NodeConfig {

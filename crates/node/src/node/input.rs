@@ -95,6 +95,10 @@ impl Node {
             }
             Event::Job(done) => self.job_done(done, effects)?,
             Event::Migration(event) => self.on_migration_event(event, effects),
+            Event::Report(ticket) => effects.replies.push((ticket, Reply::Report(self.report().into()))),
+            Event::Join(ticket, applicant) => {
+                effects.replies.push((ticket, Reply::Join(self.admit_applicant(&applicant).into())));
+            }
             Event::Stop => {
                 self.mode = Mode::Stopped;
                 self.proposals.reject_proposed(Rejection::Stopped, &mut effects.replies);
@@ -232,6 +236,7 @@ impl Node {
             self.watch_disks(applied_before, effects);
             self.check_freshness(has_applied, effects);
             self.refresh_progress();
+            self.tend_learners();
             self.release_held(effects);
             self.leases.expire_delayed(now_ms, &mut effects.replies);
         }

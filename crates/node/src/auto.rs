@@ -1,0 +1,29 @@
+//! Decides how members bootstrap, join and replace themselves under `--initial-cluster-state=auto`.
+//!
+//! Every process describes itself in a [`Report`]. The shell collects these into a [`Survey`], and acts on the decision:
+//!
+//! - An [`Applicant`] is a process without data. It asks the leader to admit it, or bootstraps with the others.
+//! - The leader turns each request into one membership change, and later promotes the learner.
+//! - A member with data learns from [`review`] that it was removed, and from [`is_safe_to_be_ready`] that a rolling
+//!   restart may continue.
+//!
+//! Invariants:
+//!
+//! - An applicant takes an initial member's ID only if no election has begun, so a member that voted or acknowledged
+//!   entries and then lost its disk never returns as the same voter.
+//! - The leader never removes a member that it is in contact with.
+//! - The member list alone records the progress of a replacement, so any leader can continue it.
+
+pub(crate) mod admission;
+mod applicant;
+pub(crate) mod learners;
+mod report;
+mod review;
+mod status;
+
+pub use self::admission::{JoinReply, Outcome, Policy};
+pub use self::applicant::{Applicant, Joined, Plan, Step};
+pub use self::learners::is_automatic;
+pub use self::report::{Listed, Phase, Report, Silence, Survey};
+pub use self::review::{Removal, Verdict, check_identity, is_safe_to_be_ready, review};
+pub use self::status::Status;

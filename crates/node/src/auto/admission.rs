@@ -1,0 +1,230 @@
+//! Decides on the leader whether an empty process may join, and which membership change comes next.
+//!
+//! A replacement takes three changes: add a pending learner, remove the old member, and give the learner its URLs. The
+//! peer URL therefore never leaves the member list, and stays trusted if the leader or the applicant dies in between.
+//! Each change needs a new request, for which the shell has just fetched the applicant's report from that URL.
+
+use cetera_bugs::{Bug, is_injected};
+use cetera_proto::raftpb::{ConfChange, ConfChangeType};
+use cetera_state::member::{Member, Membership, write_addition, write_member, write_promotion};
+
+use super::learners::{Attendance, claimed_urls, is_automatic, is_pending, pending_urls};
+use super::report::{Listed, Phase, Report, label, overlap};
+use crate::published::MemberProgress;
+
+/// The rounds without contact before a member is replaced at its own address. Two span a whole election timeout.
+const REPLACEMENT_ROUNDS: u32 = 2;
+/// The same for another address, where the applicant's presence does not show that the member is gone.
+const DISPLACEMENT_ROUNDS: u32 = 10;
+/// Bounds the growth of a cluster whose hosts get a new name at every start.
+const MEMBERS_MAX: usize = 32;
+
+/// The flags that govern joins while this member leads.
+#[derive(Copy, Clone, Debug, Default)]
+pub struct Policy {
+    /// Whether this member runs with `auto`. Otherwise it admits only replacements at a member's own address.
+    pub is_auto: bool,
+    /// See [`Policy::hash_token`].
+    pub token: u64,
+    /// Whether every peer connection needs a certificate from a configured CA.
+    pub verifies_peers: bool,
+    /// How many members may catch up at once. Learners that an operator added do not count.
+    pub max_learners: usize,
+}
+
+impl Policy {
+    pub fn hash_token(token: &str) -> u64 {
+        cetera_state::id::member_id(&[], token, None)
+    }
+}
+
+#[derive(Copy, Clone, Debug, Eq, PartialEq, prost::Enumeration)]
+pub enum Outcome {
+    /// The applicant cannot join now.
+    Refused = 0,
+    /// A change is in progress, so the applicant should ask again soon.
+    InProgress = 1,
+    /// A running member at another address has the applicant's name.
+    Duplicate = 2,
+    /// The applicant's ID was removed in the meantime, so it must choose another.
+    Expired = 3,
+    Accepted = 4,
+}
+
+/// The leader's response to an applicant.
+#[derive(Clone, Eq, PartialEq, prost::Message)]
+pub struct JoinReply {
+    #[prost(enumeration = "Outcome", tag = "1")]
+    pub outcome: i32,
+    /// Becomes the applicant's [`Report::problem`].
+    #[prost(string, tag = "2")]
+    pub reason: String,
+    /// The ID in the report that the leader acted on. Another process may be listening at the applicant's URL.
+    #[prost(fixed64, tag = "3")]
+    pub applicant: u64,
+    /// The ID to join under.
+    #[prost(fixed64, tag = "4")]
+    pub member_id: u64,
+    #[prost(message, repeated, tag = "5")]
+    pub members: Vec<Listed>,
+}
+
+impl JoinReply {
+    pub fn refused(reason: impl Into<String>) -> JoinReply {
+        JoinReply::new(Outcome::Refused, reason)
+    }
+
+    pub(crate) fn in_progress() -> JoinReply {
+        JoinReply::new(Outcome::InProgress, "It is joining the cluster.")
+    }
+
+    fn new(outcome: Outcome, reason: impl Into<String>) -> JoinReply {
+        JoinReply { outcome: outcome.into(), reason: reason.into(), ..JoinReply::default() }
+    }
+}
+
+/// A membership change that the leader makes by itself.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Action {
+    Add(Member),
+    Update(Member),
+    Remove(u64),
+    Promote(u64),
+}
+
+impl Action {
+    pub(crate) fn entry(&self, request_id: u64) -> ConfChange {
+        let (kind, node_id, context) = match self {
+            // The leader has already applied its limit on learners.
+            Action::Add(it) => (ConfChangeType::ConfChangeAddLearnerNode, it.id, write_addition(it, 2 * MEMBERS_MAX)),
+            Action::Update(it) => (ConfChangeType::ConfChangeUpdateNode, it.id, write_member(it)),
+            Action::Remove(id) => (ConfChangeType::ConfChangeRemoveNode, *id, Vec::new()),
+            Action::Promote(id) => (ConfChangeType::ConfChangeAddNode, *id, write_promotion(*id)),
+        };
+        ConfChange { id: request_id, r#type: kind as i32, node_id, context: context.into() }
+    }
+}
+
+/// The view of a leader that has a quorum and no change in progress.
+pub(crate) struct Admission<'a> {
+    pub(crate) cluster_id: u64,
+    pub(crate) policy: Policy,
+    pub(crate) is_auth_enabled: bool,
+    pub(crate) membership: &'a Membership,
+    /// All members except the leader.
+    pub(crate) progress: &'a [MemberProgress],
+    pub(crate) attendance: &'a Attendance,
+}
+
+impl Admission<'_> {
+    /// Returns the next change for `applicant`, or the response if there is none to make.
+    pub(crate) fn next_action(&self, applicant: &Report) -> Result<Action, JoinReply> {
+        let Report { name, peer_urls: urls, member_id, .. } = applicant;
+        if applicant.phase() != Phase::Empty || applicant.joins != self.cluster_id || !is_automatic(*member_id) {
+            return Err(JoinReply::refused(OTHER_PROCESS));
+        }
+        // The second ID is not automatic. It replaces a learner that an operator added, which must stay a learner.
+        let ids = [*member_id, member_id ^ 1];
+        if ids.iter().any(|id| self.membership.removed().contains(id)) {
+            return Err(JoinReply { outcome: Outcome::Expired.into(), ..JoinReply::in_progress() });
+        }
+        let members = self.membership.list();
+        let own = members.iter().find(|member| ids.contains(&member.id));
+        let is_predecessor = |it: &&Member| it.name == *name || overlap(&claimed_urls(it), urls);
+        let old: Vec<&Member> = members.iter().filter(|it| !ids.contains(&it.id)).filter(is_predecessor).collect();
+        let is_unused = |it: &Member| self.progress_of(it.id).is_some_and(|it| it.matched == 0 && !it.is_active);
+        match (own, &old[..]) {
+            (Some(own), _) if !is_pending(own) => return Err(self.accept(own.id)),
+            // An operator has added this learner, and needs its ID to promote it.
+            (None, [it]) if it.is_learner && !it.is_started() && it.peer_urls == *urls && is_unused(it) => {
+                return Err(self.accept(it.id));
+            }
+            _ => {}
+        }
+        old.iter().try_for_each(|member| self.check_replaceable(member, applicant))?;
+        let learner =
+            |id, peer_urls| Member { id, peer_urls, is_learner: true, name: name.clone(), ..Member::default() };
+        if let Some(own) = own {
+            return Ok(old
+                .first()
+                .map_or_else(|| Action::Update(learner(own.id, urls.clone())), |it| Action::Remove(it.id)));
+        }
+        let holds_urls = |it: &Member| urls.iter().all(|url| claimed_urls(it).contains(url));
+        if !old.iter().any(|it| holds_urls(it)) {
+            self.check_new_address(applicant)?;
+        }
+        // An applicant that keeps restarting must not accumulate pending learners.
+        let is_spare = |it: &Member| is_pending(it) && old.iter().any(|other| other.id != it.id && holds_urls(other));
+        if let Some(spare) = old.iter().find(|it| is_spare(it)) {
+            return Ok(Action::Remove(spare.id));
+        }
+        let is_joining = |it: &&Member| {
+            it.is_learner && is_automatic(it.id) && self.attendance.silent_rounds(it.id) < DISPLACEMENT_ROUNDS
+        };
+        if members.iter().filter(is_joining).filter(|it| !old.contains(it)).count() >= self.policy.max_learners.max(1) {
+            return Err(JoinReply::refused("It will join when the member before it has caught up."));
+        }
+        let id = ids[usize::from(old.iter().any(|it| it.is_learner && !is_automatic(it.id)))];
+        Ok(Action::Add(learner(id, if old.is_empty() { urls.clone() } else { pending_urls(id, urls) })))
+    }
+
+    fn check_replaceable(&self, member: &Member, applicant: &Report) -> Result<(), JoinReply> {
+        let (id, is_elsewhere) = (member.id, !overlap(&claimed_urls(member), &applicant.peer_urls));
+        if member.is_started() && member.name != applicant.name {
+            return Err(JoinReply::refused(format!(
+                "Its peer URL belongs to the member {}. Correct --name, or run `etcdctl member remove {id:x}`.",
+                label(&member.name, id)
+            )));
+        }
+        if is_injected(Bug::ActiveMemberReplaced) && self.progress_of(id).is_some() {
+            return Ok(());
+        }
+        let is_active = self.progress_of(id).is_none_or(|progress| progress.is_active);
+        if is_elsewhere && (is_active || !applicant.may_displace) {
+            let reason = format!(
+                "Duplicate name: a member at another address is already called {}. Correct --name, or run `etcdctl \
+                 member remove {id:x}` to replace that member.",
+                member.name
+            );
+            return Err(JoinReply::new(Outcome::Duplicate, reason));
+        }
+        let rounds = if is_elsewhere { DISPLACEMENT_ROUNDS } else { REPLACEMENT_ROUNDS };
+        if is_active || self.attendance.silent_rounds(id) < rounds {
+            return Err(JoinReply::refused(format!(
+                "It will replace member {id:x} once the leader has lost contact with that member."
+            )));
+        }
+        Ok(())
+    }
+
+    /// Checks an address that no member has. Joining hands over all data.
+    fn check_new_address(&self, applicant: &Report) -> Result<(), JoinReply> {
+        let is_secure = |url: &String| url.starts_with("https://") || url.starts_with("unixs://");
+        let is_verified = self.policy.verifies_peers && applicant.peer_urls.iter().all(is_secure);
+        Err(JoinReply::refused(if !self.policy.is_auto {
+            "The leader does not admit new members. Run every member with --initial-cluster-state=auto."
+        } else if applicant.token != self.policy.token {
+            "Its --initial-cluster-token differs from the leader's. Correct the token, or --initial-cluster if that \
+             lists another cluster."
+        } else if self.is_auth_enabled && !is_verified {
+            "Authentication is enabled, so a new peer URL needs a verified peer certificate. Use peer TLS with \
+             --peer-trusted-ca-file, or run `etcdctl member add --learner` and then `etcdctl member promote`."
+        } else if self.membership.list().len() >= MEMBERS_MAX {
+            "The cluster has too many members. Remove those that no longer exist."
+        } else {
+            return Ok(());
+        }))
+    }
+
+    fn accept(&self, member_id: u64) -> JoinReply {
+        let members = self.membership.list().iter().map(Listed::of).collect();
+        JoinReply { outcome: Outcome::Accepted.into(), member_id, members, ..JoinReply::in_progress() }
+    }
+
+    fn progress_of(&self, member: u64) -> Option<&MemberProgress> {
+        self.progress.iter().find(|progress| progress.member == member)
+    }
+}
+
+pub(super) const OTHER_PROCESS: &str =
+    "Another process responds at its peer URL. Check for a duplicate name, a duplicate address or a stale DNS record.";

@@ -1,0 +1,293 @@
+//! Decides what a process without data does: join a cluster, bootstrap one, or wait.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetera_bugs::{Bug, is_injected};
+use cetera_rng::Rng;
+use cetera_state::EMPTY_ORIGIN;
+use cetera_state::member::Member;
+
+use super::admission::{JoinReply, OTHER_PROCESS, Outcome};
+use super::learners::automatic_id;
+use super::report::{Phase, Report, Silence, Survey, label};
+use super::status::recovery_advice;
+
+/// The election timeouts before a bootstrap, in which members that the list omits can dial this process.
+const LISTENING_ELECTIONS: u64 = 1;
+/// How long a caller is remembered, unless it turns out to list this process.
+const CALLER_MS: u64 = 10_000;
+/// The delay before the backup is read again after a failure or a disagreement.
+const PREPARE_AGAIN_MS: u64 = 10_000;
+/// The limit on callers, and on learned URLs.
+const URLS_MAX: usize = 64;
+
+/// An applicant's flags and the state of its data directory.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The members in `--initial-cluster`.
+    pub members: Vec<Member>,
+    /// This process's entry in that list.
+    pub own: Member,
+    pub cluster_id: u64,
+    /// See [`super::Policy::hash_token`].
+    pub token: u64,
+    /// `--initial-cluster-bootstrap`.
+    pub may_bootstrap: bool,
+    /// Whether the directory holds data that was set aside after a removal.
+    pub was_removed: bool,
+    pub election_ms: u64,
+}
+
+/// The shell's next action. It then takes another survey, except after `Bootstrap`.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Step {
+    /// The applicant's report has the reason.
+    Wait,
+    /// Ask the leader at this URL, and pass its response to [`Applicant::replied`].
+    Join(String),
+    /// Check the backup, stage a restore if that is enabled, and call [`Applicant::prepared`].
+    Prepare,
+    /// Start as an initial member on the prepared state.
+    Bootstrap,
+}
+
+/// The identity with which an admitted applicant creates its data directory.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Joined {
+    pub member_id: u64,
+    pub cluster_id: u64,
+    pub others: Vec<Member>,
+}
+
+#[derive(Debug)]
+pub struct Applicant {
+    plan: Plan,
+    report: Report,
+    rng: Rng,
+    started_ms: u64,
+    /// The URLs of unlisted members that dialed this process, and when they last did.
+    callers: BTreeMap<String, u64>,
+    /// The URLs of other members of this process's cluster, which the list may omit.
+    learned: BTreeSet<String>,
+    /// Whether the cluster is known to have existed.
+    knows_data: bool,
+    /// When the last preparation ended, and its origin or problem.
+    prepared: Option<(u64, Result<u64, String>)>,
+}
+
+impl Applicant {
+    /// `nonce` must be random.
+    pub fn new(plan: Plan, nonce: u64, now_ms: u64) -> Applicant {
+        let mut rng = Rng::new(nonce);
+        let report = Report {
+            phase: Phase::Empty.into(),
+            name: plan.own.name.clone(),
+            peer_urls: plan.own.peer_urls.clone(),
+            member_id: automatic_id(rng.next_u64()),
+            cluster_id: plan.cluster_id,
+            token: plan.token,
+            // A member that was displaced must not displace its successor.
+            may_displace: !plan.was_removed,
+            problem: LOOKING.to_owned(),
+            ..Report::default()
+        };
+        let (callers, learned, knows_data) = (BTreeMap::new(), BTreeSet::new(), plan.was_removed);
+        Applicant { plan, report, rng, started_ms: now_ms, callers, learned, knows_data, prepared: None }
+    }
+
+    pub fn report(&self) -> &Report {
+        &self.report
+    }
+
+    /// Returns the URLs to survey, including this process's own.
+    pub fn urls(&self) -> BTreeSet<String> {
+        self.listed_urls().chain(&self.learned).chain(self.callers.keys()).cloned().collect()
+    }
+
+    /// Records that a member with these peer URLs dialed this process.
+    pub fn called_by(&mut self, urls: &[String], now_ms: u64) {
+        if self.listed_urls().any(|url| urls.contains(url)) {
+            return;
+        }
+        for url in urls {
+            if self.callers.len() < URLS_MAX || self.callers.contains_key(url) {
+                self.callers.insert(url.clone(), now_ms);
+            }
+        }
+    }
+
+    /// Decides from a survey of [`Applicant::urls`] that began after the previous step.
+    pub fn decide(&mut self, survey: &Survey, now_ms: u64) -> Step {
+        self.callers.retain(|_, called_ms| now_ms < *called_ms + CALLER_MS);
+        let holders = self.holders(survey);
+        let decided = match holders.is_empty() {
+            true => self.bootstrap(survey, now_ms),
+            false => self.join(&holders),
+        };
+        decided.unwrap_or_else(|problem| {
+            (self.report.problem, self.report.joins) = (problem, 0);
+            Step::Wait
+        })
+    }
+
+    /// Takes the origin of the state to bootstrap from, or the reason that there is none.
+    pub fn prepared(&mut self, result: Result<u64, String>, now_ms: u64) {
+        let refuse = |cause: &str, remedy: &str| {
+            Err(format!(
+                "Every member is empty, and it will not create an empty cluster, because {cause}. Bring back the \
+                 volumes or restore a backup. To start over without the data, {remedy}."
+            ))
+        };
+        let result = match result {
+            Ok(EMPTY_ORIGIN) if self.plan.was_removed => {
+                refuse("its data directory holds a removed member's data", "move that data away and restart it")
+            }
+            Ok(EMPTY_ORIGIN) if !self.plan.may_bootstrap => {
+                refuse("--initial-cluster-bootstrap is false", "restart the members without that flag")
+            }
+            Ok(EMPTY_ORIGIN) if self.knows_data => refuse("it has seen this cluster with data", "restart the members"),
+            result => result,
+        };
+        self.report.origin = *result.as_ref().unwrap_or(&0);
+        self.prepared = Some((now_ms, result));
+    }
+
+    /// Takes the leader's response, and returns this member's identity once it is admitted.
+    pub fn replied(&mut self, reply: JoinReply) -> Option<Joined> {
+        let outcome = reply.outcome();
+        if outcome != Outcome::Refused && reply.applicant != self.report.member_id {
+            OTHER_PROCESS.clone_into(&mut self.report.problem);
+            return None;
+        }
+        self.report.problem = reply.reason;
+        match outcome {
+            Outcome::Refused | Outcome::InProgress => {}
+            // Otherwise this process would take over as soon as that member restarts.
+            Outcome::Duplicate => self.report.may_displace = false,
+            Outcome::Expired => self.report.member_id = automatic_id(self.rng.next_u64()),
+            Outcome::Accepted => {
+                let others = reply.members.into_iter().filter(|member| member.id != reply.member_id);
+                let others = others.map(|it| Member { id: it.id, peer_urls: it.peer_urls, ..Member::default() });
+                return Some(Joined {
+                    member_id: reply.member_id,
+                    cluster_id: self.report.joins,
+                    others: others.collect(),
+                });
+            }
+        }
+        None
+    }
+
+    fn listed_urls(&self) -> impl Iterator<Item = &String> {
+        self.plan.members.iter().flat_map(|member| &member.peer_urls)
+    }
+
+    /// Returns the peers that may hold data. A caller counts only if it lists this process, because it may be dialing an
+    /// address that its cluster no longer owns.
+    fn holders<'a>(&self, survey: &'a Survey) -> Vec<(&'a String, &'a Report)> {
+        let is_known = |url: &String| self.listed_urls().chain(&self.learned).any(|known| known == url);
+        let members = survey.reports().filter(|(_, report)| report.phase() == Phase::Member);
+        members.filter(|(url, report)| is_known(url) || report.lists(&self.report.peer_urls)).collect()
+    }
+
+    fn join(&mut self, holders: &[(&String, &Report)]) -> Result<Step, String> {
+        (self.knows_data, self.prepared, self.report.origin) = (true, None, 0);
+        for (url, report) in holders {
+            let leader_urls = report.member(report.leader).into_iter().flat_map(|leader| &leader.peer_urls);
+            self.learned.extend(leader_urls.chain([*url]).take(URLS_MAX - self.learned.len()).cloned());
+        }
+        let led = holders.iter().filter(|(_, report)| report.leader != 0);
+        let Some((url, leader)) = led.clone().max_by_key(|(_, report)| (report.has_quorum, report.last_term)) else {
+            if is_injected(Bug::WipedMemberKeepsId) {
+                return Ok(Step::Bootstrap);
+            }
+            let advice = recovery_advice(holders.iter().map(|(_, report)| *report));
+            return Err(format!("It cannot join, because the cluster has data but no quorum. {advice}"));
+        };
+        if let Some((_, other)) = led.clone().find(|(_, report)| !report.shares_history(leader)) {
+            return Err(format!(
+                "It cannot join, because {} and {} belong to different clusters. Correct --initial-cluster, or stop \
+                 the member that has the wrong data.",
+                leader.label(),
+                other.label()
+            ));
+        }
+        if leader.is_migrating {
+            return Err(MIGRATING.to_owned());
+        }
+        if leader.leader != leader.member_id {
+            return Err("It is waiting for the leader, which is unreachable or runs an older release.".to_owned());
+        }
+        self.report.joins = leader.cluster_id;
+        Ok(Step::Join((*url).clone()))
+    }
+
+    fn bootstrap(&mut self, survey: &Survey, now_ms: u64) -> Result<Step, String> {
+        let peers = self.empty_peers(survey)?;
+        if now_ms < self.started_ms + LISTENING_ELECTIONS * self.plan.election_ms {
+            return Err(LOOKING.to_owned());
+        }
+        let differs = |origin: u64| peers.iter().find(|peer| ![0, origin].contains(&peer.origin));
+        let is_due = |(at_ms, result): &(u64, Result<u64, String>)| {
+            now_ms >= at_ms + PREPARE_AGAIN_MS && !result.as_ref().is_ok_and(|origin| differs(*origin).is_none())
+        };
+        let Some((_, result)) = self.prepared.as_ref().filter(|prepared| !is_due(prepared)) else {
+            if self.prepared.is_none() {
+                PREPARING.clone_into(&mut self.report.problem);
+            }
+            self.report.origin = 0;
+            return Ok(Step::Prepare);
+        };
+        if let Some(peer) = differs(result.clone()?) {
+            return Err(format!(
+                "It would start from other data than {}. Give every member the same backup flags or restore the same \
+                 snapshot on each, and stop any cluster that still writes to the backup.",
+                peer.label()
+            ));
+        }
+        match peers.iter().find(|peer| peer.origin == 0) {
+            Some(peer) => Err(format!("It is ready to start the cluster, and is waiting for {}.", peer.label())),
+            None => Ok(Step::Bootstrap),
+        }
+    }
+
+    /// Returns the other listed members, if all of them describe the same new cluster and no other member may have data.
+    fn empty_peers<'a>(&self, survey: &'a Survey) -> Result<Vec<&'a Report>, String> {
+        let (mut peers, mut problems) = (Vec::new(), Vec::new());
+        for member in &self.plan.members {
+            let problem = match survey.of(&member.peer_urls) {
+                Ok(report) if *member == self.plan.own && report.member_id == self.report.member_id => continue,
+                Ok(_) if *member == self.plan.own => return Err(OTHER_PROCESS.to_owned()),
+                Ok(report) if report.name != member.name => "has another --name",
+                Ok(report) if report.cluster_id != self.plan.cluster_id => {
+                    "has a different --initial-cluster or --initial-cluster-token"
+                }
+                Ok(report) => {
+                    peers.push(report);
+                    continue;
+                }
+                Err(Silence::Unreachable) => "is unreachable",
+                Err(Silence::Unsupported) => "runs etcd or an older release",
+                Err(Silence::Misdirected) => "responds with another peer URL than --initial-cluster lists",
+            };
+            problems.push(format!("{} {problem}", label(&member.name, member.id)));
+        }
+        let mut unlisted = self.learned.iter().chain(self.callers.keys());
+        if problems.is_empty() && unlisted.any(|url| survey.of(std::slice::from_ref(url)).is_err()) {
+            problems.push("a member that --initial-cluster omits is unreachable".to_owned());
+        }
+        if problems.is_empty() {
+            return Ok(peers);
+        }
+        problems.sort();
+        Err(format!(
+            "It is waiting for a cluster to join, or for every member to confirm that it is empty: {}.",
+            problems.join("; ")
+        ))
+    }
+}
+
+const LOOKING: &str = "It is looking for its cluster.";
+const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
+const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Add it manually, and start it \
+                         with --initial-cluster-state=existing.";

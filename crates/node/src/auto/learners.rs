@@ -1,0 +1,118 @@
+//! Recognizes the learners that joined by themselves, and decides when the leader promotes or removes them.
+//!
+//! The member list has etcd's format, so two conventions carry the extra state. The ID of such a learner ends in a
+//! checksum of its first half. While the member that it replaces still has its peer URLs, it is *pending*: it holds
+//! those URLs with a suffix, which makes them unique and keeps members from dialing them.
+
+use std::collections::BTreeMap;
+
+use cetera_bugs::{Bug, is_injected};
+use cetera_rng::Rng;
+use cetera_state::member::Member;
+
+use super::admission::Action;
+use super::report::overlap;
+use crate::published::MemberProgress;
+
+/// A learner is promoted after keeping up for this many election timeouts.
+const PROMOTION_ROUNDS: u32 = 3;
+/// A learner is removed after this many election timeouts without contact. If it returns, it joins again.
+const ABANDONED_ROUNDS: u32 = 60;
+const PENDING: &str = "/pending-";
+
+/// Derives the ID of a learner that the leader promotes without being asked.
+pub(super) fn automatic_id(random: u64) -> u64 {
+    let high = (random >> 32).max(1);
+    high << 32 | Rng::new(high).next_u64() >> 32
+}
+
+/// Returns whether this member ID belongs to a member that joined by itself.
+pub fn is_automatic(id: u64) -> bool {
+    id == automatic_id(id)
+}
+
+pub(super) fn pending_urls(id: u64, urls: &[String]) -> Vec<String> {
+    urls.iter().map(|url| format!("{url}{PENDING}{id:x}")).collect()
+}
+
+pub(super) fn is_pending(member: &Member) -> bool {
+    claimed_urls(member) != member.peer_urls
+}
+
+/// Returns the member's peer URLs without the suffix of a pending learner.
+pub(super) fn claimed_urls(member: &Member) -> Vec<String> {
+    let suffix = format!("{PENDING}{:x}", member.id);
+    member.peer_urls.iter().map(|url| url.strip_suffix(&suffix).unwrap_or(url).to_owned()).collect()
+}
+
+/// The leader's record of the other members in its term. It takes one sample, or round, per election timeout.
+#[derive(Debug, Default)]
+pub(crate) struct Attendance {
+    term: u64,
+    pub(crate) due_ms: u64,
+    /// The commit index at the last round.
+    committed: u64,
+    members: BTreeMap<u64, Streak>,
+    /// Injected bug: the learners that this leader added.
+    pub(crate) added: Vec<u64>,
+}
+
+/// Consecutive rounds.
+#[derive(Copy, Clone, Debug, Default)]
+struct Streak {
+    silent: u32,
+    current: u32,
+}
+
+impl Attendance {
+    pub(crate) fn enter(&mut self, term: u64) {
+        if self.term != term {
+            *self = Attendance { term, ..Attendance::default() };
+        }
+    }
+
+    pub(crate) fn sample(&mut self, progress: &[MemberProgress], committed: u64, is_fenced: impl Fn(u64) -> bool) {
+        let next = |it: &MemberProgress| {
+            let last = self.streak(it.member);
+            let count = |rounds: u32, continues: bool| if continues { rounds.saturating_add(1) } else { 0 };
+            let is_current = self.keeps_up(it) && !is_fenced(it.member);
+            (it.member, Streak { silent: count(last.silent, !it.is_active), current: count(last.current, is_current) })
+        };
+        self.members = progress.iter().map(next).collect();
+        self.committed = committed;
+    }
+
+    fn keeps_up(&self, progress: &MemberProgress) -> bool {
+        progress.is_active && !progress.in_snapshot && progress.matched >= self.committed
+    }
+
+    pub(crate) fn is_current(&self, progress: &MemberProgress) -> bool {
+        self.keeps_up(progress) || progress.is_active && self.streak(progress.member).current > 0
+    }
+
+    pub(super) fn silent_rounds(&self, member: u64) -> u32 {
+        self.streak(member).silent
+    }
+
+    fn streak(&self, member: u64) -> Streak {
+        self.members.get(&member).copied().unwrap_or_default()
+    }
+
+    /// Returns the change that is due after a round. If `keeps_urls` is set, a peer URL could not be admitted again, so
+    /// the last learner that holds it stays.
+    pub(crate) fn next_action(&self, members: &[Member], keeps_urls: bool) -> Option<Action> {
+        let is_ours = |id| !is_injected(Bug::LearnerForgotten) || self.added.contains(&id);
+        let learners = members.iter().filter(|it| it.is_learner && is_ours(it.id));
+        learners.filter(|it| is_automatic(it.id) || is_pending(it)).find_map(|learner| {
+            let Streak { silent, current } = self.streak(learner.id);
+            let shares_url = |it: &Member| it.id != learner.id && overlap(&claimed_urls(it), &claimed_urls(learner));
+            if current >= PROMOTION_ROUNDS {
+                Some(Action::Promote(learner.id))
+            } else if silent >= ABANDONED_ROUNDS && (!keeps_urls || members.iter().any(shares_url)) {
+                Some(Action::Remove(learner.id))
+            } else {
+                None
+            }
+        })
+    }
+}

@@ -1,0 +1,177 @@
+//! Defines the report in which a process describes itself to the other members. It is sent as a protobuf message.
+
+use std::collections::BTreeMap;
+
+use cetera_state::member::Member;
+
+use super::learners::claimed_urls;
+use crate::history::History;
+
+#[derive(Copy, Clone, Debug, Eq, PartialEq, prost::Enumeration)]
+pub enum Phase {
+    /// The process may hold data. Unknown values also decode as this one.
+    Member = 0,
+    /// It has no data directory yet.
+    Empty = 1,
+    /// It is an initial member that has not taken part in an election.
+    Unstarted = 2,
+}
+
+#[derive(Clone, Eq, PartialEq, prost::Message)]
+pub struct Report {
+    #[prost(enumeration = "Phase", tag = "1")]
+    pub phase: i32,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// Empty if the member's own addition is not in its log yet.
+    #[prost(string, repeated, tag = "3")]
+    pub peer_urls: Vec<String>,
+    /// An empty process reports the ID that it wants to join under.
+    #[prost(fixed64, tag = "4")]
+    pub member_id: u64,
+    /// An empty process reports the ID of the cluster that its flags describe.
+    #[prost(fixed64, tag = "5")]
+    pub cluster_id: u64,
+    /// See [`History`]. An empty process reports the origin that it is prepared to bootstrap from, or 0.
+    #[prost(fixed64, tag = "6")]
+    pub origin: u64,
+    #[prost(fixed64, tag = "7")]
+    pub history_id: u64,
+    #[prost(fixed64, tag = "8")]
+    pub branch: u64,
+    /// Sentences that say why the process waits or is impaired. Any client can read them, so they contain no addresses.
+    #[prost(string, tag = "9")]
+    pub problem: String,
+
+    #[prost(message, repeated, tag = "10")]
+    pub members: Vec<Listed>,
+    #[prost(fixed64, repeated, tag = "11")]
+    pub removed: Vec<u64>,
+    /// The leader, or 0 if this member is stale.
+    #[prost(fixed64, tag = "12")]
+    pub leader: u64,
+    /// Whether this member leads, is in contact with a quorum, and would keep its member list after a power loss.
+    #[prost(bool, tag = "13")]
+    pub has_quorum: bool,
+    #[prost(uint64, tag = "14")]
+    pub last_term: u64,
+    #[prost(uint64, tag = "15")]
+    pub last_index: u64,
+    /// The types of the active alarms.
+    #[prost(int32, repeated, tag = "16")]
+    pub alarms: Vec<i32>,
+    #[prost(bool, tag = "17")]
+    pub is_migrating: bool,
+
+    /// The cluster that an empty process asks to join, or 0.
+    #[prost(fixed64, tag = "18")]
+    pub joins: u64,
+    /// A hash of its `--initial-cluster-token`.
+    #[prost(fixed64, tag = "19")]
+    pub token: u64,
+    /// Whether it may replace a member that has the same name at another address.
+    #[prost(bool, tag = "20")]
+    pub may_displace: bool,
+}
+
+/// An entry of a member list. Only a leader sets `is_active` and `is_current`.
+#[derive(Clone, Eq, PartialEq, prost::Message)]
+pub struct Listed {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(string, repeated, tag = "3")]
+    pub peer_urls: Vec<String>,
+    #[prost(bool, tag = "4")]
+    pub is_learner: bool,
+    /// Whether the leader is in contact with it.
+    #[prost(bool, tag = "5")]
+    pub is_active: bool,
+    /// Whether it keeps up with the log and is not fenced.
+    #[prost(bool, tag = "6")]
+    pub is_current: bool,
+}
+
+/// The reason that a peer URL returned no report.
+#[derive(Copy, Clone, Debug, Eq, PartialEq)]
+pub enum Silence {
+    Unreachable,
+    /// etcd or an older release listens there.
+    Unsupported,
+    /// The process there has other peer URLs, because a list or a DNS record is wrong.
+    Misdirected,
+}
+
+/// The result of asking each peer URL for its report.
+#[derive(Clone, Debug, Default)]
+pub struct Survey(BTreeMap<String, Result<Report, Silence>>);
+
+impl Survey {
+    pub fn insert(&mut self, url: String, response: Result<Report, Silence>) {
+        let is_misdirected = response.as_ref().is_ok_and(|it| !it.peer_urls.is_empty() && !it.peer_urls.contains(&url));
+        self.0.insert(url, if is_misdirected { Err(Silence::Misdirected) } else { response });
+    }
+
+    /// Returns the report from any of a member's URLs.
+    pub fn of(&self, urls: &[String]) -> Result<&Report, Silence> {
+        let responses = urls.iter().filter_map(|url| self.0.get(url));
+        let best = responses.min_by_key(|response| response.is_err());
+        best.ok_or(Silence::Unreachable)?.as_ref().map_err(|silence| *silence)
+    }
+
+    pub fn reports(&self) -> impl Iterator<Item = (&String, &Report)> + Clone {
+        self.0.iter().filter_map(|(url, response)| Some((url, response.as_ref().ok()?)))
+    }
+}
+
+impl Report {
+    pub fn history(&self) -> History {
+        History { origin: self.origin, id: self.history_id, branch: self.branch }
+    }
+
+    pub fn member(&self, id: u64) -> Option<&Listed> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// Returns whether a member has one of `urls`.
+    pub fn lists(&self, urls: &[String]) -> bool {
+        self.members.iter().any(|member| overlap(&member.peer_urls, urls))
+    }
+
+    /// Returns whether both processes are members of one cluster and history.
+    pub fn shares_history(&self, other: &Report) -> bool {
+        ![self.phase(), other.phase()].contains(&Phase::Empty)
+            && self.cluster_id == other.cluster_id
+            && self.history().conflict_with(other.history()).is_none()
+    }
+
+    pub(super) fn label(&self) -> String {
+        label(&self.name, self.member_id)
+    }
+}
+
+impl Listed {
+    pub fn of(member: &Member) -> Listed {
+        Listed {
+            id: member.id,
+            name: member.name.clone(),
+            peer_urls: claimed_urls(member),
+            is_learner: member.is_learner,
+            ..Listed::default()
+        }
+    }
+
+    pub(super) fn label(&self) -> String {
+        label(&self.name, self.id)
+    }
+}
+
+/// Names a member in a sentence.
+pub(super) fn label(name: &str, id: u64) -> String {
+    if name.is_empty() { format!("{id:x}") } else { name.to_owned() }
+}
+
+pub(super) fn overlap(urls: &[String], others: &[String]) -> bool {
+    urls.iter().any(|url| others.contains(url))
+}

@@ -1,0 +1,119 @@
+//! Makes the decisions of a member that has data: whether that data still belongs here, and when it is safe to be ready.
+
+use cetera_state::EMPTY_ORIGIN;
+
+use super::report::{Listed, Phase, Report, Silence, Survey, overlap};
+
+/// A member counts as removed on purpose if it had a leader within this many election timeouts.
+const CONTACT_ELECTIONS: u64 = 5;
+/// How long a starting member stays unready because of a member that is down. After that, serving clients matters more
+/// than holding back a rolling restart.
+const READY_GRACE_MS: u64 = 30_000;
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Verdict {
+    Stay,
+    /// The cluster no longer needs this data directory. Set it aside, and continue as an applicant.
+    SetAside,
+    /// Another cluster has a member at this address. The member must not serve its data.
+    Foreign(String),
+}
+
+/// Checks before a member contacts any peer that its data directory was created for the peer URLs `urls`. Otherwise it
+/// could pose as another member.
+pub fn check_identity(own: &Report, urls: &[String]) -> Result<(), String> {
+    if own.peer_urls.is_empty() || overlap(&own.peer_urls, urls) {
+        return Ok(());
+    }
+    Err(format!(
+        "the data directory belongs to member {} of cluster {:x} at {}, but this member is at {}; the volume may be from \
+         another member or a different cluster. Mount the right volume, or an empty one to replace this member. If the \
+         member has moved, run `etcdctl member update` and start it once with --initial-cluster-state=existing",
+        own.label(),
+        own.cluster_id,
+        own.peer_urls.join(","),
+        urls.join(",")
+    ))
+}
+
+/// Compares the member at `urls` with the leaders in a survey of its members and its `--initial-cluster`. Take
+/// `own` after the survey.
+pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
+    let holds_nothing = own.last_index == 0 || own.phase() == Phase::Unstarted && own.origin == EMPTY_ORIGIN;
+    let mut verdict = Verdict::Stay;
+    for (_, leader) in survey.reports().filter(|(_, report)| report.has_quorum) {
+        if leader.shares_history(own) {
+            let is_removed =
+                leader.removed.contains(&own.member_id) && own.history().accepts_removal_by(leader.history());
+            let is_unknown = holds_nothing && leader.member(own.member_id).is_none();
+            if is_removed || is_unknown {
+                return Verdict::SetAside;
+            }
+        } else if leader.lists(urls) && holds_nothing {
+            return Verdict::SetAside;
+        } else if leader.lists(urls) && !supersedes(own, leader) {
+            verdict = Verdict::Foreign(format!(
+                "Its data is from a different cluster or history than {}, whose cluster has a quorum and a member at \
+                 this address. Mount the right volume, or an empty one to replace this member. If this is the right \
+                 data, stop the other cluster.",
+                leader.label()
+            ));
+        }
+    }
+    verdict
+}
+
+/// Returns whether `own` was branched from `other` with `--force-new-cluster`, or has a quorum that includes its address.
+fn supersedes(own: &Report, other: &Report) -> bool {
+    own.cluster_id == other.cluster_id && other.history().accepts_removal_by(own.history())
+        || own.leader != 0 && own.lists(&other.peer_urls)
+}
+
+/// Distinguishes the two kinds of removal. Only an operator removes a member that is in contact with the leader, and
+/// rejoining would undo that command. A member that was removed while it was away rejoins.
+#[derive(Copy, Clone, Debug, Default)]
+pub struct Removal {
+    contact_ms: Option<u64>,
+    is_deliberate: Option<bool>,
+}
+
+impl Removal {
+    /// Call this several times per election timeout.
+    pub fn observe(&mut self, has_leader: bool, is_removed: bool, election_ms: u64, now_ms: u64) {
+        if is_removed {
+            let is_recent = self.contact_ms.is_some_and(|at_ms| now_ms < at_ms + CONTACT_ELECTIONS * election_ms);
+            self.is_deliberate.get_or_insert(is_recent);
+        } else if has_leader {
+            self.contact_ms = Some(now_ms);
+        }
+    }
+
+    /// Returns whether the process must stay out of the cluster until it is restarted.
+    pub fn is_deliberate(&self) -> bool {
+        self.is_deliberate == Some(true)
+    }
+}
+
+/// Returns whether a voter that has had a leader for `waited_ms` may first report ready, which lets a supervisor stop
+/// another member. `leader` is the leader's report, and `is_connected` covers both directions.
+///
+/// Members without `auto` do not wait for a member that is down.
+pub fn is_safe_to_be_ready(
+    others: &[Listed],
+    is_connected: impl Fn(u64) -> bool,
+    leader: Result<&Report, Silence>,
+    is_auto: bool,
+    waited_ms: u64,
+) -> bool {
+    let voters = others.iter().filter(|member| !member.is_learner);
+    let (connected, missing): (Vec<_>, Vec<_>) = voters.partition(|voter| is_connected(voter.id));
+    // After the loss of one of them, this member and the rest must be a majority.
+    if missing.is_empty() || connected.len() > missing.len() + 1 {
+        return true;
+    }
+    match leader {
+        Ok(leader) if missing.iter().any(|it| leader.member(it.id).is_some_and(|it| it.is_active)) => false,
+        Ok(_) | Err(Silence::Unsupported) if !is_auto => true,
+        _ => waited_ms >= READY_GRACE_MS,
+    }
+}

@@ -1,0 +1,186 @@
+//! Summarizes a survey in plain sentences, for `cetera status` and the console.
+
+use cetera_proto::etcdserverpb::AlarmType;
+
+use super::learners::is_automatic;
+use super::report::{Listed, Phase, Report, Silence, Survey};
+
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct Status {
+    /// Whether every member is up to date and nothing needs attention.
+    pub is_healthy: bool,
+    pub has_quorum: bool,
+    /// The number of further members that can fail without a loss of the quorum.
+    pub failures_tolerated: usize,
+    pub summary: String,
+    /// One paragraph per problem or notice, with what happens next or what to do.
+    pub details: Vec<String>,
+}
+
+impl Status {
+    /// Describes the cluster as the process `own` sees it.
+    pub fn of(own: &Report, survey: &Survey) -> Status {
+        let mut reports = vec![own];
+        for (_, report) in survey.reports() {
+            if !reports.iter().any(|it| (it.member_id, it.cluster_id) == (report.member_id, report.cluster_id)) {
+                reports.push(report);
+            }
+        }
+        reports.sort_by_key(|report| &report.name);
+        let led = reports.iter().filter(|it| it.leader != 0 && (own.leader == 0 || it.shares_history(own)));
+        // A follower's view has to do if the leader runs etcd or an older release.
+        let is_usable = |it: &&&Report| {
+            let leader = it.member(it.leader).map(|leader| survey.of(&leader.peer_urls));
+            it.has_quorum || it.leader != it.member_id && leader.is_some_and(|response| response.is_err())
+        };
+        match led.filter(is_usable).max_by_key(|report| (report.has_quorum, report.last_term)) {
+            Some(view) => with_quorum(view, &reports, survey),
+            None => without_quorum(&reports, survey),
+        }
+    }
+}
+
+fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
+    let report_of =
+        |it: &Listed| reports.iter().find(|report| report.member_id == it.id && report.shares_history(view));
+    let mut members = view.members.clone();
+    members.sort_by_key(Listed::label);
+    for member in members.iter_mut().filter(|_| !view.has_quorum) {
+        let is_other_program = survey.of(&member.peer_urls) == Err(Silence::Unsupported);
+        member.is_active = is_other_program || report_of(member).is_some_and(|report| report.leader != 0);
+        member.is_current = member.is_active;
+    }
+    let mut details: Vec<String> = view.alarms.iter().map(|alarm| describe_alarm(*alarm).to_owned()).collect();
+    let is_outsider = |it: &&&Report| !it.shares_history(view) || view.member(it.member_id).is_none();
+    for member in &members {
+        // The process that now has a lost member's address is described below.
+        if member.is_active || !reports.iter().filter(is_outsider).any(|it| it.peer_urls == member.peer_urls) {
+            details.extend(describe_member(member, report_of(member).copied()));
+        }
+    }
+    let is_joining = reports.iter().any(|report| report.joins != 0);
+    let is_healthy = details.is_empty() && !is_joining && members.iter().all(|member| member.is_current);
+    details.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report)));
+    for learner in members.iter().filter(|it| it.is_learner && it.is_current && !is_automatic(it.id)) {
+        let (name, id) = (learner.label(), learner.id);
+        details.push(format!("{name} is a learner. To let it vote, run `etcdctl member promote {id:x}`."));
+    }
+    if view.is_migrating {
+        details.push(MIGRATING.to_owned());
+    }
+    let voters = members.iter().filter(|member| !member.is_learner);
+    let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.count());
+    let failures_tolerated = up.saturating_sub(total / 2 + 1);
+    let summary = format!(
+        "The cluster {}. {}, and {} is the leader. It {}.",
+        if is_healthy { "is healthy" } else { "is available but degraded" },
+        match total {
+            1 => "It has one voting member".to_owned(),
+            _ => format!("{up} of {total} voting members {} up to date", if up == 1 { "is" } else { "are" }),
+        },
+        view.member(view.leader).map_or_else(|| format!("{:x}", view.leader), Listed::label),
+        match failures_tolerated {
+            0 if up < total => "cannot survive another failure".to_owned(),
+            0 => "cannot survive the failure of a member".to_owned(),
+            1 => "can survive the failure of 1 member".to_owned(),
+            count => format!("can survive the failure of {count} members"),
+        }
+    );
+    Status { is_healthy, has_quorum: true, failures_tolerated, summary, details }
+}
+
+fn describe_member(member: &Listed, report: Option<&Report>) -> Option<String> {
+    let (name, id) = (member.label(), member.id);
+    Some(match report {
+        Some(report) if !report.problem.is_empty() => format!("{name} needs attention. {}", report.problem),
+        Some(_) if !member.is_active => {
+            format!("{name} is running, but is not connected to the leader. If that lasts, check the network and DNS.")
+        }
+        None if !member.is_active => format!(
+            "{name} is down. Start it again; if its data is lost, --initial-cluster-state=auto replaces it. If it is \
+             gone for good, run `etcdctl member remove {id:x}`."
+        ),
+        _ if member.is_learner && is_automatic(id) => {
+            format!("{name} has joined as a learner. The leader will promote it once it has caught up.")
+        }
+        _ if !member.is_current => format!("{name} is behind. The leader is sending it the missing data."),
+        _ => return None,
+    })
+}
+
+fn describe_outsider(report: &Report) -> String {
+    let name = report.label();
+    match report.phase() {
+        Phase::Empty => format!("{name} has no data. {}", report.problem),
+        _ => format!(
+            "{name} is not a member of this cluster: it was removed, or its data is from a different cluster. To make \
+             it join, move its data directory aside and restart it."
+        ),
+    }
+}
+
+fn describe_alarm(alarm: i32) -> &'static str {
+    if alarm == AlarmType::Nospace as i32 {
+        "The NOSPACE alarm blocks writes. Delete keys and compact, or raise --quota-backend-bytes."
+    } else {
+        "The CORRUPT alarm blocks requests. Run `etcdctl alarm list`, and follow the recovery guide."
+    }
+}
+
+fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
+    let holders = reports.iter().copied().filter(|report| report.phase() == Phase::Member);
+    let Some(newest) = newest(holders.clone()) else {
+        let describe = |report: &&Report| match report.phase() {
+            Phase::Empty => describe_outsider(report),
+            _ => format!("{} is waiting for the other initial members.", report.label()),
+        };
+        let summary = "The cluster is not available: no reachable member has started.".to_owned();
+        return Status { summary, details: reports.iter().map(describe).collect(), ..Status::default() };
+    };
+    let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
+    let absence = |voter: &&Listed| {
+        let problem = match survey.of(&voter.peer_urls) {
+            _ if reports.iter().any(|it| it.member_id == voter.id && it.shares_history(newest)) => return None,
+            Err(Silence::Unsupported) => return None,
+            Err(_) => "is down or unreachable",
+            Ok(report) if report.phase() == Phase::Empty => "has lost its data, and cannot rejoin without a quorum",
+            Ok(_) => "has data from a different cluster or member",
+        };
+        Some(format!("{} {problem}.", voter.label()))
+    };
+    let mut details: Vec<String> = voters.iter().filter_map(absence).collect();
+    details.sort();
+    let (up, total) = (voters.len() - details.len(), voters.len());
+    let impaired = holders.clone().filter(|report| !report.problem.is_empty());
+    details.extend(impaired.map(|report| format!("{} needs attention. {}", report.label(), report.problem)));
+    let summary = if up > total / 2 || total == 0 {
+        details.push("If that lasts, check the network between the members, and their disks.".to_owned());
+        "The cluster is not available: it is electing a leader.".to_owned()
+    } else {
+        details.push(recovery_advice(holders));
+        let quorum = total / 2 + 1;
+        format!("The cluster is not available: a quorum needs {quorum} of its {total} voting members, and it has {up}.")
+    };
+    Status { summary, details, ..Status::default() }
+}
+
+fn newest<'a>(holders: impl Iterator<Item = &'a Report>) -> Option<&'a Report> {
+    holders.max_by_key(|report| (report.last_term, report.last_index))
+}
+
+/// Says how to recover from the loss of a quorum, given the members that have data.
+pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> String {
+    let is_voter = |report: &&Report| report.member(report.member_id).is_some_and(|own| !own.is_learner);
+    let recovery = match newest(holders.filter(is_voter)) {
+        Some(survivor) => format!(
+            "restart {}, which has the newest reachable log, once with --force-new-cluster. Writes that only the lost \
+             members had are then gone",
+            survivor.label()
+        ),
+        None => "restore a backup or a learner's data directory".to_owned(),
+    };
+    format!("Start the members that still have their data. If a majority is lost for good, {recovery}.")
+}
+
+const MIGRATING: &str =
+    "A migration from etcd is in progress, so members are not replaced automatically. See `cetera migrate status`.";

@@ -1,0 +1,130 @@
+//! Connects the loop to [`crate::auto`]: reports this member's state, admits applicants and promotes their learners.
+
+use std::collections::BTreeSet;
+
+use cetera_bugs::{Bug, is_injected};
+
+use super::{Mode, Node};
+use crate::auto::admission::{Action, Admission};
+use crate::auto::{JoinReply, Listed, Phase, Policy, Report};
+use crate::history::History;
+
+impl Node {
+    /// Describes this member to the others.
+    pub fn report(&self) -> Report {
+        let (id, progress) = (self.config.member_id, self.progress());
+        let mut members: Vec<Listed> = self.state.members().iter().map(Listed::of).collect();
+        for member in members.iter_mut().filter(|_| self.leads()) {
+            let progress = progress.iter().find(|progress| progress.member == member.id);
+            member.is_active = progress.is_none_or(|progress| progress.is_active);
+            member.is_current = progress.is_none_or(|progress| self.as_leader.attendance.is_current(progress))
+                && !self.health.is_known_fenced(member.id);
+        }
+        let Listed { name, peer_urls, .. } = members.iter().find(|it| it.id == id).cloned().unwrap_or_default();
+        let History { origin, id: history_id, branch } = self.peers.history();
+        let is_unstarted = self.group.term() == 1 && history_id == 0;
+        let alarms: BTreeSet<i32> = self.state.alarms().iter().map(|alarm| alarm.alarm).collect();
+        Report {
+            phase: if is_unstarted { Phase::Unstarted } else { Phase::Member }.into(),
+            name,
+            peer_urls,
+            member_id: id,
+            cluster_id: self.config.cluster_id,
+            origin,
+            history_id,
+            branch,
+            problem: self.problem().unwrap_or_default().to_owned(),
+            members,
+            removed: self.state.membership().removed().iter().copied().collect(),
+            leader: if self.confirmations.is_behind(self.now_ms) { 0 } else { self.leader() },
+            has_quorum: self.has_quorum(),
+            last_term: self.group.last_term(),
+            last_index: self.group.last_index(),
+            alarms: alarms.into_iter().collect(),
+            is_migrating: self.state.is_migrating(),
+            ..Report::default()
+        }
+    }
+
+    fn problem(&self) -> Option<&'static str> {
+        let is_fenced = self.health.is_fenced();
+        let problems = [
+            (self.mode == Mode::Failed, "Its write-ahead log has failed. Check its disk, and restart it."),
+            (is_fenced && self.state.is_migrating(), "Its data differs from the other members'. See its log."),
+            (is_fenced, "Its data is corrupt or has diverged. The leader repairs it with a snapshot."),
+            (self.peers.status().isolated, "Its data is from a different cluster history. Follow the recovery guide."),
+            (self.disks.is_slow(), "Its disk is slow. The cluster runs at the speed of its fastest majority."),
+        ];
+        problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem))
+    }
+
+    fn has_quorum(&self) -> bool {
+        let voters = self.progress().into_iter().filter(|progress| !progress.is_learner);
+        let (active, silent): (Vec<_>, Vec<_>) = voters.partition(|voter| voter.is_active);
+        self.leads()
+            && self.mode == Mode::Running
+            && active.len() >= silent.len()
+            && !self.as_leader.is_unconfirmed
+            && self.group.applied_in_term()
+            && self.peers.history().is_decided()
+            && !self.writes.has_unsynced_change()
+    }
+
+    /// Proposes the next change for an applicant, if there is one.
+    pub(super) fn admit_applicant(&mut self, applicant: &Report) -> JoinReply {
+        self.as_leader.attendance.enter(self.group.term());
+        let action = self.check_automatic_changes().and_then(|()| {
+            let admission = Admission {
+                cluster_id: self.config.cluster_id,
+                policy: self.config.joins,
+                is_auth_enabled: self.state.auth_view().is_enabled(),
+                membership: self.state.membership(),
+                progress: &self.progress(),
+                attendance: &self.as_leader.attendance,
+            };
+            admission.next_action(applicant)
+        });
+        let reply = action.map(|action| self.propose_action(&action)).err().unwrap_or_else(JoinReply::in_progress);
+        JoinReply { applicant: applicant.member_id, ..reply }
+    }
+
+    /// Promotes or removes a learner that joined by itself. Called on every tick.
+    pub(super) fn tend_learners(&mut self) {
+        let attendance = &mut self.as_leader.attendance;
+        attendance.enter(self.group.term());
+        if self.as_leader.progress.is_empty() || self.now_ms < attendance.due_ms {
+            return;
+        }
+        attendance.due_ms = self.now_ms + self.config.election_ms;
+        attendance.sample(&self.as_leader.progress, self.group.committed(), |id| self.health.is_known_fenced(id));
+        let Policy { is_auto, verifies_peers, .. } = self.config.joins;
+        let keeps_urls = !is_auto || self.state.auth_view().is_enabled() && !verifies_peers;
+        if let Some(action) = attendance.next_action(&self.state.members(), keeps_urls)
+            && self.check_automatic_changes().is_ok()
+        {
+            self.propose_action(&action);
+        }
+    }
+
+    fn check_automatic_changes(&mut self) -> Result<(), JoinReply> {
+        // Older releases do not report their disks.
+        let has_older = self.progress().iter().any(|it| it.is_active && self.disks.of(it.member).is_none());
+        if self.state.is_migrating() || has_older {
+            return Err(JoinReply::refused(
+                "Members do not join automatically while a member runs etcd or an older release. Finish the upgrade.",
+            ));
+        }
+        let is_able = self.has_quorum() && !self.health.is_fenced() && self.group.takes_proposals();
+        if is_able && self.group.takes_changes() { Ok(()) } else { Err(JoinReply::in_progress()) }
+    }
+
+    fn propose_action(&mut self, action: &Action) {
+        if let Action::Add(learner) = action
+            && is_injected(Bug::LearnerForgotten)
+        {
+            self.as_leader.attendance.added.push(learner.id);
+        }
+        // The next request or round repeats a change that is dropped.
+        let _ = self.group.propose_conf_change(&action.entry(self.proposals.own_request_id()));
+    }
+}
