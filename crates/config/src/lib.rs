@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod auto;
 mod backup;
 mod console;
 mod container;
@@ -304,6 +305,7 @@ impl Config {
             url.check_bindable()?;
         }
         tls::check(self)?;
+        auto::check(self)?;
         for url in &self.listen_client_http {
             if self.listen_client.contains(url) {
                 return Err(format!(

@@ -29,6 +29,7 @@ mod put;
 mod role;
 mod signal;
 mod snapshot;
+mod status;
 pub(crate) mod txn;
 mod user;
 mod version;
@@ -70,6 +71,7 @@ pub(crate) static ROOT: Command = Command {
         version::COMMAND,
         lease::COMMAND,
         member::COMMAND,
+        status::COMMAND,
         snapshot::COMMAND,
         make_mirror::COMMAND,
         lock::COMMAND,

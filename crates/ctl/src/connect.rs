@@ -157,6 +157,13 @@ impl Config {
 impl Session {
     /// Opens a session from the global flags, which fall back to environment variables (contract T-2).
     pub(crate) fn open(invocation: &Invocation) -> Result<Session, Exit> {
+        let session = Session::open_lazily(invocation)?;
+        session.log_in()?;
+        Ok(session)
+    }
+
+    /// Opens a session that authenticates only when a request needs it.
+    pub(crate) fn open_lazily(invocation: &Invocation) -> Result<Session, Exit> {
         let mut flags = invocation.flags.clone();
         read_environment(&mut flags);
         if !flags.text("auth-jwt-token").is_empty() {
@@ -176,9 +183,7 @@ impl Session {
         }
         let client = config.client(&endpoints)?;
         let explicit_timeout = flags.changed("command-timeout").then_some(config.command_timeout);
-        let session = Session { client, format, endpoints, explicit_timeout, config, runtime };
-        session.log_in()?;
-        Ok(session)
+        Ok(Session { client, format, endpoints, explicit_timeout, config, runtime })
     }
 
     /// Authenticates up front, as clientv3 does, so that every command reports a wrong password in the same way.

@@ -106,6 +106,10 @@ impl Format {
         matches!(self, Format::Simple { .. })
     }
 
+    pub(crate) fn is_json(self) -> bool {
+        matches!(self, Format::Json { .. })
+    }
+
     pub(crate) fn is_fields(self) -> bool {
         matches!(self, Format::Fields { .. })
     }

@@ -79,6 +79,14 @@ impl Listener {
         }
     }
 
+    /// Returns a second handle. Only the original removes a Unix socket's path.
+    pub fn try_clone(&self) -> io::Result<Listener> {
+        Ok(match self {
+            Listener::Tcp(listener) => Listener::Tcp(listener.try_clone()?),
+            Listener::Unix(listener, _) => Listener::Unix(listener.try_clone()?, Removed(PathBuf::new())),
+        })
+    }
+
     /// Registers the listener with the current runtime.
     pub fn serve(self) -> io::Result<Accepting> {
         Ok(match self {

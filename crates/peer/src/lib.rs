@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 mod accept;
+pub mod auto;
 mod dial;
 mod facts;
 pub mod frame;

@@ -201,7 +201,7 @@ pub fn post_with_token(url: &str, path: &str, token: Option<&str>, timeout: Dura
     ask("POST", url, path, token, "", timeout).map_err(|failure| failure.text)
 }
 
-fn ask(
+pub(crate) fn ask(
     method: &str,
     url: &str,
     path: &str,

@@ -6,6 +6,7 @@
 //!
 //! The threads exit with the node, but are never joined, because they may be waiting for the store.
 
+mod restore;
 mod source;
 mod target;
 

@@ -1,7 +1,13 @@
 //! Replaces the `backup` module in a build without the feature of that name, and rejects `--backup-url`.
 
-use crate::bootstrap::{Machine, Running};
+use std::path::Path;
+use std::sync::Arc;
+
 use cetera_config::Config;
+use cetera_node::recovery::Start;
+use cetera_storage::vfs::Vfs;
+
+use crate::bootstrap::{Machine, Running};
 
 pub(crate) enum Target {}
 
@@ -11,6 +17,14 @@ impl Target {
             Some(_) => Err("--backup-url: this server was built without the Cargo feature `backup`".to_owned()),
             None => Ok(None),
         }
+    }
+
+    pub(crate) fn find_archive(&self) -> Result<Option<()>, String> {
+        match *self {}
+    }
+
+    pub(crate) fn restore(&self, (): &(), _: &Arc<dyn Vfs>, _: &Path, _: &Start) -> Result<u64, String> {
+        match *self {}
     }
 }
 

@@ -10,6 +10,7 @@ mod join;
 mod layout;
 mod publish;
 mod registry;
+mod root_password;
 
 use std::fs::File;
 use std::io::Read as _;
@@ -23,6 +24,7 @@ use cetera_config::{found, urls};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Unarchived;
+use cetera_node::auto::{Policy, check_identity};
 use cetera_node::nospace::nospace_clear_below;
 use cetera_node::recovery::{self, Report, Start};
 use cetera_node::snapshot::SnapshotReceiver;
@@ -36,6 +38,7 @@ use cetera_storage::vfs::{Vfs, list_if_present, real::RealVfs};
 use cetera_storage::wal::{WalOptions, WalReader};
 pub use fast_forward::FastForward;
 pub use publish::publish;
+pub(crate) use root_password::RootPassword;
 
 use crate::node_thread::{self, NodeHandle, NodeShell, NodeThreads};
 use crate::peer::PeersHandle;
@@ -112,6 +115,21 @@ impl Running {
 
 /// Opens the data directory and starts the node, which may not have a leader yet. Outgoing messages go to `peers`.
 pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<Running, String> {
+    if config.is_auto() {
+        return Err("--initial-cluster-state=auto needs the peer listeners; use Member::start".to_owned());
+    }
+    start_with(config, machine, peers, None)
+}
+
+/// Finds the place of an empty `auto` member. Returns `None` if it has restored a member into the directory.
+type Apply<'a> = &'a dyn Fn(&Path, &Start) -> Result<Option<FirstStart>, String>;
+
+pub(crate) fn start_with(
+    config: &Config,
+    machine: &Machine,
+    peers: PeersHandle,
+    apply: Option<Apply<'_>>,
+) -> Result<Running, String> {
     let vfs = &machine.vfs;
     let dir: PathBuf = std::path::absolute(&config.data_dir).map_err(|error| error.to_string())?;
     // Members can share a clock reading and, in containers, a process ID.
@@ -127,6 +145,12 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
         election_ms: config.election_ms,
         pre_vote: config.pre_vote,
         yields_on_stall: config.stalled_leader_steps_down,
+        joins: Policy {
+            is_auto: config.is_auto(),
+            token: Policy::hash_token(&config.initial_cluster_token),
+            verifies_peers: config.verifies_peers(),
+            max_learners: config.max_learners,
+        },
         backlog_bytes: crate::memory::backlog_bytes(config.memory_limit),
         nonce,
         now_ms: clock::now_ms(),
@@ -151,23 +175,35 @@ pub fn start(config: &Config, machine: &Machine, peers: PeersHandle) -> Result<R
     let (opened, remotes) = match recovery::reopen(vfs, &dir, start.clone()).map_err(text)? {
         Some(opened) => {
             discover::warn_if_ignored(config);
+            if config.is_auto() && !config.force_new_cluster {
+                check_identity(&opened.node.report(), &own_urls(config))?;
+            }
             (opened, Vec::new())
         }
         None => {
             layout::check_unmanaged(config, vfs.as_ref(), &dir)
                 .map_err(|error| format!("cannot create a member in {}: {error}", dir.display()))?;
-            let first = joined.map_or_else(|| first_start(config), Ok)?;
+            let first = match apply.map(|apply| apply(&dir, &start)).transpose()? {
+                Some(Some(first)) => first,
+                Some(None) => {
+                    let mut config = config.clone();
+                    config.force_new_cluster = false;
+                    return start_with(&config, machine, peers, apply);
+                }
+                None => joined.map_or_else(|| first_start(config), Ok)?,
+            };
             let start = Start {
                 initial_members: first.initial_members,
                 member_id: first.member_id,
                 cluster_id: first.cluster_id,
+                now_ms: clock::now_ms(),
                 ..start
             };
             (recovery::open(vfs, &dir, start).map_err(text)?, first.remotes)
         }
     };
     log_recovery(&opened.report, &dir);
-    layout::complete(vfs.as_ref(), &dir, opened.report.first_start);
+    layout::complete(vfs.as_ref(), &dir, opened.report.first_start && !config.is_auto());
     let (member_id, cluster_id) = opened.ids;
     log::info!(
         "starting local member",
@@ -228,11 +264,22 @@ fn random<const N: usize>() -> Result<[u8; N], String> {
 }
 
 /// The identity of a member with an empty data directory.
-struct FirstStart {
-    initial_members: Vec<Member>,
-    member_id: u64,
-    cluster_id: u64,
-    remotes: Vec<Member>,
+pub(crate) struct FirstStart {
+    pub(crate) initial_members: Vec<Member>,
+    pub(crate) member_id: u64,
+    pub(crate) cluster_id: u64,
+    pub(crate) remotes: Vec<Member>,
+}
+
+/// Returns this member's peer URLs as advertised and as listed, which may spell the same address differently.
+pub(crate) fn own_urls(config: &Config) -> Vec<String> {
+    let map = urls::read_map(&config.initial_cluster).unwrap_or_default();
+    let listed = found::own_urls(&config.name, &map).unwrap_or_default();
+    let mut urls = config.advertise_peer.clone();
+    if config.is_auto() && urls != listed && urls::same(&urls, listed, &mut urls::resolver()).is_ok() {
+        urls.extend_from_slice(listed);
+    }
+    urls
 }
 
 /// Bootstraps or joins a cluster according to the flags, after checking with the other members.

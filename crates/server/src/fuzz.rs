@@ -93,6 +93,7 @@ pub fn connection(
         let http = Endpoints {
             published: Arc::new(move || Arc::clone(&published)),
             quota_bytes: None,
+            overview: Arc::default(),
             metrics_options: Arc::default(),
             request_timeout_ms: 7_000,
             command_line: Arc::new(vec!["fuzz".to_string()]),

@@ -28,6 +28,7 @@ use self::gateway::websocket;
 use crate::front::Frontend;
 use crate::front::http1::{Body, ClientInfo, HttpFuture, HttpService, RequestBody, Serving, full};
 use crate::metrics;
+use crate::overview::{Overview, STATUS_PATH};
 use crate::versions;
 
 /// Returns the latest published state.
@@ -35,6 +36,7 @@ pub(crate) type Source = Arc<dyn Fn() -> Arc<Published> + Send + Sync>;
 
 pub(crate) struct Endpoints {
     pub(crate) published: Source,
+    pub(crate) overview: Arc<Overview>,
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) metrics_options: Arc<MetricsConfig>,
     /// G-13.
@@ -176,11 +178,18 @@ impl Endpoints {
 
     fn page(&self, frontend: Rc<Frontend>, serving: Serving, request: &Request<RequestBody>) -> HttpFuture {
         let page = route(request.method(), request.uri().path(), request.uri().query().unwrap_or(""), serving);
-        let published = Arc::clone(&self.published);
+        let (published, overview) = (Arc::clone(&self.published), Arc::clone(&self.overview));
         let immediate = match page {
             Route::Health(check) => {
                 let timeout_ms = self.request_timeout_ms;
-                return Box::pin(async move { check.run(&frontend, &published, timeout_ms).await.respond() });
+                return Box::pin(
+                    async move { check.run(&frontend, &published, &overview, timeout_ms).await.respond() },
+                );
+            }
+            Route::Status => {
+                return Box::pin(async {
+                    Page::new(StatusCode::OK, "application/json", overview.status().await).respond()
+                });
             }
             Route::Version => version(&published()),
             Route::Metrics => {
@@ -202,6 +211,7 @@ enum Route {
     Metrics,
     Vars,
     State,
+    Status,
     NotAllowed,
     NotFound,
 }
@@ -226,6 +236,7 @@ const PAGES: &[(&str, Scope, Resolve)] = &[
     ("/version", Scope::Clients, |_, _| Some(Route::Version)),
     ("/debug/vars", Scope::Clients, |_, _| Some(Route::Vars)),
     ("/cetera/state", Scope::Clients, |_, _| Some(Route::State)),
+    (STATUS_PATH, Scope::ClientsAndMetrics, |_, _| Some(Route::Status)),
 ];
 
 /// Lists the HTTP paths of all of a member's listeners, except those of the JSON gateway ([`cetera_json_api::calls`]).

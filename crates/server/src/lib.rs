@@ -5,6 +5,7 @@
 
 #![deny(unsafe_code)]
 
+mod auto;
 #[cfg_attr(not(feature = "backup"), path = "backup_disabled.rs")]
 mod backup;
 pub mod bootstrap;
@@ -20,6 +21,7 @@ pub mod memory;
 pub mod metrics;
 mod migration;
 pub mod node_thread;
+mod overview;
 pub mod peer;
 pub mod program;
 pub mod proposer;

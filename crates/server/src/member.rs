@@ -7,6 +7,7 @@
 mod health;
 mod listeners;
 mod parts;
+mod place;
 
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
@@ -15,15 +16,20 @@ use std::time::{Duration, Instant};
 use cetera_config::Config;
 use cetera_log as log;
 use cetera_net::supervisor::Supervisor;
+use cetera_node::auto::Phase;
 use cetera_storage::vfs::Vfs;
 
+use self::place::Place;
+pub(crate) use self::place::Restart;
+use crate::auto::{self, Application, Lobby};
 use crate::backup::{Backup, Target};
-use crate::bootstrap::{self, FastForward, Machine, Running};
+use crate::bootstrap::{self, FastForward, Machine, RootPassword, Running};
 use crate::compaction;
 use crate::front::http1::Serving;
 use crate::front::thread::{Bound, Description, Frontends};
 use crate::memory;
 use crate::migration;
+use crate::overview::{Overview, Source};
 use crate::peer::{Peers, PeersHandle};
 use crate::requests::audit::AuditLog;
 use crate::shutdown;
@@ -56,6 +62,12 @@ pub struct Member {
     frontends: Option<Frontends>,
     /// Client listeners. Connections wait in their backlogs until the member is ready.
     clients: Vec<Bound>,
+    /// With `auto`, this serves those listeners in the meantime.
+    lobby: Option<Lobby>,
+    overview: Arc<Overview>,
+    /// Set with `auto`.
+    place: Option<Place>,
+    restart: Option<Restart>,
     /// Threads that exit with the node.
     background: Vec<JoinHandle<()>>,
     audit: Option<Arc<AuditLog>>,
@@ -70,21 +82,67 @@ impl Member {
     /// # Errors
     /// Returns a one-line description of the failure. Nothing is left running.
     pub fn start(config: Config, machine: &Machine, events: mpsc::Sender<MemberEvent>) -> Result<Member, String> {
+        Member::start_supervised(config, machine, events, None, None)
+    }
+
+    /// As [`Member::start`]. `restart` comes from the previous member of this process, which must have been dropped.
+    pub(crate) fn start_supervised(
+        mut config: Config,
+        machine: &Machine,
+        events: mpsc::Sender<MemberEvent>,
+        supervisor: Option<&Supervisor>,
+        restart: Option<Restart>,
+    ) -> Result<Member, String> {
         let target = Target::open(&config)?;
+        let root_password = RootPassword::read(&config)?;
         let client_tls = parts::client_tls(&config)?;
         let listeners = parts::bind(&config, client_tls.as_ref())?;
         let peer_listeners = parts::bind_peers(&config)?;
         let tls = parts::peer_tls(&config)?;
         let audit = parts::start_audit_log(&config)?;
         let handle = PeersHandle::default();
-        let running = bootstrap::start(&config, machine, handle.clone())?;
-        let settings = parts::settings(&config, &running);
         // Serve the metrics port even while the member waits for its cluster.
-        let (metrics_listeners, clients) = listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
-        let (peers, frontends, background, backup) = (None, None, Vec::new(), None);
-        let (peers_handle, monitor_vfs) = (handle, Some(Arc::clone(&machine.vfs)));
-        let mut member =
-            Member { config, running, peers, peers_handle, frontends, clients, background, audit, backup, monitor_vfs };
+        let (metrics_listeners, clients): (Vec<_>, Vec<_>) =
+            listeners.into_iter().partition(|bound| bound.serving() == Serving::Metrics);
+        let overview = Arc::new(Overview::new(&config));
+        let (running, lobby) = if config.is_auto() {
+            let lobby = Lobby::for_clients(&clients, &overview, &config.access)?;
+            let _metrics = Lobby::for_clients(&metrics_listeners, &overview, &config.access)?;
+            place::prepare_directory(&mut config, restart)?;
+            let application = Application {
+                config: &config,
+                vfs: &machine.vfs,
+                overview: &overview,
+                listeners: &peer_listeners,
+                tls: &tls,
+                backup: target.as_ref(),
+                supervisor,
+                is_retired: matches!(restart, Some(Restart::Removed { is_deliberate: true, .. })),
+            };
+            let apply = |dir: &_, start: &_| application.run(dir, start);
+            (bootstrap::start_with(&config, machine, handle.clone(), Some(&apply))?, Some(lobby))
+        } else {
+            (bootstrap::start(&config, machine, handle.clone())?, None)
+        };
+        overview.set(Source::Node(running.handle.clone()));
+        let settings = parts::settings(&config, &running);
+        let mut member = Member {
+            config,
+            running,
+            peers: None,
+            peers_handle: handle,
+            frontends: None,
+            clients,
+            lobby,
+            overview,
+            place: None,
+            restart: None,
+            background: Vec::new(),
+            audit,
+            backup: None,
+            monitor_vfs: Some(Arc::clone(&machine.vfs)),
+        };
+        member.start_monitor()?;
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
@@ -96,17 +154,37 @@ impl Member {
         let peers =
             parts::start_peers(&member.config, &member.running, Arc::clone(&settings), handle, peer_listeners, tls);
         member.peers = Some(peers?);
-        let audit = member.audit.clone();
-        let frontends =
-            parts::start_frontends(&member.config, &member.running, settings, metrics_listeners, machine.cores, audit);
+        let (audit, overview) = (member.audit.clone(), Arc::clone(&member.overview));
+        let frontends = parts::start_frontends(
+            &member.config,
+            &member.running,
+            settings,
+            metrics_listeners,
+            machine.cores,
+            audit,
+            overview,
+        );
         member.frontends = Some(frontends?);
         listeners::log_open(&member.config, &member.running.handle.published());
-        member.start_background(events)?;
+        member.start_background(events, root_password)?;
         Ok(member)
     }
 
+    fn start_monitor(&mut self) -> Result<(), String> {
+        let verdicts = auto::monitor::start(&self.running.handle, &self.overview, bootstrap::own_urls(&self.config))?;
+        if self.config.is_auto() {
+            auto::directory::clear_force_request(&self.config.data_dir)?;
+            self.place = Some(Place::new(verdicts));
+        }
+        Ok(())
+    }
+
     /// Starts the threads for version monitoring, auto-compaction and publishing, which may wait indefinitely.
-    fn start_background(&mut self, events: mpsc::Sender<MemberEvent>) -> Result<(), String> {
+    fn start_background(
+        &mut self,
+        events: mpsc::Sender<MemberEvent>,
+        root_password: Option<RootPassword>,
+    ) -> Result<(), String> {
         let proposer = self.running.proposer(&self.config);
         let monitor = versions::monitor(proposer.clone(), bootstrap::feature_level_wanted());
         self.background.push(monitor.map_err(|error| error.to_string())?);
@@ -116,7 +194,9 @@ impl Member {
         }
         let config = self.config.clone();
         let publish = move || {
-            let _ = events.send(MemberEvent::Published(bootstrap::publish(&proposer, &config)));
+            let published = bootstrap::publish(&proposer, &config);
+            let secured = published.and_then(|()| root_password.map_or(Ok(()), |it| it.enable_auth(&proposer)));
+            let _ = events.send(MemberEvent::Published(secured));
         };
         let thread = thread::Builder::new().name("publish".into()).spawn(publish);
         self.background.push(thread.map_err(|error| error.to_string())?);
@@ -143,7 +223,7 @@ impl Member {
         events: &mpsc::Receiver<MemberEvent>,
         mut ready: impl FnMut(),
     ) -> Result<Option<i32>, String> {
-        let mut removed: Option<Instant> = None;
+        let (mut removed, mut is_published) = (None::<Instant>, false);
         let mut fast_forward = FastForward::new(&self.config);
         let is_terminal = self.config.log_format == log::Format::Terminal;
         let listeners: Vec<Description> = self.clients.iter().map(Bound::describe).collect();
@@ -151,13 +231,19 @@ impl Member {
             let poll = if fast_forward.is_done() { NODE_POLL } else { START_POLL };
             match events.recv_timeout(poll) {
                 Ok(MemberEvent::Stop(number)) => return Ok(Some(number)),
-                Ok(MemberEvent::Published(Ok(()))) if self.peers_handle.refused().is_none() => {
-                    self.open();
-                    ready();
-                    listeners.iter().for_each(|listener| listener.log(is_terminal));
-                }
-                // Publishing fails only if the node has stopped, and `stop` reports why. A rejected member exits below.
-                Ok(MemberEvent::Published(_)) | Err(_) => {}
+                // Publishing fails only if the node has stopped, and `stop` reports why.
+                Ok(MemberEvent::Published(result)) => is_published = result.is_ok(),
+                Err(_) => {}
+            }
+            self.restart = self.check_place()?;
+            if self.restart.is_some() {
+                return Ok(None);
+            }
+            if is_published && self.place.as_ref().is_none_or(Place::is_confirmed) {
+                is_published = false;
+                self.open();
+                ready();
+                listeners.iter().for_each(|listener| listener.log(is_terminal));
             }
             let published = self.running.handle.published();
             // Such a member may never become ready, but it must serve health checks and status requests.
@@ -173,9 +259,6 @@ impl Member {
             if node.has_ended() {
                 return Ok(None);
             }
-            if let Some(reason) = peers.refused() {
-                return Err(reason);
-            }
             fast_forward.poll(node, |member| peers.connected_since_ms(member).is_some());
             if node.published().removed || peers.is_removed() {
                 let since = match removed {
@@ -190,12 +273,32 @@ impl Member {
                     }
                 };
                 let timeout = Duration::from_millis(self.config.election_ms);
-                if shutdown::may_exit(since.elapsed(), self.peers_handle.is_let_go(), timeout) {
+                // With `auto`, the member keeps its vote available until the leader confirms the removal.
+                let exits = self.place.is_none() || self.peers_handle.is_removed_by_force();
+                if exits && shutdown::may_exit(since.elapsed(), self.peers_handle.is_let_go(), timeout) {
                     shutdown::log_removed(self.peers_handle.is_removed_by_force());
                     return Ok(None);
                 }
             }
         }
+    }
+
+    /// Returns a restart that is due, or fails if this member must not participate.
+    fn check_place(&mut self) -> Result<Option<Restart>, String> {
+        match (self.peers_handle.refused(), &mut self.place) {
+            // The bootstrap check rejected a directory that has never been used.
+            (Some(_), Some(_)) if self.overview.report().is_some_and(|own| own.phase() == Phase::Unstarted) => {
+                Ok(Some(Restart::Removed { member_id: self.running.member_id, is_deliberate: false }))
+            }
+            (Some(reason), _) => Err(reason),
+            (None, Some(place)) => place.poll(&self.running.handle, &self.config),
+            (None, None) => Ok(None),
+        }
+    }
+
+    /// Returns why the process should start a member again, after [`Member::serve`] has returned.
+    pub(crate) fn restart(&self) -> Option<Restart> {
+        self.restart
     }
 
     /// B-9.
@@ -206,6 +309,7 @@ impl Member {
 
     fn listen(&mut self) {
         if let Some(frontends) = self.frontends.as_ref().filter(|_| !self.clients.is_empty()) {
+            self.lobby = None;
             frontends.listen(std::mem::take(&mut self.clients));
         }
     }

@@ -226,6 +226,13 @@ pub(crate) fn member_name(published: &Published, id: u64) -> &str {
     published.members.iter().find(|member| member.id == id).map_or("", |member| member.name.as_str())
 }
 
+pub(crate) fn is_backup_failing() -> bool {
+    #[cfg(feature = "backup")]
+    return backup::is_failing();
+    #[cfg(not(feature = "backup"))]
+    false
+}
+
 pub fn render(published: &Published, quota_bytes: Option<u64>, metrics_options: &MetricsConfig) -> String {
     let mut out = String::with_capacity(TEXT_BYTES);
     let metrics = &METRICS;

@@ -165,11 +165,29 @@ fn serve(config: Config) -> Result<(), String> {
             (None, None) => {}
         }
     };
-    // Never dropped, so that the process can exit without waiting for background work such as a checkpoint.
-    let mut member = ManuallyDrop::new(Member::start(config, &Machine::own(), sender)?);
-    started.store(true, Ordering::Release);
-    member.report_to(&supervisor)?;
-    let signal = member.serve(&events, ready)?;
+    let mut restart = None;
+    let (mut member, signal) = loop {
+        let member =
+            Member::start_supervised(config.clone(), &Machine::own(), sender.clone(), Some(&supervisor), restart);
+        // Not dropped at exit, so that the process does not wait for background work such as a checkpoint.
+        let mut member = ManuallyDrop::new(member?);
+        started.store(true, Ordering::Release);
+        member.report_to(&supervisor)?;
+        let signal = member.serve(&events, ready)?;
+        restart = member.restart();
+        if restart.is_none() {
+            break (member, signal);
+        }
+        started.store(false, Ordering::Release);
+        // Calls in flight cannot complete without a quorum.
+        member.stop(Duration::ZERO)?;
+        drop(ManuallyDrop::into_inner(member));
+        for event in events.try_iter() {
+            if let MemberEvent::Stop(signal) = event {
+                return exit_with_signal(signal).map_err(|error| error.to_string());
+            }
+        }
+    };
     supervisor.stopping();
     if signal.is_some() {
         member.hand_over();

@@ -53,6 +53,7 @@ pub use self::access::{MigrationCall, NodeAccess, Work, WorkKind};
 pub use self::counts::{ClientCalls, Counts, WatchCounts};
 pub use self::dispatch::RpcServices;
 pub use self::ids::RequestIds;
+pub use self::logins::passwords::PASSWORD_BYTES_MAX;
 pub use self::logins::{LoginOptions, Logins, Signer, Tokens};
 pub use self::maintenance::storage_version;
 pub use self::settings::{ResponseSizes, Settings};

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use cetera_state::auth::token_options::SignMethod;
 use cetera_state::auth::tokens::{self, SimpleTokens};
 use cetera_state::auth::{AuthStore, Credentials, TokenEffect, jwt};
@@ -201,6 +203,11 @@ impl Logins {
         let text = jwt::to_sign(*method, &claims, Some(&password_id(credentials)), expires_s);
         let signature = signer.sign(text.as_bytes())?;
         Some(jwt::token(text, &signature))
+    }
+
+    /// Hashes a password for the `hashed_password` field of a request. This is slow.
+    pub fn hash_password(&self, password: &str) -> String {
+        BASE64_STANDARD.encode(self.passwords.hash(password, self.generate_salt()))
     }
 
     pub(crate) fn generate_salt(&self) -> [u8; 16] {

@@ -31,6 +31,7 @@ pub struct Acceptor {
     turn: Arc<Semaphore>,
     /// [`HANDSHAKE_TIMEOUT`], except in tests.
     patience: Duration,
+    offers_http2: bool,
 }
 
 pub struct Accepted<S> {
@@ -42,7 +43,18 @@ pub struct Accepted<S> {
 impl Acceptor {
     pub fn new(tls: Tls) -> Acceptor {
         let semaphore = |places| Arc::new(Semaphore::new(places));
-        Acceptor { tls, places: semaphore(HANDSHAKES_MAX), turn: semaphore(1), patience: HANDSHAKE_TIMEOUT }
+        Acceptor {
+            tls,
+            places: semaphore(HANDSHAKES_MAX),
+            turn: semaphore(1),
+            patience: HANDSHAKE_TIMEOUT,
+            offers_http2: true,
+        }
+    }
+
+    /// Removes HTTP/2 from the configured protocols.
+    pub fn without_http2(self) -> Acceptor {
+        Acceptor { offers_http2: false, ..self }
     }
 
     /// Performs the handshake. `from` is the client's IP address, if it has one.
@@ -70,7 +82,10 @@ impl Acceptor {
         let unexplained = |error| io::Error::other(reason::of(&error));
         let greeted = LazyConfigAcceptor::new(Greeting::default(), stream).await.map_err(unexplained)?;
         let turn = self.turn.acquire().await;
-        let (config, check) = self.tls.for_caller()?;
+        let (mut config, check) = self.tls.for_caller()?;
+        if !self.offers_http2 {
+            Arc::make_mut(&mut config).alpn_protocols.retain(|protocol| protocol != b"h2");
+        }
         // This call signs immediately, not when the future is polled.
         let answering = greeted.into_stream(config);
         tokio::task::yield_now().await;

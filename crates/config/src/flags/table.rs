@@ -106,9 +106,10 @@ pub const SECTIONS: &[Section] = &[
             ),
             flag(
                 "initial-cluster-state",
-                Choice(&["new", "existing"]),
+                Choice(&["new", "existing", "auto"]),
                 "new",
-                "Use 'new' to bootstrap a cluster, or 'existing' to join one.",
+                "Use 'auto' to bootstrap, join or replace this member as needed, 'new' to bootstrap a cluster, or \
+                 'existing' to join one.",
             ),
             flag(
                 "initial-cluster-token",
@@ -308,6 +309,12 @@ pub const SECTIONS: &[Section] = &[
                 "Continue an encrypted backup without encryption if --backup-key-file is not set.",
             ),
             flag(
+                "backup-auto-restore",
+                Bool,
+                "false",
+                "With --initial-cluster-state=auto, restore the backup if every member is empty, instead of waiting.",
+            ),
+            flag(
                 "backup-retention",
                 Period,
                 "168h0m0s",
@@ -328,6 +335,13 @@ pub const SECTIONS: &[Section] = &[
                  on loopback, otherwise off).",
             ),
             flag(
+                "initial-cluster-bootstrap",
+                Bool,
+                "true",
+                "With --initial-cluster-state=auto, create an empty cluster if every member is empty and there is no \
+                 backup. Set it to false once the cluster exists.",
+            ),
+            flag(
                 "initial-cluster-replaces",
                 Text,
                 "",
@@ -346,6 +360,13 @@ pub const SECTIONS: &[Section] = &[
                 Bool,
                 "true",
                 "Clear the NOSPACE alarm once 10% of the quota is free. If false, use 'etcdctl alarm disarm'.",
+            ),
+            flag(
+                "root-password-file",
+                Text,
+                "",
+                "File with a password for root. If authentication is disabled at startup, the member sets it and \
+                 enables authentication before it serves clients.",
             ),
             flag(
                 "stalled-leader-steps-down",

@@ -1,5 +1,7 @@
 //! Implements the `member` subcommands.
 
+mod shrink;
+
 use super::MAINTENANCE;
 use super::get::is_serializable;
 use crate::cli::{Command, Flag, Invocation, print};
@@ -43,6 +45,7 @@ The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learne
             run: Some(promote),
             ..Command::EMPTY
         },
+        shrink::COMMAND,
     ],
     ..Command::EMPTY
 };

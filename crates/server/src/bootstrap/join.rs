@@ -101,16 +101,16 @@ fn find_self(name: &str, map: &UrlsMap, existing: &Existing, resolve: Resolve<'_
     if existing.members.len() != map.len() {
         return Err("member count is unequal".to_owned());
     }
+    let is_literal =
+        |member: &Member, urls: &[String]| urls::same(&member.peer_urls, urls, &mut |_, _| Err(String::new())).is_ok();
+    // Resolve only the entries that no member matches as written. A member that is down may have no DNS record.
+    let unmatched = map.iter().filter(|(_, urls)| !existing.members.iter().any(|member| is_literal(member, urls)));
     let mut own = None;
     for member in &existing.members {
         let mut last = String::new();
-        let found = map.iter().find(|(_, urls)| match urls::same(&member.peer_urls, urls, resolve) {
-            Ok(()) => true,
-            Err(error) => {
-                last = error;
-                false
-            }
-        });
+        let mut resolves_to = |urls| urls::same(&member.peer_urls, urls, resolve).map_err(|error| last = error).is_ok();
+        let literal = map.iter().find(|(_, urls)| is_literal(member, urls));
+        let found = literal.or_else(|| unmatched.clone().find(|(_, urls)| resolves_to(urls)));
         match found {
             Some((found, _)) if found == name => own = Some(member.id),
             Some(_) => {}
@@ -237,7 +237,7 @@ mod tests {
     fn a_member_finds_itself_by_its_urls() {
         let map = urls::read_map("a=http://h:1,b=http://h:2").expect("valid");
         let cluster = existing(&[(7, "http://h:2"), (9, "http://h:1")]);
-        assert_eq!(find_self("a", &map, &cluster, &mut resolve), Ok(9));
+        assert_eq!(find_self("a", &map, &cluster, &mut |host, _| panic!("looked up {host}")), Ok(9));
         assert_eq!(find_self("b", &map, &cluster, &mut resolve), Ok(7));
         let more = existing(&[(7, "http://h:2"), (8, "http://h:3"), (9, "http://h:1")]);
         assert_eq!(find_self("a", &map, &more, &mut resolve), Err("member count is unequal".to_owned()));

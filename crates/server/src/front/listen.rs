@@ -29,13 +29,13 @@ const UNSENT_BYTES_MAX: u32 = 256 << 10;
 /// Backoff after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The first byte of a TLS handshake. No HTTP request starts with it.
-const TLS_HANDSHAKE: u8 = 0x16;
+pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 pub struct Bound {
-    listener: Listener,
-    serving: Serving,
-    tls: Option<Tls>,
-    accepts_plaintext: bool,
+    pub(crate) listener: Listener,
+    pub(crate) serving: Serving,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) accepts_plaintext: bool,
 }
 
 impl Bound {
@@ -47,6 +47,10 @@ impl Bound {
     /// Binds a URL. As in Go, `localhost` prefers IPv4.
     pub fn bind(url: &Url, serving: Serving) -> io::Result<Bound> {
         Ok(Bound::new(Listener::bind(url)?, serving))
+    }
+
+    pub(crate) fn try_clone(&self) -> io::Result<Bound> {
+        Ok(Bound { listener: self.listener.try_clone()?, tls: self.tls.clone(), ..*self })
     }
 
     /// Requires TLS.

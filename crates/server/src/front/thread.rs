@@ -28,6 +28,7 @@ use self::mail::MailQueue;
 use super::abort::reset;
 use super::http1::{ClientInfo, HEADER_READ_TIMEOUT, HttpService, Serving};
 use super::http2::Http2Options;
+pub(crate) use super::listen::TLS_HANDSHAKE;
 pub use super::listen::{Bound, Description};
 use super::listen::{Handshaker, NewConnection, accept, round_robin};
 use super::rewind::{Protocol, peek};

@@ -15,6 +15,7 @@ use prost::Message as _;
 use super::{Page, Source};
 use crate::front::Frontend;
 use crate::metrics::METRICS;
+use crate::overview::Overview;
 
 /// Added to the Range timeout, so that the node's more specific timeout error arrives first.
 const GRACE_MS: u64 = 500;
@@ -24,13 +25,15 @@ const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
 const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
 const LIVE: &[&str] = &["serializable_read"];
 const READY: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+/// An additional readiness check for a starting member. It is listed only if it fails, so that other output matches etcd's.
+const FAULT_TOLERANCE: &str = "fault_tolerance";
 
 /// A parsed health request.
 pub(super) enum Check {
     /// `/health`.
     Health { serializable: bool, exclude: BTreeSet<String> },
     /// `/livez`, `/readyz` or one of their individual checks.
-    Probe { page: &'static str, checks: Vec<&'static str>, verbose: bool, single: bool },
+    Probe { page: &'static str, checks: Vec<&'static str>, verbose: bool, single: bool, awaits_peers: bool },
 }
 
 impl Check {
@@ -47,19 +50,27 @@ impl Check {
         let verbose = pairs().any(|(name, _)| name == "verbose");
         match rest.strip_prefix('/') {
             None if rest.is_empty() => {
-                let checks = all.iter().copied().filter(|name| !exclude.contains(*name)).collect();
-                Some(Check::Probe { page, checks, verbose, single: false })
+                let checks: Vec<_> = all.iter().copied().filter(|name| !exclude.contains(*name)).collect();
+                // A probe without the linearizable read is meant to ignore the other members.
+                let awaits_peers = checks.contains(&"linearizable_read") && !exclude.contains(FAULT_TOLERANCE);
+                Some(Check::Probe { page, checks, verbose, single: false, awaits_peers })
             }
             Some(name) => {
                 let check = all.iter().copied().find(|known| *known == name)?;
-                Some(Check::Probe { page, checks: vec![check], verbose, single: true })
+                Some(Check::Probe { page, checks: vec![check], verbose, single: true, awaits_peers: false })
             }
             None => None,
         }
     }
 
     /// `timeout_ms` applies to each Range.
-    pub(super) async fn run(self, frontend: &Rc<Frontend>, published: &Source, timeout_ms: u64) -> Page {
+    pub(super) async fn run(
+        self,
+        frontend: &Rc<Frontend>,
+        published: &Source,
+        overview: &Overview,
+        timeout_ms: u64,
+    ) -> Page {
         let checker = Checker { frontend, published, timeout_ms: timeout_ms + GRACE_MS };
         match self {
             Check::Health { serializable, exclude } => {
@@ -67,7 +78,17 @@ impl Check {
                 METRICS.health(reason.is_none());
                 health_page(reason)
             }
-            Check::Probe { page, checks, verbose, single } => checker.probe(page, &checks, verbose, single).await,
+            Check::Probe { page, checks, verbose, single, awaits_peers } => {
+                let result = checker.probe(page, &checks, verbose, single).await;
+                if result.status.is_success() && awaits_peers && !published().is_learner && !overview.is_settled() {
+                    let reason = "this member has just started, and the cluster cannot lose another member yet";
+                    return Page::probe(
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        format!("[-]{FAULT_TOLERANCE} failed: {reason}\n"),
+                    );
+                }
+                result
+            }
         }
     }
 }

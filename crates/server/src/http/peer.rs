@@ -4,6 +4,8 @@
 //! Handlers may block for up to a request timeout. The transport limits body sizes and adds the server version and
 //! cluster ID to every response.
 
+mod join;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +25,9 @@ use prost::Message as _;
 
 use crate::migration::{self, FINALIZE_PATH, STATUS_PATH};
 use crate::node_thread::{NodeHandle, WorkKind};
+use crate::overview::{REPORT_TIMEOUT, report_in};
 use crate::peer::TRANSPORT_PATHS;
+use crate::peer::auto::{JOIN_PATH, REPORT_PATH};
 use crate::peer::http::{PeerHttp, PendingResponse, json, text, typed};
 use crate::rpc::Settings;
 use crate::rpc::promote::{MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, promote_as_leader};
@@ -71,12 +75,15 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("/members/hashkv", "GET", PeerEndpoints::hash_kv),
     ("/downgrade/enabled", "GET", |peer, _| peer.downgrade_enabled()),
     (PROMOTE, "POST", |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
+    (JOIN_PATH, "POST", |peer, request| {
+        typed(StatusCode::OK, PROTOBUF, join::respond(&peer.node, request.body()).encode_to_vec())
+    }),
     (STATUS_PATH, "GET", |peer, _| peer.migration_status()),
     (FINALIZE_PATH, "POST", |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),
 ];
 
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
-    ROUTES.iter().map(|(path, ..)| *path).chain([RENEW, TIME_TO_LIVE]).chain(TRANSPORT_PATHS)
+    ROUTES.iter().map(|(path, ..)| *path).chain([RENEW, TIME_TO_LIVE, REPORT_PATH]).chain(TRANSPORT_PATHS)
 }
 
 impl PeerHttp for PeerEndpoints {
@@ -90,6 +97,7 @@ impl PeerHttp for PeerEndpoints {
 
     fn respond_async<'a>(&'a self, request: &'a Request<Bytes>) -> Option<PendingResponse<'a>> {
         match request.uri().path() {
+            REPORT_PATH => Some(Box::pin(self.report(request))),
             RENEW => Some(Box::pin(self.renew(request))),
             TIME_TO_LIVE => Some(Box::pin(self.time_to_live(request))),
             _ => None,
@@ -100,6 +108,16 @@ impl PeerHttp for PeerEndpoints {
 impl PeerEndpoints {
     fn published(&self) -> Arc<Published> {
         self.node.published()
+    }
+
+    async fn report(&self, request: &Request<Bytes>) -> Response<Bytes> {
+        if *request.method() != Method::GET {
+            return not_allowed(Some("GET"));
+        }
+        match report_in(self.node.request_async(Event::Report, REPORT_TIMEOUT).await) {
+            Some(report) => typed(StatusCode::OK, PROTOBUF, report.encode_to_vec()),
+            None => error(StatusCode::SERVICE_UNAVAILABLE, Error::Timeout.row().1),
+        }
     }
 
     /// P-8.

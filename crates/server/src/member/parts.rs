@@ -20,6 +20,7 @@ use crate::front::thread::{Bound, FrontendOptions, Frontends, Handlers};
 use crate::http::Endpoints;
 use crate::http::peer::PeerEndpoints;
 use crate::node_thread::MailBox;
+use crate::overview::Overview;
 use crate::peer::{PeerListener, PeerOptions, Peers, PeersHandle};
 use crate::requests::RequestObserver;
 use crate::requests::audit::AuditLog;
@@ -96,6 +97,7 @@ pub(super) fn start_frontends(
     listeners: Vec<Bound>,
     cores: usize,
     audit: Option<Arc<AuditLog>>,
+    overview: Arc<Overview>,
 ) -> Result<Frontends, String> {
     let options = FrontendOptions {
         threads: cores.saturating_sub(1).max(1),
@@ -143,6 +145,7 @@ pub(super) fn start_frontends(
             services: Box::new(RpcServices::new(frontend, handle.clone(), Arc::clone(&settings), watch)),
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
+                overview: Arc::clone(&overview),
                 quota_bytes,
                 metrics_options: Arc::clone(&metrics_options),
                 request_timeout_ms,

@@ -21,6 +21,10 @@ pub(crate) fn set(status: Status) {
     *STATUS.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
 }
 
+pub(super) fn is_failing() -> bool {
+    STATUS.lock().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(|status| status.failure.is_some())
+}
+
 pub(super) fn render(out: &mut String) {
     let Some(status) = STATUS.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
     let head = status.head.as_ref();

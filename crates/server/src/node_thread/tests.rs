@@ -562,6 +562,7 @@ fn health_is_reported_after_a_log_failure() {
             http: Rc::new(Endpoints {
                 published: Arc::new(move || source.published()),
                 quota_bytes: None,
+                overview: Arc::default(),
                 metrics_options: Arc::default(),
                 request_timeout_ms: 7_000,
                 command_line: Arc::default(),

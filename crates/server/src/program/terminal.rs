@@ -12,9 +12,9 @@ pub(super) const HELP: &str = "\
 Cetera is a distributed key-value store, compatible with etcd 3.7.
 Usage: cetera [flags]   Start a server (by default at http://localhost:2379)
        cetera COMMAND   Run a command; add --help for its usage
-
 Commands:
   ctl                 Read and write keys and manage a cluster, like etcdctl
+  status              Explain whether the cluster is healthy, and what to do
   util                Inspect and restore snapshots offline, like etcdutl
   backup              List, verify and restore continuous backups
   migrate             Check, follow and finalize a migration from etcd

@@ -11,7 +11,7 @@ use super::secret::{Digest, Secret, VerifiedCache};
 /// Capacity of the cache of verified passwords (about 2 MB).
 const REMEMBERED_MAX: usize = 16_384;
 /// Maximum password length in bytes. bcrypt ignores anything beyond it.
-pub(crate) const PASSWORD_BYTES_MAX: usize = 72;
+pub const PASSWORD_BYTES_MAX: usize = 72;
 
 /// Dummy salt and hash for users that do not exist. Comparing with it takes the usual time and never succeeds.
 const DUMMY_HASH: &str = ".....................................................";

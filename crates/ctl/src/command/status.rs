@@ -1,0 +1,85 @@
+//! Implements `status`, which prints a member's summary of the cluster. It uses HTTP and no login, so it also works
+//! without a quorum.
+
+use std::time::{Duration, Instant};
+
+use cetera_proto::etcdserverpb::MemberListRequest;
+use serde_json::Value;
+
+use super::MAINTENANCE;
+use crate::cli::{Command, Flag, Invocation, print};
+use crate::connect::{Session, http, rpc};
+use crate::exit::{BAD_CONNECTION, BAD_FEATURE, Exit};
+
+pub(super) const COMMAND: Command = Command {
+    long: "Explains whether the cluster is healthy, how many failures it can survive, and what to do about a problem.
+
+Exits with 0 if the cluster is healthy, 1 if it is not, and 2 if no endpoint reports its status.",
+    flags: &[Flag::duration("wait", "0s", "how long to wait for the cluster to become healthy")],
+    needs_full_name: true,
+    ..Command::new("status", "Explains the health of a Cetera cluster", run).group(MAINTENANCE)
+};
+
+const RETRY: Duration = Duration::from_millis(500);
+
+fn run(invocation: &Invocation) -> Result<(), Exit> {
+    invocation.require_args(0, "status takes no arguments")?;
+    let (session, started) = (Session::open_lazily(invocation)?, Instant::now());
+    if !session.format.is_simple() && !session.format.is_json() {
+        return Err(Exit::new(BAD_FEATURE, "status supports only the simple and json formats"));
+    }
+    let status = loop {
+        let status = session.block_on(find(&session));
+        if status.as_ref().is_ok_and(|it| it["healthy"] == true)
+            || started.elapsed() >= invocation.flags.duration("wait")
+        {
+            break status.map_err(|error| Exit::new(BAD_CONNECTION, error))?;
+        }
+        std::thread::sleep(RETRY);
+    };
+    print(if session.format.is_json() { format!("{status}\n") } else { sentences(&status) }.as_bytes())?;
+    if status["healthy"] == true { Ok(()) } else { Err(Exit::silent(1)) }
+}
+
+async fn find(session: &Session) -> Result<Value, String> {
+    let mut errors = Vec::new();
+    let mut status = ask(session, &session.endpoints, &mut errors).await;
+    let lacks_page = errors.iter().any(|error| error.contains("HTTP status 404"));
+    // A gRPC proxy or an etcd member can still name the other members.
+    if status.is_none()
+        && lacks_page
+        && let Ok(list) = rpc::quietly(rpc::call(&session.client, &MemberListRequest { linearizable: false })).await
+    {
+        let urls = list.members.into_iter().flat_map(|member| member.client_urls);
+        status =
+            ask(session, &urls.filter(|url| !session.endpoints.contains(url)).collect::<Vec<_>>(), &mut errors).await;
+    }
+    let hint = match lacks_page {
+        true => "etcd and older releases have no such report; use `endpoint health` for them",
+        false => "check that a member is running, and that --endpoints names its HTTP or metrics port",
+    };
+    status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
+}
+
+/// Prefers a member that sees a quorum, because another may be on the wrong side of a partition.
+async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> Option<Value> {
+    let mut found = None;
+    for endpoint in endpoints {
+        let page = http::get(endpoint, session.config.tls.as_ref(), "/cetera/status");
+        let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
+        match page.map(|body| serde_json::from_slice::<Value>(&body).unwrap_or_default()) {
+            Ok(status) if status["quorum"] == true => return Some(status),
+            Ok(status) if status["summary"].is_string() => found = found.or(Some(status)),
+            Ok(_) => errors.push(format!("{endpoint}: the response is not a status")),
+            Err(error) => errors.push(format!("{endpoint}: {error}")),
+        }
+    }
+    found
+}
+
+/// Members choose their names, so control characters are replaced.
+fn sentences(status: &Value) -> String {
+    let line = |text: &Value| text.as_str().unwrap_or_default().replace(char::is_control, "\u{fffd}") + "\n";
+    let details = status["details"].as_array().into_iter().flatten();
+    details.fold(line(&status["summary"]), |text, detail| text + "- " + &line(detail))
+}

@@ -1,0 +1,110 @@
+//! Implements `--root-password-file`, which enables authentication before a member serves its first client.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::time::Duration;
+
+use cetera_config::Config;
+use cetera_log as log;
+use cetera_proto::etcdserverpb::{self as pb, InternalRaftRequest as Request};
+use cetera_services::PASSWORD_BYTES_MAX;
+use cetera_state::auth::ROOT;
+use cetera_state::version::AUTH_FEATURE_LEVEL;
+
+use crate::proposer::{ProposeError, Proposer};
+use crate::versions;
+
+const FILE_BYTES_MAX: u64 = 4 << 10;
+const RETRY: Duration = Duration::from_millis(200);
+
+pub(crate) struct RootPassword(String);
+
+impl RootPassword {
+    /// Returns `None` without the flag.
+    pub(crate) fn read(config: &Config) -> Result<Option<RootPassword>, String> {
+        let path = config.flags.text("root-password-file");
+        if path.is_empty() {
+            return Ok(None);
+        }
+        let mut bytes = Vec::new();
+        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+        let password = read.map_err(|error| error.to_string()).and_then(|_| parse(&bytes));
+        password.map(|it| Some(RootPassword(it))).map_err(|error| format!("--root-password-file={path}: {error}"))
+    }
+
+    /// Retries until authentication is enabled. Other members may be taking the same steps.
+    pub(crate) fn enable_auth(self, proposer: &Proposer) -> Result<(), String> {
+        let mut has_set_password = false;
+        while !proposer.node.published().auth.is_enabled() {
+            let request = self.next_request(proposer, has_set_password);
+            let sets_password =
+                request.iter().any(|it| it.auth_user_add.is_some() || it.auth_user_change_password.is_some());
+            match request.and_then(|request| proposer.propose(request)) {
+                Ok(()) => has_set_password |= sets_password,
+                Err(ProposeError::Failed(error)) if !proposer.node.has_ended() => {
+                    log::info!("retrying to enable authentication", "error" = error);
+                    proposer.node.wait_for_end(RETRY);
+                }
+                Err(_) => return Err("the node has stopped".to_owned()),
+            }
+        }
+        Ok(())
+    }
+
+    fn next_request(&self, proposer: &Proposer, has_set_password: bool) -> Result<Request, ProposeError> {
+        let (published, mut request, name) = (proposer.node.published(), Request::default(), ROOT.to_owned());
+        let hash = || proposer.node.logins().hash_password(&self.0);
+        match published.auth.users().find(|user| user.name == ROOT) {
+            _ if published.feature_level < AUTH_FEATURE_LEVEL && !published.migrating => {
+                let supported = versions::check_support(&proposer.node, AUTH_FEATURE_LEVEL);
+                supported.map_err(|error| ProposeError::Failed(error.row().1.to_owned()))?;
+                request.feature_level_set = Some(pb::FeatureLevelSetRequest { level: AUTH_FEATURE_LEVEL });
+            }
+            None => {
+                let add = pb::AuthUserAddRequest { name, hashed_password: hash(), ..Default::default() };
+                request.auth_user_add = Some(add.into());
+            }
+            Some(_) if !has_set_password => {
+                let change = pb::AuthUserChangePasswordRequest { name, hashed_password: hash(), ..Default::default() };
+                request.auth_user_change_password = Some(change.into());
+            }
+            Some(root) if !root.roles.contains(&name) => {
+                request.auth_user_grant_role =
+                    Some(pb::AuthUserGrantRoleRequest { user: name.clone(), role: name }.into());
+            }
+            Some(_) => request.auth_enable = Some(pb::AuthEnableRequest {}),
+        }
+        Ok(request)
+    }
+}
+
+/// Returns the only line of a password file.
+fn parse(bytes: &[u8]) -> Result<String, String> {
+    let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or("it is not UTF-8 text")?;
+    let mut lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (None, _) => Err("it is empty".to_owned()),
+        (_, Some(_)) => Err("it has more than one line".to_owned()),
+        (Some(line), _) if line.len() > PASSWORD_BYTES_MAX => {
+            Err(format!("the password exceeds {PASSWORD_BYTES_MAX} bytes"))
+        }
+        (Some(line), _) => Ok(line.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn line_endings_and_a_bom_are_not_part_of_the_password() {
+        for text in ["a b", "a b\n", "\u{feff}a b\r\n", "\n \na b\r\r"] {
+            assert_eq!(parse(text.as_bytes()).as_deref(), Ok("a b"), "{text:?}");
+        }
+        for (bytes, cause) in
+            [(&b"\n"[..], "empty"), (b"a\nb", "one line"), (b"a\0", "UTF-8"), (&[b'a'; 73], "72 bytes")]
+        {
+            assert!(parse(bytes).unwrap_err().contains(cause), "{cause}");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Handles an empty member's request to join.
+//!
+//! The request only names peer URLs. The leader acts on the report that it fetches from them, so a caller cannot claim
+//! an address that it does not have, and a request that arrives late has no effect.
+
+use cetera_config::Url;
+use cetera_log as log;
+use cetera_node::auto::{JoinReply, Report};
+use cetera_node::event::{Event, Reply};
+
+use crate::node_thread::NodeHandle;
+use crate::overview::REPORT_TIMEOUT;
+
+const URLS_MAX: usize = 8;
+const NAME_BYTES_MAX: usize = 1 << 10;
+
+pub(super) fn respond(node: &NodeHandle, body: &[u8]) -> JoinReply {
+    let not_leader = || JoinReply::refused("It is waiting for the leader.");
+    let urls: Vec<String> = String::from_utf8_lossy(body).split(',').map(str::to_owned).collect();
+    if urls.len() > URLS_MAX || !urls.iter().all(|url| Url::parse(url).is_ok_and(|parsed| parsed.to_string() == *url)) {
+        return JoinReply::refused(format!("It needs between 1 and {URLS_MAX} valid peer URLs."));
+    }
+    if node.published().leader != node.published().member_id {
+        return not_leader();
+    }
+    match fetch(&urls) {
+        Ok(report) if !(1..=NAME_BYTES_MAX).contains(&report.name.len()) => {
+            JoinReply::refused(format!("Its --name must have between 1 and {NAME_BYTES_MAX} bytes."))
+        }
+        Ok(report) => match node.request(|ticket| Event::Join(ticket, report.into()), REPORT_TIMEOUT) {
+            Some(Reply::Join(reply)) => *reply,
+            _ => not_leader(),
+        },
+        Err(error) => {
+            log::warning!("cannot reach a member that asks to join", "error" = error);
+            JoinReply::refused(
+                "The leader cannot reach it at its peer URL, which is normal until its DNS record is current. The \
+                 leader's log names the cause.",
+            )
+        }
+    }
+}
+
+/// Returns the report of the one process that listens at all `urls`.
+fn fetch(urls: &[String]) -> Result<Report, String> {
+    let mut found: Option<Report> = None;
+    for url in urls {
+        let report = cetera_peer::auto::report(url, REPORT_TIMEOUT).map_err(|(_, error)| error)?;
+        if report.peer_urls != urls || found.is_some_and(|first| first.member_id != report.member_id) {
+            return Err(format!("another process responds at {url}"));
+        }
+        found = Some(report);
+    }
+    found.ok_or_else(|| "it has no peer URL".to_owned())
+}

@@ -1,0 +1,146 @@
+//! Holds a process's view of its cluster for the status page and the readiness check, from before it has a node.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use cetera_config::{Config, urls};
+use cetera_net::clock;
+use cetera_node::auto::{Listed, Report, Silence, Status, Survey, is_safe_to_be_ready};
+use cetera_node::event::{Event, Reply};
+use serde_json::json;
+
+use crate::node_thread::NodeHandle;
+
+pub(crate) const STATUS_PATH: &str = "/cetera/status";
+/// Any client can request the status, so requests share one survey for this long.
+const STATUS_AGE_MAX: Duration = Duration::from_millis(500);
+/// The time that a survey allows for DNS lookups.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same in every fourth survey of a series, so that a slow name server only delays it.
+const SLOW_LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+/// The timeout for one report.
+pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+const BACKUP_FAILING: &str = "Its backup is failing, and it keeps retrying. Its log names the cause.";
+
+#[derive(Default)]
+pub(crate) struct Overview {
+    /// The peer URLs in `--initial-cluster`. Without `auto`, that list may be outdated and is ignored.
+    pub(crate) listed: BTreeSet<String>,
+    pub(crate) is_auto: bool,
+    source: Mutex<Source>,
+    /// Set once, when the cluster can afford to lose another member.
+    is_settled: AtomicBool,
+    status: Arc<tokio::sync::Mutex<Option<(Instant, String)>>>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) enum Source {
+    /// The process is opening its data directory.
+    #[default]
+    Opening,
+    Applicant(Box<Report>),
+    Node(NodeHandle),
+}
+
+impl Overview {
+    pub(crate) fn new(config: &Config) -> Overview {
+        let map = urls::read_map(&config.initial_cluster).ok().filter(|_| config.is_auto());
+        let listed = map.into_iter().flatten().flat_map(|(_, urls)| urls).collect();
+        Overview { listed, is_auto: config.is_auto(), ..Overview::default() }
+    }
+
+    pub(crate) fn set(&self, source: Source) {
+        *self.source.lock().unwrap_or_else(PoisonError::into_inner) = source;
+    }
+
+    pub(crate) fn source(&self) -> Source {
+        self.source.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns this process's report. Blocks.
+    pub(crate) fn report(&self) -> Option<Report> {
+        match self.source() {
+            Source::Opening => None,
+            Source::Applicant(report) => Some(*report),
+            Source::Node(node) => report_in(node.request(Event::Report, REPORT_TIMEOUT)),
+        }
+    }
+
+    /// Returns the URLs of the other listed processes and members.
+    pub(crate) fn other_urls(&self, own: &Report) -> BTreeSet<String> {
+        let urls = own.members.iter().flat_map(|member| &member.peer_urls).chain(&self.listed);
+        urls.filter(|url| !own.peer_urls.contains(url)).cloned().collect()
+    }
+
+    /// Returns whether the readiness check may pass, using only this member's connections.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.is_settled.load(Ordering::Relaxed) || self.settle(Err(Silence::Unreachable), 0)
+    }
+
+    /// Applies [`is_safe_to_be_ready`]. A member that has passed never becomes unready because of another member.
+    pub(crate) fn settle(&self, leader: Result<&Report, Silence>, waited_ms: u64) -> bool {
+        let Source::Node(node) = self.source() else { return true };
+        let published = node.published();
+        let (own, others): (Vec<_>, Vec<_>) =
+            published.members.iter().map(Listed::of).partition(|member| member.id == published.member_id);
+        let is_connected = |member| node.connected_since_ms(member).is_some();
+        let is_safe = is_safe_to_be_ready(&others, is_connected, leader, self.is_auto, waited_ms);
+        let has_leader = published.leader != 0 && published.staleness(clock::now_ms()).is_none();
+        if is_safe && has_leader && own.iter().any(|own| !own.is_learner) {
+            self.is_settled.store(true, Ordering::Relaxed);
+            return true;
+        }
+        false
+    }
+
+    /// Returns the body of [`STATUS_PATH`].
+    pub(crate) async fn status(self: Arc<Self>) -> String {
+        let mut cached = Arc::clone(&self.status).lock_owned().await;
+        if let Some((_, body)) = cached.as_ref().filter(|(at, _)| at.elapsed() < STATUS_AGE_MAX) {
+            return body.clone();
+        }
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        // The thread keeps the lock, so clients that disconnect cannot start surveys in parallel.
+        drop(std::thread::Builder::new().name("status".into()).spawn(move || {
+            let body = status_json(self.current_status());
+            *cached = Some((Instant::now(), body.clone()));
+            let _ = sender.send(body);
+        }));
+        receiver.await.unwrap_or_else(|_| status_json(None))
+    }
+
+    fn current_status(&self) -> Option<Status> {
+        let (survey, _) = survey(self.other_urls(&self.report()?), 1);
+        Some(Status::of(&self.report()?, &survey))
+    }
+}
+
+/// Takes the survey with this number in a series, counting from 1. Blocks.
+pub(crate) fn survey(urls: BTreeSet<String>, round: u64) -> (Survey, Vec<String>) {
+    let lookups = if round.is_multiple_of(4) { SLOW_LOOKUP_TIMEOUT } else { LOOKUP_TIMEOUT };
+    cetera_peer::auto::survey(urls, REPORT_TIMEOUT, REPORT_TIMEOUT + lookups)
+}
+
+/// Takes the node's report, and adds the problems that only the shell knows.
+pub(crate) fn report_in(reply: Option<Reply>) -> Option<Report> {
+    let Some(Reply::Report(mut report)) = reply else { return None };
+    if report.problem.is_empty() && crate::metrics::is_backup_failing() {
+        BACKUP_FAILING.clone_into(&mut report.problem);
+    }
+    Some(*report)
+}
+
+fn status_json(status: Option<Status>) -> String {
+    let summary = "The status is unknown, because this member is opening its data or is busy.".to_owned();
+    let status = status.unwrap_or(Status { summary, ..Status::default() });
+    let value = json!({
+        "healthy": status.is_healthy,
+        "quorum": status.has_quorum,
+        "failures_tolerated": status.failures_tolerated,
+        "summary": status.summary,
+        "details": status.details,
+    });
+    value.to_string()
+}
