@@ -130,6 +130,10 @@ impl Admission<'_> {
         }
         let members = self.membership.list();
         let own = members.iter().find(|member| ids.contains(&member.id));
+        // URLs are checked only when the learner is added, and any process can learn its ID.
+        if name.is_empty() || urls.is_empty() || own.is_some_and(|own| claimed_urls(own) != *urls) {
+            return Err(JoinReply::refused(OTHER_PROCESS));
+        }
         let is_predecessor = |it: &&Member| it.name == *name || overlap(&claimed_urls(it), urls);
         let old: Vec<&Member> = members.iter().filter(|it| !ids.contains(&it.id)).filter(is_predecessor).collect();
         let is_unused = |it: &Member| self.progress_of(it.id).is_some_and(|it| it.matched == 0 && !it.is_active);

@@ -106,9 +106,11 @@ impl Attendance {
         learners.filter(|it| is_automatic(it.id) || is_pending(it)).find_map(|learner| {
             let Streak { silent, current } = self.streak(learner.id);
             let shares_url = |it: &Member| it.id != learner.id && overlap(&claimed_urls(it), &claimed_urls(learner));
+            // The successor of an operator's learner would return as a voter.
+            let may_return = !keeps_urls && is_automatic(learner.id);
             if current >= PROMOTION_ROUNDS {
                 Some(Action::Promote(learner.id))
-            } else if silent >= ABANDONED_ROUNDS && (!keeps_urls || members.iter().any(shares_url)) {
+            } else if silent >= ABANDONED_ROUNDS && (may_return || members.iter().any(shares_url)) {
                 Some(Action::Remove(learner.id))
             } else {
                 None
