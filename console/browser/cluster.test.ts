@@ -36,6 +36,7 @@ test("the leader shows replication lag", async () => {
   await page.getByRole("button", { name: /^large\/folder\/ ?20 kB/ }).waitFor();
   await page.getByRole("img", { name: "Requests", exact: true }).waitFor();
   await page.getByRole("region", { name: "Backup" }).getByText("--backup-url").waitFor();
+  await page.getByRole("region", { name: "Status" }).getByText("can survive the failure of 1 member").waitFor();
   await expectAccessible(page);
   expectNoComplaint(page);
 });
@@ -94,6 +95,10 @@ test("a member without a leader shows a warning and serves local data", async ()
   await Promise.all(others.map((server) => server.kill()));
   const page = await open(browser, `${first.url}/ui/#/cluster`);
   await page.getByRole("banner").getByText("No leader").waitFor();
+  const status = page.getByRole("region", { name: "Status" });
+  await status.getByText("Unavailable", { exact: true }).waitFor();
+  await status.getByText("--force-new-cluster").waitFor();
+  await expectAccessible(page);
   await page.evaluate(() => (location.hash = "#/keys//small/two"));
   await page.getByRole("region", { name: "Value" }).getByText("x").waitFor();
   await Promise.all(others.map((server) => server.run()));

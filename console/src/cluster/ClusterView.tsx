@@ -6,6 +6,7 @@ import { count, size } from "../text";
 import { reason } from "../ui/notice";
 import { words } from "../words";
 import { Backup } from "./Backup";
+import { Health } from "./Health";
 import { Maintenance } from "./Maintenance";
 import { Members } from "./Members";
 import { Plot } from "./Plot";
@@ -15,7 +16,7 @@ const POLL_MS = 5000;
 /** Chart time spans, in seconds. The shortest one that fits all samples is used. */
 const SPANS = [600, 1800, 3600];
 
-/** Shows members, maintenance controls, charts and storage usage. */
+/** Shows the cluster's status, members, maintenance controls, charts and storage usage. */
 export function ClusterView() {
   const { cluster } = words.value;
   const [all, setAll] = useState<Member[]>([]);
@@ -23,12 +24,14 @@ export function ClusterView() {
   const [past, setPast] = useState<Numbers>({ every: 1, samples: [], progress: [], slowDisks: [] });
   const [error, setError] = useState<unknown>(undefined);
   const [asked, setAsked] = useState(0);
+  const [polls, setPolls] = useState(0);
   const leader = status.value?.leader;
 
   useEffect(() => {
     const abort = new AbortController();
     const ask = async () => {
       void fetchBackup();
+      setPolls((before) => before + 1);
       try {
         setAll(await members(abort.signal));
         setPast(await numbers(abort.signal));
@@ -58,6 +61,7 @@ export function ClusterView() {
   return (
     <main class="cluster">
       {error !== undefined && <p class="message error">{reason(error)}</p>}
+      <Health version={polls} />
       <Members
         members={all}
         progress={progress}

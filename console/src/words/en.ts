@@ -432,6 +432,13 @@ export const en = {
     rest: "Other",
   },
 
+  health: {
+    title: "Status",
+    healthy: "Healthy",
+    degraded: "Degraded",
+    unavailable: "Unavailable",
+    unknown: "This member did not report the cluster's status.",
+  },
   backup: {
     title: "Backup",
     off: "Continuous backup is off. To enable it, start every member with",

@@ -416,6 +416,13 @@ export const zh: Words = {
     rest: "其他",
   },
 
+  health: {
+    title: "状态",
+    healthy: "正常",
+    degraded: "已降级",
+    unavailable: "不可用",
+    unknown: "此成员未报告集群状态。",
+  },
   backup: {
     title: "备份",
     off: "持续备份未开启。如需开启，请在启动每个成员时加上",
