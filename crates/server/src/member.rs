@@ -290,7 +290,11 @@ impl Member {
             (Some(_), Some(_)) if self.overview.report().is_some_and(|own| own.phase() == Phase::Unstarted) => {
                 Ok(Some(Restart::Removed { member_id: self.running.member_id, is_deliberate: false }))
             }
-            (Some(reason), _) => Err(reason),
+            (Some(reason), Some(_)) => Err(format!(
+                "{reason}\nHint: this directory is from a different cluster or history than the other members. With \
+                 --initial-cluster-state=auto, mount the right volume, or an empty one to replace this member"
+            )),
+            (Some(reason), None) => Err(reason),
             (None, Some(place)) => place.poll(&self.running.handle, &self.config),
             (None, None) => Ok(None),
         }

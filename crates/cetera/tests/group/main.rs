@@ -4,6 +4,7 @@
 
 mod audit;
 mod auth;
+mod auto;
 mod bootstrap;
 mod discovery;
 mod history;

@@ -27,7 +27,7 @@ const FORCE: &str = "force-new-cluster";
 pub(crate) fn set_aside(dir: &Path, member_id: u64) -> Result<(), String> {
     // An initial member's ID repeats after a restore.
     let mut name = format!("{member_id:x}");
-    while [dir, &dir.join(WAL)].iter().any(|parent| parent.join(format!("{REMOVED}{name}")).exists()) {
+    while [format!("{REMOVED}{name}"), format!("{WAL}/{REMOVED}{name}-wal")].iter().any(|it| dir.join(it).exists()) {
         name.push('+');
     }
     let target = dir.join(format!("{REMOVING}{name}"));
@@ -40,7 +40,9 @@ pub(crate) fn finish_setting_aside(dir: &Path) -> Result<(), String> {
     for id in names(dir)?.iter().filter_map(|name| name.strip_prefix(REMOVING)) {
         let (from, name) = (dir.join(format!("{REMOVING}{id}")), format!("{REMOVED}{id}"));
         if from.join("member").exists() {
-            move_separate_log(&from, &name).and_then(|()| rename(&from, &dir.join(&name))).map_err(failed(&from))?;
+            move_separate_log(&from, &format!("{name}-wal"))
+                .and_then(|()| rename(&from, &dir.join(&name)))
+                .map_err(failed(&from))?;
             log::warning!(
                 "moved the removed member's data aside; delete it when you no longer need it",
                 "path" = log::Shown(dir.join(name).display())

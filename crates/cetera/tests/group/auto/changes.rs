@@ -1,0 +1,127 @@
+//! Tests replacing, adding and removing members.
+
+use std::process::Command;
+
+use cetera_testbed::shell::run;
+
+use super::{Site, await_page};
+use crate::member::{CETERA, ctl};
+
+#[test]
+fn an_existing_cluster_adopts_auto_and_replaces_every_member() {
+    let mut site = Site { flags: vec!["--initial-cluster-state=new".to_owned()], ..Site::new(3) }.bootstrap();
+    site.flags.clear();
+    for at in 0..3 {
+        site.start(at, &[]);
+        await_page(&site.places[at], "/readyz", "200 OK");
+    }
+    for at in 0..3 {
+        let old = site.id(at, at);
+        site.wipe(at);
+        site.start(at, &[]);
+        site.await_full_strength();
+        assert_ne!(site.id(at, at), old);
+    }
+}
+
+#[test]
+fn a_cluster_grows_shrinks_and_grows_again_on_the_same_volumes() {
+    let mut site = Site { flags: vec!["--wal-dir={}.wal".to_owned()], ..Site::new(1) }.bootstrap();
+    site.size = 3;
+    (1..3).for_each(|at| site.start(at, &[]));
+    site.await_full_strength();
+    let endpoints = site.places[..3].iter().map(|place| &*place.client).collect::<Vec<_>>().join(",");
+    crate::until(&endpoints, &["move-leader", &site.id(0, 2)], |_| true);
+
+    let error = ctl(&endpoints, &["member", "shrink", "--keep=m0,typo"]).expect_err("a name is unknown");
+    assert!(error.contains("no member is called"), "{error}");
+    let output = ctl(&site.places[2].client, &["member", "shrink", "--keep=m0"]).expect("it shrinks");
+    assert_eq!(output.matches("Removed").count(), 2, "{output}");
+    for at in 1..3 {
+        await_page(&site.places[at], "/readyz", "It was removed from the cluster");
+        await_page(&site.places[at], "/livez", "200 OK");
+    }
+    site.size = 1;
+    site.await_full_strength();
+
+    site.size = 3;
+    (1..3).for_each(|at| site.start(at, &[]));
+    site.await_full_strength();
+    let status = run(Command::new(CETERA).args(["util", "snapshot", "status", "-w=json"]).arg(&site.set_aside(1)[0]));
+    assert!(status.as_ref().is_ok_and(|status| status.contains("\"totalKey\":1")), "{status:?}");
+}
+
+#[test]
+fn a_wiped_member_whose_list_predates_the_others_rejoins() {
+    let mut site = Site::new(1).bootstrap();
+    site.size = 3;
+    (1..3).for_each(|at| site.start(at, &[]));
+    site.await_full_strength();
+    site.wipe(0);
+    site.start(0, &[&crate::cluster(&[&site.places[0]])]);
+    site.await_full_strength();
+}
+
+#[test]
+fn a_member_that_was_removed_while_it_was_down_rejoins_and_keeps_its_data() {
+    let mut site = Site::new(3).bootstrap();
+    site.members[2] = None;
+    assert_eq!(site.await_status(0, "m2 is down"), Some(1));
+    site.await_status(1, "cannot survive another failure");
+    site.ctl(0, &["member", "remove", &site.id(0, 2)]);
+    site.start(2, &[]);
+    site.await_full_strength();
+    assert_eq!(site.set_aside(2).len(), 1);
+}
+
+#[test]
+fn a_starting_member_is_unready_while_the_cluster_cannot_lose_another() {
+    let mut site = Site::new(3).bootstrap();
+    site.members[2] = None;
+    site.start(1, &[]);
+    await_page(&site.places[1], "/readyz?exclude=fault_tolerance", "200 OK");
+    await_page(&site.places[1], "/readyz", "[-]fault_tolerance failed");
+    await_page(&site.places[0], "/readyz", "200 OK");
+    site.start(2, &[]);
+    site.await_full_strength();
+}
+
+fn with_auth(mut site: Site) -> Site {
+    let file = site.dir.path().join("password");
+    std::fs::write(&file, "secret\r\n").expect("the directory is writable");
+    site.flags.push(format!("--root-password-file={}", file.display()));
+    Site { login: vec!["--user=root:secret", "--dial-timeout=10s"], ..site }
+}
+
+#[test]
+fn with_auth_and_no_peer_certificates_only_known_addresses_join() {
+    let mut site = with_auth(Site::new(3)).bootstrap();
+    let error = ctl(&site.places[0].client, &["get", "key"]).expect_err("it needs a login");
+    assert!(error.contains("user name is empty"), "{error}");
+    site.size = 4;
+    site.start(3, &[]);
+    await_page(&site.places[3], "/readyz", "needs a verified peer certificate");
+    site.ctl(0, &["member", "add", "m3", "--learner", "--peer-urls", &site.places[3].peer]);
+    site.member(3).await_serving();
+
+    // The operator's learner neither blocks a replacement nor is promoted along with it.
+    site.wipe(1);
+    site.start(1, &[]);
+    await_page(&site.places[1], "/readyz", "200 OK");
+    site.await_status(0, "m3 is a learner");
+    site.ctl(0, &["member", "promote", &site.id(0, 3)]);
+    site.await_full_strength();
+}
+
+#[test]
+fn with_auth_a_verified_peer_joins_at_a_new_address() {
+    let mut site = with_auth(Site::new(1));
+    site.places.iter_mut().for_each(|place| place.peer = place.peer.replace("http:", "https:"));
+    for (flag, file) in [("cert", "usual"), ("key", "usual"), ("trusted-ca", "ca")] {
+        site.flags
+            .push(format!("--peer-{flag}-file={}/../tls/tests/certificates/{file}.pem", env!("CARGO_MANIFEST_DIR")));
+    }
+    let mut site = Site { size: 2, ..site.bootstrap() };
+    site.start(1, &[]);
+    site.await_full_strength();
+}

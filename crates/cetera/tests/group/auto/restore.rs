@@ -1,0 +1,52 @@
+//! Tests the start of a cluster that has lost every volume but has a backup.
+
+use std::process::Command;
+
+use cetera_testbed::shell::run;
+use cetera_testbed::wait::until;
+
+use super::{Site, await_page};
+use crate::member::{CETERA, ctl};
+
+fn revision(site: &Site) -> i64 {
+    let response: serde_json::Value = serde_json::from_str(&site.ctl(0, &["get", "key", "-w=json"])).expect("JSON");
+    response["header"]["revision"].as_i64().expect("a revision")
+}
+
+#[test]
+fn the_backup_is_restored_only_when_every_member_opts_in() {
+    let mut site = Site::new(3);
+    let url = format!("file://{}/backup", site.dir.path().display());
+    site.flags = vec![format!("--backup-url={url}"), "--backup-interval=50ms".to_owned()];
+    let mut site = site.bootstrap();
+    for round in 0..2 {
+        let before = revision(&site);
+        let list = || run(Command::new(CETERA).args(["backup", "list", &url])).unwrap_or_default();
+        until("the write to be archived", || list().contains(&format!(" to {before},")));
+        (0..3).for_each(|at| site.wipe(at));
+        let wal_dir = format!("--wal-dir={}/wal-{round}", site.dir.path().display());
+        site.start(0, &["--backup-auto-restore", &wal_dir]);
+        site.start(1, &["--backup-auto-restore"]);
+        site.start(2, &[]);
+        site.await_status(0, "restart the members with --backup-auto-restore");
+        await_page(&site.places[0], "/readyz", "is waiting for m2");
+
+        site.start(2, &["--backup-auto-restore"]);
+        site.await_full_strength();
+        assert!(revision(&site) >= before + 1_000_000_000);
+        let error = ctl(&site.places[1].client, &["get", "key", &format!("--rev={before}")]).expect_err("compacted");
+        assert!(error.contains("has been compacted"), "{error}");
+        site.ctl(0, &["put", "key", "kept"]);
+    }
+}
+
+#[test]
+fn an_unreadable_backup_prevents_a_bootstrap() {
+    let mut site = Site::new(1);
+    let path = site.dir.path().join("backup");
+    std::fs::create_dir_all(path.join("timelines")).expect("the directory is writable");
+    std::fs::write(path.join("timelines/00000001.json"), "damaged").expect("the directory is writable");
+    site.start(0, &[&format!("--backup-url=file://{}", path.display()), "--backup-auto-restore"]);
+    await_page(&site.places[0], "/readyz", "cannot restore the backup");
+    site.member(0).await_log("00000001.json");
+}
