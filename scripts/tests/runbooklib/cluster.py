@@ -88,7 +88,7 @@ class Cluster:
             "ETCDCTL_DIAL_TIMEOUT": "20s",
             "ETCDCTL_COMMAND_TIMEOUT": "20s",
         }
-        usual_start = self.follow("cluster.md#bootstrap-a-cluster").next("cetera --name").commands()[0].text
+        usual_start = self.follow("manual-membership.md#bootstrap-a-cluster").next("cetera --name").commands()[0].text
         host = Host(self.site, number, self.programs, environment, usual_start)
         self.hosts.append(host)
         steps = self.follow("cluster.md#set-up-the-shell")

@@ -41,7 +41,7 @@ class Block:
 
 
 def read_blocks(page: Path) -> list[Block]:
-    """Returns the blocks of a page. Sections are named like links: `cluster.md#add-a-member`."""
+    """Returns the blocks of a page. Sections are named like links: `manual-membership.md#add-a-member`."""
     text = page.read_text(encoding="utf-8")
     stray = re.search(r"^ *(\$ |~~~|```).*", HEADING_OR_BLOCK.sub("", text), re.MULTILINE)
     assert not stray, f"{page.name} has code outside a fenced block: {stray[0]}"

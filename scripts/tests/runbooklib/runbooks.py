@@ -11,7 +11,7 @@ from .cluster import CONFLICT, FENCING, Cluster, Procedure
 from .data import Client, Json, encode, populate
 from .hosts import DEADLINE_S, DROP_IN, Host, eventually
 
-BOOTSTRAP = "cluster.md#bootstrap-a-cluster"
+BOOTSTRAP = "manual-membership.md#bootstrap-a-cluster"
 SAVE = "backup.md#save-a-snapshot"
 RESTORE = "recovery.md#restore-a-cluster-from-a-snapshot"
 COPY = "recovery.md#restore-a-cluster-from-a-copy"
@@ -30,7 +30,7 @@ AS_ETCD = {"cetera": "etcd"}
 
 # Sections whose blocks cannot run on one machine without root.
 NOT_RUN = {
-    "cluster.md#discover-the-initial-members-through-dns": "SRV records need a DNS server behind the system resolver",
+    "manual-membership.md#discover-the-initial-members-through-dns": "SRV records need a DNS server behind the system resolver",
 }
 
 RUNBOOKS: dict[str, Callable[[Cluster], None]] = {}
@@ -77,7 +77,7 @@ def replace(cluster: Cluster, host: Host, edits: dict[str, str] | None = None) -
 
 
 def start_learner(cluster: Cluster, host: Host, edits: dict[str, str] | None = None) -> Procedure:
-    steps = cluster.follow("cluster.md#add-a-member", edits)
+    steps = cluster.follow("manual-membership.md#add-a-member", edits)
     steps.run("member add", host)
     host.read_output("ID", r"Member +(\w+) added")
     host.read_output("MEMBERS", 'ETCD_INITIAL_CLUSTER="(.*)"')
@@ -122,18 +122,23 @@ def start_standalone_server(cluster: Cluster) -> Host:
 @runbook
 def bootstrap(cluster: Cluster) -> None:
     m1 = cluster.members[0]
-    cluster.follow(BOOTSTRAP).run("cetera --name", *cluster.members)
+    cluster.follow("cluster.md#start-a-cluster").run("cetera --name", *cluster.members)
     cluster.await_health(*cluster.members)
     populate(m1)
     cluster.follow("cluster.md#check-the-cluster").run("put greeting hello", m1)
     cluster.expected.add("greeting", "hello")
-    cluster.follow("cluster.md#inspect-a-members-state").run("curl", *cluster.members)
+    lose_disk(m1)
+    cluster.follow("cluster.md#start-a-cluster").run("cetera --name", m1)
+    cluster.await_health(m1)
+    eventually(cluster.check_states)
+    cluster.follow("cluster.md#replace-add-and-remove-members").run("shrink", m1)
+    cluster.follow("recovery.md#inspect-a-members-state").run("curl", *cluster.members)
 
 
 @runbook
 def registry_discovery(cluster: Cluster) -> None:
     registry = start_standalone_server(cluster)
-    cluster.follow("cluster.md#discover-the-initial-members-through-a-registry").run("put", registry)
+    cluster.follow("manual-membership.md#discover-the-initial-members-through-a-registry").run("put", registry)
     discovery = {INITIAL_CLUSTER: "--discovery-endpoints 10.0.0.9:2379 --discovery-token orders-1"}
     cluster.follow(BOOTSTRAP, discovery).run("cetera --name", *cluster.members)
     cluster.await_health(*cluster.members)
