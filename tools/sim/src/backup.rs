@@ -17,7 +17,7 @@ use cetera_archive::{layout, records};
 use self::cipher::{Keys, OTHER_KEY, USUAL_KEY};
 use self::clocks::{Clocks, DAY_MS};
 use self::ledger::Ledger;
-pub(crate) use self::properties::Restorer;
+pub(crate) use self::properties::{Restorer, reader_on};
 use self::truth::{Fingerprint, Truth};
 use crate::plan::Plan;
 use crate::rng::{SimRng, Stream};
@@ -40,6 +40,8 @@ pub(crate) struct Backup {
     pub(crate) rng: SimRng,
     /// Whether flags differ between members, clocks jump backward and the store has all its faults, as in a runbook.
     pub(crate) is_varied: bool,
+    /// Whether the run can restore or force a cluster, which begins another timeline.
+    pub(crate) has_timelines: bool,
     /// The flags that the operator intends.
     pub(crate) usual: Flags,
     /// The flags of each machine's last start, or `None` if it had no `--backup-url`.
@@ -72,7 +74,7 @@ pub(crate) struct Backup {
 
 impl Backup {
     pub(crate) fn new(plan: &Plan, machines: usize) -> Self {
-        let (mut rng, is_varied) = (SimRng::new(plan.seed, Stream::Backup), plan.runbook);
+        let (mut rng, is_varied) = (SimRng::new(plan.seed, Stream::Backup), plan.runbook && !plan.auto);
         let options = Options {
             interval_ms: rng.pick(&INTERVALS_MS),
             base_interval_ms: rng.pick(&BASE_INTERVALS_MS),
@@ -89,6 +91,7 @@ impl Backup {
         Self {
             store: MemoryStore::new(rng.bits()),
             is_varied,
+            has_timelines: plan.runbook,
             usual: Flags { options, keys: rng.chance(500).then_some(USUAL_KEY) },
             flags: vec![None; machines],
             unusual_per_mille: if is_varied { rng.pick(&[0, 100, 400]) } else { 0 },
@@ -98,7 +101,7 @@ impl Backup {
             log_bytes: rng.pick(&[0, 8 << 10, 1 << 30, 1 << 30]),
             delay_us: rng.pick(&[(100, 2_000), (1_000, 50_000), (1_000, 500_000)]),
             lasting,
-            last_outage_us: if !is_varied && rng.chance(200) { rng.within(0, 50_000_000) } else { u64::MAX },
+            last_outage_us: if !plan.runbook && rng.chance(200) { rng.within(0, 50_000_000) } else { u64::MAX },
             is_healed: false,
             omits_objects: false,
             clocks: Clocks::new(machines, &mut rng),

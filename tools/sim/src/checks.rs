@@ -1,6 +1,6 @@
 //! Checks invariants across the logs, states and leaders of all members after every step.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cetera_node::{Node, Published};
 use cetera_proto::raftpb;
@@ -149,6 +149,8 @@ struct Lineage {
     /// The logs of removed members. A leader that has not applied the removal may still count their acknowledgments,
     /// because a quorum with them intersects every quorum without them.
     departed: BTreeMap<u64, Mirror>,
+    /// The IDs that have led, granted a vote or acknowledged entries.
+    participants: BTreeSet<u64>,
     /// The run has made the members diverge on purpose: their states differ until they are repaired.
     diverged: bool,
 }
@@ -219,6 +221,10 @@ impl Checks {
     /// The number of a member's history.
     pub(crate) fn history_of(&self, member: usize) -> usize {
         self.lineage_of[member]
+    }
+
+    pub(crate) fn has_taken_part(&self, history: usize, id: u64) -> bool {
+        self.lineages[history].participants.contains(&id)
     }
 
     /// Moves a stopped member to a history, with the log that `mirror` describes.
@@ -321,9 +327,13 @@ impl Checks {
 
     /// Checks that a member requests or grants a vote only after the vote is durable.
     pub(crate) fn sends(&mut self, member: usize, message: &raftpb::Message) {
+        use raftpb::MessageType::{MsgApp, MsgAppResp, MsgVote, MsgVoteResp};
+        if matches!(message.r#type(), MsgApp | MsgAppResp | MsgVoteResp) && !message.reject {
+            self.lineage(member).participants.insert(message.from);
+        }
         let vote = match message.r#type() {
-            raftpb::MessageType::MsgVote => message.from,
-            raftpb::MessageType::MsgVoteResp if !message.reject => message.to,
+            MsgVote => message.from,
+            MsgVoteResp if !message.reject => message.to,
             _ => return,
         };
         let (term, durable) = self.mirrors[member].durable_vote;

@@ -9,6 +9,7 @@ use cetera_node::{Node, Published};
 use cetera_proto::ceterapb::{PeerMessage, peer_message::Body};
 use cetera_proto::raftpb;
 
+use crate::auto::AutoEvent;
 use crate::backup::Backup;
 use crate::checks::Checks;
 use crate::client::{ClientEvent, Conn};
@@ -109,6 +110,8 @@ pub(crate) enum SimEvent {
         client: usize,
         event: ClientEvent,
     },
+    /// An event of an `auto` process, with its machine and round.
+    Auto((usize, u64), Box<AutoEvent>),
     /// The operator polls the cluster.
     Operate,
     FaultBegins {
@@ -283,6 +286,17 @@ impl Core {
         }
         if let Some(at_us) = last {
             self.at(at_us, SimEvent::Peer { from, to, message: Box::new(message) });
+        }
+    }
+
+    pub(crate) fn auto_after(&mut self, after_us: u64, owner: (usize, u64), event: AutoEvent) {
+        self.after(after_us, SimEvent::Auto(owner, event.into()));
+    }
+
+    /// Sends one hop of a request of `owner`.
+    pub(crate) fn send_auto(&mut self, from: usize, to: usize, owner: (usize, u64), event: AutoEvent) {
+        if let Some(at_us) = self.network.send(self.now_us, from, to, true, &mut self.rng).pop() {
+            self.at(at_us, SimEvent::Auto(owner, event.into()));
         }
     }
 

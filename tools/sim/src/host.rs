@@ -7,6 +7,7 @@
 
 mod access;
 mod archiver;
+mod auto;
 mod environment;
 mod frontend;
 mod jobs;
@@ -36,6 +37,7 @@ use cetera_storage::wal::WalOptions;
 
 use self::process::Process;
 pub(crate) use self::speed::{STALLED_US, Slowdown};
+use crate::auto::Auto;
 use crate::client::Conn;
 use crate::clock::Clock;
 use crate::core::{Core, SimEvent, Thread};
@@ -77,6 +79,8 @@ pub(crate) struct Host {
     pub(crate) role: Role,
     /// Replaces the flags that follow from `role`.
     pub(crate) flags: Option<Flags>,
+    /// Set with `--initial-cluster-state=auto`.
+    pub(crate) auto: Option<Auto>,
     /// `--force-new-cluster` is set until a start succeeds.
     pub(crate) force_new_cluster: bool,
     /// The process may stop with an error that contains this text. It then stays down.
@@ -113,6 +117,7 @@ impl Host {
             index,
             role,
             flags: None,
+            auto: None,
             force_new_cluster: false,
             may_stop_with: None,
             disk: MemoryVfs::new(),
@@ -141,7 +146,7 @@ impl Host {
         Duration::from_micros(self.clock.now_us(core.now_us))
     }
 
-    fn now_ms(&self, core: &Core) -> u64 {
+    pub(crate) fn now_ms(&self, core: &Core) -> u64 {
         self.clock.now_us(core.now_us) / 1_000
     }
 
@@ -236,8 +241,8 @@ impl Host {
 
     /// Starts the process from the contents of its disk.
     pub(crate) fn start(&mut self, core: &mut Core) {
-        if self.role == Role::Unused || self.process.is_some() || self.start_blockers > 0 || self.stop_reason.is_some()
-        {
+        let is_running = self.process.is_some() || self.shell().is_some();
+        if self.role == Role::Unused || is_running || self.start_blockers > 0 || self.stop_reason.is_some() {
             return;
         }
         if self.wiped && !is_injected(Bug::EmptiedMemberVotes) {
@@ -268,8 +273,8 @@ impl Host {
                 backup.draw_flags(self.index).then_some(Unarchived { after: 0, max_bytes: backup.log_bytes });
             core.trace.say(core.now_us, &self.name(), || format!("BACKUP flags: {:?}", backup.flags[self.index]));
         }
-        let opened = recovery::open(&vfs, Path::new(DATA_DIR), wanted);
-        let outcome = opened.as_ref().map(|opened| opened.report.clone()).map_err(ToString::to_string);
+        let opened = self.open(&vfs, wanted);
+        let outcome = opened.as_ref().map(|it| it.as_ref().map(|it| it.report.clone())).map_err(ToString::to_string);
         core.trace.note(
             core.now_us,
             Kind::Process,
@@ -278,14 +283,16 @@ impl Host {
             u64::from(outcome.is_ok()),
         );
         core.trace.say(core.now_us, &self.name(), || match &outcome {
-            Ok(report) => format!("starts: {report:?}"),
+            Ok(Some(report)) => format!("starts: {report:?}"),
+            Ok(None) => "starts without data".to_owned(),
             Err(error) => format!("cannot start: {error}"),
         });
         if self.disk.has_stopped() {
             return self.lose_power(core, true);
         }
         let opened = match opened {
-            Ok(opened) => opened,
+            Ok(Some(opened)) => opened,
+            Ok(None) => return self.start_shell(core),
             Err(error) => return self.start_failed(&error.to_string(), core),
         };
         let checkpoint = opened.report.checkpoint.unwrap_or(0);
@@ -304,6 +311,7 @@ impl Host {
             self.schedule(0, Thread::FrontendTick(frontend as u16), core);
         }
         self.start_archiver(core);
+        self.start_shell(core);
     }
 
     fn start_failed(&mut self, error: &str, core: &mut Core) {
@@ -331,11 +339,16 @@ impl Host {
         if self.process.is_some() {
             self.end(core);
             core.reset_peers(self.index);
+        } else if self.shell().is_some() {
+            self.end(core);
         }
     }
 
     fn end(&mut self, core: &mut Core) {
         self.paused = false;
+        if let Some(auto) = &mut self.auto {
+            auto.shell = None;
+        }
         let backlog = std::mem::take(&mut self.backlog);
         let Some(process) = self.process.take() else { return };
         // The OS has accepted transfers that a paused process never saw.

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 pub mod actors;
+mod auto;
 mod backup;
 mod checks;
 pub mod client;

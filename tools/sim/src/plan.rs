@@ -35,6 +35,8 @@ pub struct Plan {
     pub disks: bool,
     /// Whether the run is a sequence of operator actions (restores, replacements, mistakes) instead of random faults.
     pub runbook: bool,
+    /// Whether the members of a runbook manage themselves, with `--initial-cluster-state=auto`.
+    pub auto: bool,
     /// Whether the members archive to a faulty object store, from which the run finally restores.
     pub backup: bool,
 }
@@ -62,6 +64,7 @@ impl Plan {
             quota: kind == SEED_WITH_QUOTA,
             disks: kind == SEED_WITH_DISKS,
             runbook: false,
+            auto: false,
             backup: false,
         }
     }
@@ -70,6 +73,12 @@ impl Plan {
     pub fn runbook(seed: u64) -> Self {
         let members = [3, 1, 3, 5][(seed % 4) as usize];
         Self { runbook: true, users: true, quota: false, disks: false, ..Self::new(seed, members) }
+    }
+
+    /// The runbook of a seed for `auto` members. The seed also selects the first size, and whether there is a backup.
+    pub fn auto(seed: u64) -> Self {
+        let members = [3, 1, 3, 5, 2][(seed % 5) as usize];
+        Self { auto: true, members, backup: seed % 3 == 2, ..Self::runbook(seed) }
     }
 
     /// Whether writes, leadership and leases are checked during the faults. Logins and quotas cause their own outages.

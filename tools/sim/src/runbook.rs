@@ -4,8 +4,10 @@
 //! repair. A mistake ([`mistakes`]) splits the machines into sides with different histories: a side with a quorum must
 //! keep serving, the others must report the conflict, and no side may lose data. The operator then recovers and
 //! continues. With a backup, there are more actions ([`archive`], [`migration`]), and restores are checked after each.
+//! Members that manage themselves have their own actions ([`auto`]).
 
 mod archive;
+mod auto;
 mod data;
 mod machines;
 mod members;
@@ -116,10 +118,11 @@ impl Runbook {
         let options = Options {
             machines: MACHINES,
             tick_ms: 100,
-            election_ms: rng.pick(&[500, 1_000]),
+            election_ms: rng.pick(if plan.auto { &[500, 500, 500, 1_000] } else { &[500, 1_000] }),
             checkpoint_log_bytes: rng.pick(&[1 << 10, 8 << 10, NO_CHECKPOINTS, NO_CHECKPOINTS]),
             job_us: rng.pick(&[(100, 5_000), (1_000, 200_000)]),
             frontends: 1,
+            pre_vote: drawn.pre_vote || plan.auto,
             token_ttl_ms: Some(300_000),
             ..drawn
         };
@@ -136,6 +139,9 @@ impl Runbook {
 
     /// Runs the seed's actions until one fails.
     pub(crate) fn run_actions(&mut self) -> Step {
+        if self.plan.auto {
+            return self.run_auto();
+        }
         let has_backup = self.plan.backup;
         let migrates = has_backup && self.rng.chance(MIGRATES_PER_MILLE);
         if migrates {
@@ -204,11 +210,8 @@ impl Runbook {
         Ok(())
     }
 
-    /// Counts an action and writes it to the readable trace.
     fn note(&mut self, name: &'static str, detail: impl std::fmt::Debug) {
-        let World { core, operator, .. } = &mut self.script.world;
-        *operator.counts.entry(name).or_default() += 1;
-        core.trace.say(core.now_us, "RUNBOOK", || format!("{name} {detail:?}"));
+        self.script.world.note("RUNBOOK", name, detail);
     }
 
     fn any_member(&mut self) -> usize {

@@ -1,8 +1,11 @@
 //! Dispatches the simulator's events to the members and clients, on one thread.
 
+mod auto;
 mod handshake;
 pub(crate) mod nemesis;
 pub(crate) mod operator;
+
+use std::collections::BTreeMap;
 
 use cetera_check::history::Request;
 use cetera_proto::etcdserverpb as pb;
@@ -38,6 +41,10 @@ pub(crate) struct World {
     slots: Vec<ClientSlot>,
     pub(crate) nemesis: Nemesis,
     pub(crate) operator: Operator,
+    /// The peer URLs at which another machine than the usual one responds to `auto` members.
+    pub(crate) redirects: BTreeMap<String, usize>,
+    /// No `auto` member may serve an older revision.
+    pub(crate) revision_min: i64,
     seed: u64,
 }
 
@@ -71,7 +78,14 @@ impl World {
             let after_us = core.rng.within(0, FIRST_STARTS_US);
             core.after(after_us, SimEvent::Start { host: index });
         }
-        Self { core, hosts, slots: Vec::new(), nemesis, operator, seed: plan.seed }
+        let (slots, redirects) = Default::default();
+        Self { core, hosts, slots, nemesis, operator, redirects, revision_min: 0, seed: plan.seed }
+    }
+
+    /// Counts an event and writes it to the readable trace.
+    pub(crate) fn note(&mut self, actor: &str, name: &'static str, detail: impl std::fmt::Debug) {
+        *self.operator.counts.entry(name).or_default() += 1;
+        self.core.trace.say(self.core.now_us, actor, || format!("{name} {detail:?}"));
     }
 
     /// Adds a client and returns its number.
@@ -143,6 +157,7 @@ impl World {
             SimEvent::Broken { conn } => self.broken(conn),
             SimEvent::Timeout { conn, call } => self.timeout(conn, call),
             SimEvent::Client { client, event } => self.deliver(client, event),
+            SimEvent::Auto(owner, event) => _ = self.auto_event(owner, *event),
             SimEvent::Operate => self.operate(),
             SimEvent::FaultBegins { fault } => self.fault_begins(fault),
             SimEvent::FaultEnds { fault } => self.fault_ends(fault),

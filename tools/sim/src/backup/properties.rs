@@ -38,15 +38,19 @@ impl Restorer {
     }
 
     pub(crate) fn reader(&self) -> Reader<'_> {
-        let (vfs, scratch) = (Arc::new(MemoryVfs::new()), Path::new("/scratch"));
-        vfs.create_dir_all(scratch).expect("the disk has no faults");
-        let log = RevLogOptions { segment_bytes: 256 << 10 };
-        Reader { store: &self.store, cipher: Some(&BOTH_KEYS), vfs, scratch, log, observer: &() }
+        reader_on(&self.store, Arc::new(MemoryVfs::new()))
     }
 
     pub(crate) fn restore(&self, timeline: Option<u32>, target: Target) -> Result<Restored, Error> {
         restore(&self.reader(), &self.archive, timeline, target)
     }
+}
+
+/// Returns a reader that has all keys, and its scratch directory on `vfs`.
+pub(crate) fn reader_on(store: &MemoryStore, vfs: Arc<MemoryVfs>) -> Reader<'_> {
+    let (scratch, log) = (Path::new("/scratch"), RevLogOptions { segment_bytes: 256 << 10 });
+    vfs.create_dir_all(scratch).expect("the disk has no faults");
+    Reader { store, cipher: Some(&BOTH_KEYS), vfs, scratch, log, observer: &() }
 }
 
 impl Backup {

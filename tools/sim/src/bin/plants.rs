@@ -66,6 +66,9 @@ fn needs_runbook(bug: Bug) -> bool {
 
 /// Returns the runs of a seed that can expose the bug.
 fn plans(bug: Bug, seed: u64) -> Vec<Plan> {
+    if matches!(bug, Bug::WipedMemberKeepsId | Bug::ActiveMemberReplaced | Bug::LearnerForgotten) {
+        return vec![Plan::auto(seed)];
+    }
     if needs_runbook(bug) {
         return vec![Plan::runbook(seed)];
     }
@@ -127,7 +130,8 @@ The search tries seeds from 0, each with the cluster sizes that suit the bug. A 
 the bug, and the command fails if a bug is not found within the seed limit. *Runs* is the number of runs up to and
 including the one that found the bug. `./scripts/test --all` repeats the search, starting with the seed listed here.
 To reproduce a row, pass `--plant`, `--seed` and `--members` to the [simulator](simulator.md). Add `--users` for an auth
-bug, and replace `--members` with `--runbooks` for a disaster recovery bug.
+bug, and replace `--members` with `--runbooks` for a disaster recovery bug, or with `--auto` for a bug in automatic
+membership.
 
 *Found by* names the first check that failed:
 
@@ -136,6 +140,7 @@ bug, and replace `--members` with `--runbooks` for a disaster recovery bug.
 - `liveness` checks that the cluster settles after the faults stop.
 - `progress` checks writes, leadership and leases while disks are slow.
 - `runbook` checks the expected outcome of an operator action.
+- `auto` checks the IDs and the data of members that manage themselves.
 - `panic` is an assertion in the member itself.
 
 | bug | description | members | seed | runs | found by | seed limit |

@@ -16,6 +16,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 sim [--seed N | --first A --count N] [--members 1..5]
   --runbooks         random sequences of operator actions instead of faults; the seed selects the members
+  --auto             like --runbooks, for members that manage themselves; every third seed has a backup
   --backup           members archive to a faulty object store, and each run restores from it; also with --runbooks
   --trace            print the trace of each run
   --twice            run every seed twice and check that the runs are identical
@@ -42,6 +43,7 @@ struct Args {
     shrink: bool,
     users: bool,
     runbooks: bool,
+    auto: bool,
     backup: bool,
     without: Vec<FaultKind>,
     clients: Option<usize>,
@@ -63,6 +65,7 @@ impl Args {
                 "--twice" => this.twice = true,
                 "--shrink" => this.shrink = true,
                 "--runbooks" => this.runbooks = true,
+                "--auto" => (this.runbooks, this.auto) = (true, true),
                 "--backup" => this.backup = true,
                 "--users" => this.users = true,
                 _ => {
@@ -79,7 +82,8 @@ impl Args {
             && (shapes_faults || this.members.is_some() || this.minutes.is_some() || this.evidence.is_some())
         {
             return Err(
-                "--runbooks takes only --backup, --seed, --first, --count, --trace, --twice, --plant and --threads"
+                "--runbooks and --auto take only --backup, --seed, --first, --count, --trace, --twice, --plant and \
+                 --threads"
                     .to_owned(),
             );
         }
@@ -110,10 +114,16 @@ impl Args {
     }
 
     fn plan(&self, seed: u64, members: usize) -> Plan {
-        let plan = if self.runbooks { Plan::runbook(seed) } else { Plan::new(seed, members) };
+        let plan = if self.auto {
+            Plan::auto(seed)
+        } else if self.runbooks {
+            Plan::runbook(seed)
+        } else {
+            Plan::new(seed, members)
+        };
         Plan {
             users: self.users || plan.users,
-            backup: self.backup,
+            backup: self.backup || plan.backup,
             bug: self.bug,
             without: self.without.clone(),
             clients: self.clients,

@@ -244,7 +244,7 @@ impl Host {
     pub(super) fn check_release(&mut self, index: u64, core: &mut Core) {
         // Retention also yields to free space, which the node may have last measured during a disk fault.
         let may_lack_space = self.may_fail;
-        let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref().filter(|it| !it.is_varied))
+        let (Some(archiving), Some(backup)) = (self.archiving(), core.backup.as_ref().filter(|it| !it.has_timelines))
         else {
             return;
         };

@@ -17,6 +17,7 @@ use cetera_state::auth::TokenEffect;
 
 use super::Host;
 use super::process::Process;
+use crate::auto::{AutoEvent, requester};
 use crate::core::Core;
 use crate::task::{BACKUP_SLOTS, OPERATOR_SLOTS, outcome};
 use crate::trace::Kind;
@@ -150,7 +151,10 @@ impl Environment for ShellEnv<'_> {
     fn send_replies(&mut self, replies: Vec<(Ticket, Reply)>) {
         for (ticket, reply) in replies {
             let Some(process) = self.powered() else { return };
-            if ticket.frontend == INTERNAL_FRONTEND && ticket.slot > OPERATOR_SLOTS {
+            if let Reply::Join(reply) = reply {
+                let (to, round) = requester(ticket.slot);
+                self.core.send_auto(self.host.index, to, (to, round), AutoEvent::Reply(*reply));
+            } else if ticket.frontend == INTERNAL_FRONTEND && ticket.slot > OPERATOR_SLOTS {
                 self.core.task_replies.push((ticket.slot, outcome(&reply)));
             } else if ticket.frontend == INTERNAL_FRONTEND && ticket.slot >= BACKUP_SLOTS {
                 self.host.archiver_reply(ticket.slot, reply, self.core);

@@ -65,10 +65,11 @@ impl Host {
             ..Default::default()
         };
         if publish.stage == Stage::Name {
+            let name = self.auto.as_ref().map(|auto| auto.plan.own.name.clone());
             let attributes = membershippb::ClusterMemberAttrSetRequest {
                 member_id: published.member_id,
                 member_attributes: Some(membershippb::Attributes {
-                    name: format!("member-{}", self.index),
+                    name: name.unwrap_or_else(|| format!("member-{}", self.index)),
                     client_urls: vec![format!("http://member-{}:2379", self.index)],
                 }),
             };

@@ -82,7 +82,7 @@ impl Runbook {
     }
 
     /// Waits for the archive, and returns the cluster's timeline unless the archive belongs to another cluster.
-    fn await_timeline(&mut self) -> Step<Option<u32>> {
+    pub(super) fn await_timeline(&mut self) -> Step<Option<u32>> {
         let machines = self.cluster.machines.clone();
         self.await_agreement()?;
         self.await_archive(&machines)?;

@@ -67,7 +67,7 @@ impl Runbook {
         leases.keys().nth(self.rng.index(leases.len())).copied()
     }
 
-    fn unique(&mut self) -> u64 {
+    pub(super) fn unique(&mut self) -> u64 {
         self.script.world.core.unique += 1;
         self.script.world.core.unique
     }

@@ -89,7 +89,7 @@ impl Runbook {
         Ok(())
     }
 
-    fn remove_id(&mut self, id: u64) -> Step {
+    pub(super) fn remove_id(&mut self, id: u64) -> Step {
         self.change(Task::Remove(id), |state| state.removed_members.contains(&id))
     }
 

@@ -23,6 +23,14 @@ impl World {
         if is_foreign && self.core.ids[from] == message.from {
             self.hosts[from].send(Event::PeerForeign(message.to), &mut self.core);
         }
+        // This is how an `auto` member learns of a removal that is not in its own log.
+        if !is_foreign
+            && receiver.removed_members.contains(&message.from)
+            && let Some(shell) = self.hosts[from].shell()
+        {
+            shell.is_rejected |= self.core.ids[from] == message.from;
+            return false;
+        }
         !is_foreign
     }
 }
