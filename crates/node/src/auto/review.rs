@@ -36,11 +36,10 @@ pub fn check_identity(own: &Report, urls: &[String]) -> Result<(), String> {
     ))
 }
 
-/// Compares the member at `urls` with the leaders in a survey of its members and its `--initial-cluster`. Take
+/// Compares the member at `urls` with the clusters in a survey of its members and its `--initial-cluster`. Take
 /// `own` after the survey.
 pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
     let holds_nothing = own.last_index == 0 || own.phase() == Phase::Unstarted && own.origin == EMPTY_ORIGIN;
-    let mut verdict = Verdict::Stay;
     for (_, leader) in survey.reports().filter(|(_, report)| report.has_quorum) {
         if leader.shares_history(own) {
             let is_removed =
@@ -51,16 +50,30 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
             }
         } else if leader.lists(urls) && holds_nothing {
             return Verdict::SetAside;
-        } else if leader.lists(urls) && !supersedes(own, leader) {
-            verdict = Verdict::Foreign(format!(
-                "Its data is from a different cluster or history than {}, whose cluster has a quorum and a member at \
-                 this address. Mount the right volume, or an empty one to replace this member. If this is the right \
-                 data, stop the other cluster.",
-                leader.label()
-            ));
         }
     }
-    verdict
+    let is_rival = |other: &Report| !other.shares_history(own) && other.lists(urls) && !supersedes(own, other);
+    // The other cluster may be electing, especially if its leader was at this address.
+    match survey.reports().find(|(_, other)| is_rival(other) && (other.has_quorum || majority_responds(other, survey)))
+    {
+        Some((_, other)) if !holds_nothing => Verdict::Foreign(format!(
+            "Its data is from a different cluster or history than {}, whose cluster has a quorum and a member at this \
+             address. Mount the right volume, or an empty one to replace this member. If this is the right data, stop \
+             the other cluster.",
+            other.label()
+        )),
+        _ => Verdict::Stay,
+    }
+}
+
+/// Returns whether most of the voters that `member` lists are running with data of its history.
+fn majority_responds(member: &Report, survey: &Survey) -> bool {
+    let responds = |voter: &&Listed| {
+        let report = survey.of(&voter.peer_urls);
+        report.is_ok_and(|it| it.member_id == voter.id && it.phase() == Phase::Member && it.shares_history(member))
+    };
+    let voters = member.members.iter().filter(|it| !it.is_learner);
+    2 * voters.clone().filter(responds).count() > voters.count()
 }
 
 /// Returns whether `own` was branched from `other` with `--force-new-cluster`, or has a quorum that includes its address.
