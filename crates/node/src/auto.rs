@@ -20,6 +20,8 @@ pub(crate) mod learners;
 mod report;
 mod review;
 mod status;
+#[cfg(test)]
+mod tests;
 
 pub use self::admission::{JoinReply, Outcome, Policy};
 pub use self::applicant::{Applicant, Joined, Plan, Step};

@@ -90,18 +90,26 @@ pub(crate) enum Action {
     Update(Member),
     Remove(u64),
     Promote(u64),
+    /// Names a learner that an operator added. It then counts as started, so no leader hands out its ID again.
+    Claim {
+        learner: u64,
+        applicant: u64,
+        name: String,
+    },
 }
 
 impl Action {
-    pub(crate) fn entry(&self, request_id: u64) -> ConfChange {
+    /// Returns `None` for a claim, which is an ordinary request.
+    pub(crate) fn entry(&self, request_id: u64) -> Option<ConfChange> {
         let (kind, node_id, context) = match self {
             // The leader has already applied its limit on learners.
             Action::Add(it) => (ConfChangeType::ConfChangeAddLearnerNode, it.id, write_addition(it, 2 * MEMBERS_MAX)),
             Action::Update(it) => (ConfChangeType::ConfChangeUpdateNode, it.id, write_member(it)),
             Action::Remove(id) => (ConfChangeType::ConfChangeRemoveNode, *id, Vec::new()),
             Action::Promote(id) => (ConfChangeType::ConfChangeAddNode, *id, write_promotion(*id)),
+            Action::Claim { .. } => return None,
         };
-        ConfChange { id: request_id, r#type: kind as i32, node_id, context: context.into() }
+        Some(ConfChange { id: request_id, r#type: kind as i32, node_id, context: context.into() })
     }
 }
 
@@ -140,8 +148,13 @@ impl Admission<'_> {
         match (own, &old[..]) {
             (Some(own), _) if !is_pending(own) => return Err(self.accept(own.id)),
             // An operator has added this learner, and needs its ID to promote it.
-            (None, [it]) if it.is_learner && !it.is_started() && it.peer_urls == *urls && is_unused(it) => {
-                return Err(self.accept(it.id));
+            (None, [it]) if it.is_learner && it.peer_urls == *urls && is_unused(it) => {
+                if !it.is_started() {
+                    return Ok(Action::Claim { learner: it.id, applicant: *member_id, name: name.clone() });
+                }
+                if self.attendance.claims.get(&it.id) == Some(member_id) {
+                    return Err(self.accept(it.id));
+                }
             }
             _ => {}
         }

@@ -53,6 +53,8 @@ pub(crate) struct Attendance {
     /// The commit index at the last round.
     committed: u64,
     members: BTreeMap<u64, Streak>,
+    /// The applicant for which this leader has claimed each learner. See [`Action::Claim`].
+    pub(crate) claims: BTreeMap<u64, u64>,
     /// Injected bug: the learners that this leader added.
     pub(crate) added: Vec<u64>,
 }
@@ -79,6 +81,7 @@ impl Attendance {
             (it.member, Streak { silent: count(last.silent, !it.is_active), current: count(last.current, is_current) })
         };
         self.members = progress.iter().map(next).collect();
+        self.claims.retain(|learner, _| self.members.contains_key(learner));
         self.committed = committed;
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use cetera_bugs::{Bug, is_injected};
+use cetera_proto::etcdserverpb::InternalRaftRequest;
+use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 
 use super::{Mode, Node};
 use crate::auto::admission::{Action, Admission};
@@ -125,6 +127,14 @@ impl Node {
             self.as_leader.attendance.added.push(learner.id);
         }
         // The next request or round repeats a change that is dropped.
-        let _ = self.group.propose_conf_change(&action.entry(self.proposals.own_request_id()));
+        if let Action::Claim { learner, applicant, name } = action {
+            self.as_leader.attendance.claims.insert(*learner, *applicant);
+            let member_attributes = Some(Attributes { name: name.clone(), client_urls: Vec::new() });
+            let naming = ClusterMemberAttrSetRequest { member_id: *learner, member_attributes };
+            let request = InternalRaftRequest { cluster_member_attr_set: Some(naming.into()), ..Default::default() };
+            let _ = self.group.propose([self.proposals.own_request(request).1]);
+        } else if let Some(change) = action.entry(self.proposals.own_request_id()) {
+            let _ = self.group.propose_conf_change(&change);
+        }
     }
 }

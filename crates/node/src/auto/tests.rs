@@ -1,0 +1,172 @@
+//! Tests the decisions that the simulator's `--auto` mode does not reach.
+
+use cetera_state::member::{Member, Membership};
+use cetera_state::{EMPTY_ORIGIN, State, StateLimits};
+use cetera_storage::revlog::{RevLog, RevLogOptions};
+use cetera_storage::vfs::{MemoryVfs, Vfs as _};
+
+use super::admission::{Action, Admission};
+use super::learners::{Attendance, automatic_id, pending_urls};
+use super::*;
+use crate::published::MemberProgress;
+
+const CLUSTER: u64 = 0xc1;
+const POLICY: Policy = Policy { is_auto: true, token: 7, verifies_peers: false, max_learners: 1 };
+
+fn member(id: u64) -> Member {
+    Member { id, name: format!("m{id}"), peer_urls: vec![format!("http://m{id}")], ..Member::default() }
+}
+
+/// Returns the report of a member of the cluster of members 1 to 3.
+fn report(id: u64, leader: u64) -> Report {
+    let Member { name, peer_urls, .. } = member(id);
+    let members = (1..=3).map(|id| Listed::of(&member(id))).collect();
+    let own = Report { name, peer_urls, member_id: id, members, leader, has_quorum: id == leader, ..Report::default() };
+    Report { cluster_id: CLUSTER, origin: EMPTY_ORIGIN, history_id: 5, last_index: 9, ..own }
+}
+
+fn survey(reports: &[Report]) -> Survey {
+    let mut survey = Survey::default();
+    reports.iter().for_each(|report| survey.insert(report.peer_urls[0].clone(), Ok(report.clone())));
+    survey
+}
+
+fn request(name: &str, url: &str) -> Report {
+    let own = Report { name: name.into(), peer_urls: vec![url.into()], may_displace: true, ..Report::default() };
+    Report { phase: Phase::Empty.into(), member_id: automatic_id(0), joins: CLUSTER, token: POLICY.token, ..own }
+}
+
+/// The view of a leader that has long been without contact to `learner`.
+struct Leader(Membership, [MemberProgress; 1], Attendance);
+
+impl Leader {
+    fn new(learner: Member) -> Leader {
+        let (vfs, member) = (std::sync::Arc::new(MemoryVfs::new()), learner.id);
+        vfs.create_dir_all("/log".as_ref()).unwrap();
+        let log = RevLog::create(vfs, "/log".as_ref(), RevLogOptions::default()).unwrap();
+        let mut state = State::create(cetera_mvcc::Store::create(log), StateLimits::default());
+        let addition = Action::Add(Member { is_learner: true, ..learner }).entry(1).unwrap();
+        state.apply_conf_change(1, 1, &addition, &[]).unwrap().result.unwrap();
+        let progress = [MemberProgress { member, matched: 0, is_active: false, is_learner: true, in_snapshot: false }];
+        let mut attendance = Attendance::default();
+        (0..100).for_each(|_| attendance.sample(&progress, 1, |_| false));
+        Leader(state.membership().clone(), progress, attendance)
+    }
+
+    #[track_caller]
+    fn assert_decides(&self, policy: Policy, is_auth_enabled: bool, applicant: &Report, expected: &str) {
+        let Leader(membership, progress, attendance) = self;
+        let admission = Admission { cluster_id: CLUSTER, policy, is_auth_enabled, membership, progress, attendance };
+        let found = format!("{:?}", admission.next_action(applicant));
+        assert!(found.contains(expected), "{applicant:?} with {policy:?}: {found}");
+    }
+}
+
+#[test]
+fn only_a_new_url_needs_trust() {
+    let (leader, verified) = (Leader::new(member(2)), Policy { verifies_peers: true, ..POLICY });
+    for (policy, is_auth_enabled, name, url, expected) in [
+        (POLICY, false, "new", "http://new", "Add("),
+        (Policy { token: 8, ..POLICY }, false, "new", "http://new", "token differs"),
+        (Policy { is_auto: false, ..POLICY }, false, "new", "http://new", "does not admit"),
+        (POLICY, true, "new", "https://new", "verified peer"),
+        (POLICY, true, "m2", "https://new", "verified peer"),
+        (verified, true, "new", "http://new", "verified peer"),
+        (verified, true, "new", "https://new", "Add("),
+        (Policy::default(), true, "m2", "http://m2", "Add("),
+        (POLICY, false, "new", "http://m2", "belongs to the member m2"),
+    ] {
+        leader.assert_decides(policy, is_auth_enabled, &request(name, url), expected);
+    }
+}
+
+#[test]
+fn a_pending_learner_keeps_its_url() {
+    // The second one succeeds a learner that an operator added.
+    for (id, is_abandoned) in [(automatic_id(0), true), (automatic_id(0) ^ 1, false)] {
+        let leader = Leader::new(Member { id, peer_urls: pending_urls(id, &member(2).peer_urls), ..member(2) });
+        leader.assert_decides(POLICY, true, &request("m2", "http://m2"), "Update(");
+        leader.assert_decides(POLICY, true, &request("m2", "http://new"), "Another process");
+        assert_eq!(leader.2.next_action(&leader.0.list(), false), is_abandoned.then_some(Action::Remove(id)));
+        assert_eq!(leader.2.next_action(&leader.0.list(), true), None);
+    }
+}
+
+#[test]
+fn only_one_process_gets_the_id_of_an_operators_learner() {
+    let applicant = request("m2", "http://m2");
+    let (this, other) = (Some(applicant.member_id), Some(1));
+    for (name, claimant, expected) in [
+        ("", None, "Claim"),
+        ("", this, "Claim"),
+        ("m2", this, "Accepted"),
+        ("m2", other, "Add("),
+        ("m2", None, "Add("),
+    ] {
+        let mut leader = Leader::new(Member { name: name.into(), ..member(2) });
+        leader.2.claims.extend(claimant.map(|claimant| (2, claimant)));
+        leader.assert_decides(POLICY, false, &applicant, expected);
+    }
+}
+
+#[test]
+fn an_applicant_joins_only_an_unambiguous_cluster() {
+    for (peers, expected) in [
+        ([report(1, 1), report(2, 1)], "Join(\"http://m1\")"),
+        ([report(1, 1), Report { history_id: 6, ..report(2, 0) }], "Join(\"http://m1\")"),
+        ([report(1, 1), Report { history_id: 6, ..report(2, 2) }], "different clusters"),
+        ([report(1, 1), Report { cluster_id: 0xc2, ..report(2, 2) }], "different clusters"),
+        ([Report { is_migrating: true, ..report(1, 1) }, report(2, 1)], "migration"),
+    ] {
+        let (members, own, may_bootstrap, was_removed) = ((1..=3).map(member).collect(), member(3), true, false);
+        let plan = Plan { members, own, cluster_id: CLUSTER, token: 0, may_bootstrap, was_removed, election_ms: 1 };
+        let mut applicant = Applicant::new(plan, 1, 0);
+        let found = format!("{:?} {}", applicant.decide(&survey(&peers), 10), applicant.report().problem);
+        assert!(found.contains(expected), "{peers:?}: {found}");
+    }
+}
+
+#[test]
+fn only_the_own_cluster_sets_data_aside() {
+    let (own, remover) = (report(3, 0), Report { removed: vec![3], ..report(1, 1) });
+    for (other, expected) in [
+        (remover.clone(), "SetAside"),
+        (Report { has_quorum: false, ..remover.clone() }, "Stay"),
+        (Report { history_id: 6, ..remover.clone() }, "Foreign"),
+        (Report { cluster_id: 0xc2, ..remover.clone() }, "Foreign"),
+        (Report { cluster_id: 0xc2, members: Vec::new(), ..remover }, "Stay"),
+    ] {
+        let found = format!("{:?}", review(&own, &own.peer_urls, &survey(&[other])));
+        assert!(found.starts_with(expected), "{found} instead of {expected}");
+    }
+    let electing = [1, 2].map(|id| Report { cluster_id: 0xc2, ..report(id, 0) });
+    assert!(matches!(review(&own, &own.peer_urls, &survey(&electing)), Verdict::Foreign(_)));
+    assert_eq!(review(&own, &own.peer_urls, &survey(&electing[..1])), Verdict::Stay);
+    assert!(check_identity(&own, &member(2).peer_urls).is_err());
+}
+
+#[test]
+fn a_member_is_ready_once_the_cluster_can_lose_another() {
+    // The third column says whether the leader is in contact with the members that this one cannot reach.
+    for (others, connected, are_active, is_auto, waited_ms, expected) in [
+        (0, 0, Ok(true), true, 0, true),
+        (2, 2, Ok(true), true, 0, true),
+        (2, 1, Ok(true), true, 60_000, false),
+        (2, 1, Ok(true), false, 0, false),
+        (2, 1, Ok(false), true, 29_999, false),
+        (2, 1, Ok(false), true, 30_000, true),
+        (2, 1, Ok(false), false, 0, true),
+        (2, 1, Err(Silence::Unsupported), false, 0, true),
+        (2, 1, Err(Silence::Unreachable), false, 0, false),
+        (3, 2, Ok(true), true, 0, false),
+        (4, 2, Ok(true), true, 0, false),
+        (4, 3, Ok(true), true, 0, true),
+    ] {
+        let voters = (1..=others).map(|id| Listed { id, is_active: are_active == Ok(true), ..Listed::default() });
+        let members = voters.chain([Listed { id: 9, is_learner: true, ..Listed::default() }]).collect();
+        let leader = Report { members, ..Report::default() };
+        let response = are_active.map(|_| &leader);
+        let found = is_safe_to_be_ready(&leader.members, |id| id <= connected, response, is_auto, waited_ms);
+        assert_eq!(found, expected, "{connected} of {others}, {are_active:?}, auto {is_auto}, {waited_ms} ms");
+    }
+}
