@@ -93,13 +93,19 @@ impl Runbook {
     /// Loses every member, and restores the cluster from the archive.
     pub(super) fn restore_archive(&mut self) -> Step {
         let Some(timeline) = self.await_timeline()? else { return Ok(()) };
+        let snapshot = self.archived_snapshot(timeline)?;
+        self.snapshots.push(snapshot);
+        let size = self.rng.pick(&SIZES);
+        self.restore_snapshot(self.snapshots.len() - 1, size)
+    }
+
+    /// Returns the latest state of a timeline that has all of the cluster's writes.
+    pub(super) fn archived_snapshot(&mut self, timeline: u32) -> Step<Snapshot> {
         let restored = Restorer::new(&self.backup().store).and_then(|it| it.restore(Some(timeline), Target::Latest));
         let restored = restored.map_err(|error| ScriptError(format!("backup: {error}")))?;
         let mut file = Vec::new();
         cetera_archive::snapshot::write(&restored.state, &mut file, &mut |_| Ok(())).expect("the disk has no faults");
-        self.snapshots.push(Snapshot { file: file.into(), model: self.cluster.model.clone() });
-        let size = self.rng.pick(&SIZES);
-        self.restore_snapshot(self.snapshots.len() - 1, size)
+        Ok(Snapshot { file: file.into(), model: self.cluster.model.clone() })
     }
 
     /// Loses the members that have the latest writes, and forces a new cluster on one that was down.

@@ -8,6 +8,7 @@ mod machines;
 
 use cetera_archive::restore::Target;
 
+use super::machines::TOKEN;
 use super::model::Model;
 use super::{Action, Cluster, Runbook, Step};
 use crate::backup::Restorer;
@@ -15,7 +16,7 @@ use crate::scenario::ScriptError;
 use crate::task::Task;
 
 const SIZE_MAX: usize = 5;
-const ACTIONS: (u64, u64) = (2, 4);
+const ACTIONS: (u64, u64) = (2, 3);
 /// Election timeouts after which the leader would have replaced or promoted a member, or displaced one.
 const REPLACEMENT: u64 = 6;
 const DISPLACEMENT: u64 = 15;
@@ -25,7 +26,7 @@ const MENU: [(&str, usize, (usize, usize), Action); 10] = [
     ("wipe-minority", 10, (3, 5), Runbook::wipe_minority),
     ("grow", 6, (1, 4), Runbook::grow),
     ("shrink", 3, (2, 5), Runbook::shrink),
-    ("remove-stopped", 2, (3, 5), Runbook::remove_stopped),
+    ("remove-and-return", 3, (2, 5), Runbook::remove_and_return),
     ("duplicate-name", 3, (1, 5), Runbook::duplicate_name),
     ("duplicate-url", 2, (2, 5), Runbook::duplicate_url),
     ("operator-learner", 2, (1, 4), Runbook::operator_learner),
@@ -94,7 +95,9 @@ impl Runbook {
 
     fn wipe_minority(&mut self) -> Step {
         let count = self.rng.within(1, (self.size() as u64 - 1) / 2) as usize;
-        let wiped = self.some_members(count);
+        // The oldest machines have the shortest lists.
+        let wiped =
+            if self.rng.chance(300) { self.cluster.machines[..count].to_vec() } else { self.some_members(count) };
         let kept = self.bystanders(&wiped);
         let (odd, usual) = (kept[0].0, self.auto(kept[0].0).policy);
         let has_other_flags = self.rng.chance(150);
@@ -112,8 +115,10 @@ impl Runbook {
         } else {
             wiped.iter().for_each(|machine| self.ensure_lists_any(*machine, &kept));
         }
-        self.wipe(&wiped);
-        self.start(&wiped);
+        // The other one may be wiped in the middle of the replacement.
+        let first = &wiped[..self.rng.pick(&[1, count])];
+        self.wipe(first);
+        self.start(first);
         if !relies_on_calls {
             self.disturb(&wiped, true)?;
         }
@@ -166,16 +171,27 @@ impl Runbook {
         self.settle(&kept)
     }
 
-    /// Removes a member while it is down. It must join again when it returns.
-    fn remove_stopped(&mut self) -> Step {
+    /// Removes a member while it is down or under faults. It must join again after a restart.
+    fn remove_and_return(&mut self) -> Step {
         let machine = self.any_member();
         let kept = self.bystanders(&[machine]);
         let id = self.script.id(machine);
-        self.stop(&[machine]);
-        self.remove_id(id)?;
         self.ensure_lists_any(machine, &kept);
+        let is_down = self.size() > 2 && self.rng.chance(400);
+        if is_down {
+            self.stop(&[machine]);
+        } else {
+            let leader = self.leader()?;
+            self.script.world.submit_task(leader, Task::Remove(id));
+            self.script.wait_us(self.rng.skewed(0, 100_000));
+            self.disturb_without_writes();
+        }
+        self.remove_id(id)?;
         self.script.start(machine);
         self.script.until("the removed member has a new ID or none", |script| script.id(machine) != id)?;
+        if !is_down {
+            self.crash(machine);
+        }
         self.admit(&[machine], &kept)
     }
 
@@ -271,7 +287,7 @@ impl Runbook {
         machines[1..].iter().for_each(|machine| self.ensure_lists_any(*machine, &kept));
         self.wipe(wiped);
         self.start(wiped);
-        self.disturb_without_quorum();
+        self.disturb_without_writes();
         self.stay_empty(wiped, REPLACEMENT)?;
         self.verify_recoverable(&Cluster { machines: survivors.to_vec(), ..self.cluster.clone() })?;
         self.wipe(&survivors[1..]);
@@ -283,9 +299,7 @@ impl Runbook {
     /// Wipes every member. They must wait until the operator allows a restore or, without a backup, a new cluster.
     fn lose_all(&mut self) -> Step {
         let (machines, has_backup) = (self.some_members(SIZE_MAX), self.plan.backup);
-        if has_backup {
-            self.await_own_timeline()?;
-        }
+        let timeline = has_backup.then(|| self.await_own_timeline()).transpose()?;
         self.wipe(&machines);
         // One member that lacks the permission must hold back the others.
         let barred = &machines[..self.rng.pick(&[0, 1, machines.len()]).max(usize::from(!has_backup))];
@@ -298,7 +312,7 @@ impl Runbook {
         if !barred.is_empty() {
             self.note(if has_backup { "restore-off" } else { "bootstrap-off" }, barred);
             self.start(&machines);
-            self.disturb_without_quorum();
+            self.disturb_without_writes();
             self.stay_empty(&machines, REPLACEMENT)?;
             self.stop(&machines);
         }
@@ -306,9 +320,13 @@ impl Runbook {
             let auto = self.auto(machine);
             (auto.restores, auto.plan.may_bootstrap) = (true, true);
         }
-        if has_backup {
+        if let Some(timeline) = timeline {
             self.note("restore-on", &machines);
             let restored = Restorer::new(&self.backup().store).and_then(|it| it.restore(None, Target::Latest));
+            let was_forced = self.backup().truth.histories.values().any(|history| history.forced_from.is_some());
+            if was_forced && restored.as_ref().is_err_and(|error| error.to_string().contains("choose one")) {
+                return self.choose_timeline(timeline, &machines);
+            }
             let model = &mut self.cluster.model;
             model.revision += restored.map_err(|error| ScriptError(format!("backup: {error}")))?.bump as i64;
             model.compacted = model.revision;
@@ -317,6 +335,19 @@ impl Runbook {
         }
         self.script.world.revision_min = self.cluster.model.revision;
         self.bootstrap_auto()
+    }
+
+    /// Restores manually. The members must not choose a timeline that may lack writes of the one that it was forced from.
+    fn choose_timeline(&mut self, timeline: u32, machines: &[usize]) -> Step {
+        self.note("restore-ambiguous", timeline);
+        self.start(machines);
+        self.stay_empty(machines, REPLACEMENT)?;
+        let snapshot = self.archived_snapshot(timeline)?;
+        let restore = self.plan_restore(snapshot, machines, TOKEN);
+        self.restore(&restore, machines)?;
+        self.cluster = restore.cluster(machines);
+        self.start(machines);
+        self.settle(&self.bystanders(&[]))
     }
 
     fn await_own_timeline(&mut self) -> Step<u32> {

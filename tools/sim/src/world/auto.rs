@@ -237,7 +237,9 @@ impl World {
             Verdict::Stay => {}
             Verdict::Foreign(why) => self.core.checks.violated(format!("auto: member {host} is foreign: {why}")),
             Verdict::SetAside => {
-                let retires = self.hosts[host].shell()?.removal.is_deliberate();
+                let mut removal = self.hosts[host].shell()?.removal;
+                removal.observe(false, true, self.core.options.election_ms, self.hosts[host].now_ms(&self.core));
+                let retires = removal.is_deliberate();
                 self.note("AUTO", if retires { "member-retired" } else { "member-set-aside" }, host);
                 self.auto(host).plan.was_removed = true;
                 let (core, own) = (&mut self.core, &mut self.hosts[host]);

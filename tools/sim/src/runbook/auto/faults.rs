@@ -4,6 +4,7 @@ use crate::network::LinkFaults;
 use crate::runbook::{MACHINES, Runbook, Step};
 use crate::world::World;
 
+const SLOW_DISK_US: u64 = 700_000;
 const FAULTS_MAX: u64 = 6;
 /// The longest wait for the next step, in election timeouts, and its polling interval.
 const CHANGE_ELECTIONS: u64 = 5;
@@ -41,7 +42,7 @@ impl Runbook {
                     self.crash(leader);
                 }
                 (5 | 6, ..) => {
-                    self.heal_links();
+                    self.heal();
                     let (writer, _) = self.rng.pick(&others);
                     self.put_key(writer)?;
                 }
@@ -61,9 +62,13 @@ impl Runbook {
         let mut may_wipe = machines.len() > 1;
         for _ in 0..self.rng.within(0, FAULTS_MAX) {
             self.await_moment();
-            let founders = machines.iter().filter(|at| self.script.id(**at) == self.auto(**at).plan.own.id).count();
+            let mut founders = machines.clone();
+            founders.retain(|at| self.script.id(*at) == self.auto(*at).plan.own.id);
+            // One that is down may not have finished its directory.
+            let running = founders.iter().filter(|at| self.script.is_alive(**at)).count();
             // A bare majority may have begun an election, and would be lost with any of its members.
-            if may_wipe && founders != machines.len() / 2 + 1 && self.script.id(victim) != 0 && self.rng.chance(400) {
+            let is_bare = (running..=founders.len()).contains(&(machines.len() / 2 + 1));
+            if may_wipe && !is_bare && self.script.id(victim) != 0 && self.rng.chance(400) {
                 self.note("wipe-at-bootstrap", victim);
                 self.wipe(&[victim]);
                 self.script.start(victim);
@@ -76,7 +81,7 @@ impl Runbook {
         self.script.world.redirects.clear();
     }
 
-    pub(super) fn disturb_without_quorum(&mut self) {
+    pub(super) fn disturb_without_writes(&mut self) {
         for _ in 0..self.rng.within(0, 3) {
             self.any_fault();
             self.await_moment();
@@ -94,7 +99,7 @@ impl Runbook {
     }
 
     pub(super) fn end_faults(&mut self) {
-        self.heal_links();
+        self.heal();
         for host in &mut self.script.world.hosts {
             host.disk.crash_after(u64::MAX);
             host.crash_next_start = None;
@@ -132,7 +137,7 @@ impl Runbook {
         let side = self.some_members(count);
         let (none, blocked) = (LinkFaults::default(), LinkFaults { blocked: 1, ..LinkFaults::default() });
         let (lossy, late) = (LinkFaults { loss: 200, ..none }, LinkFaults { jitter_us: 1_500_000, ..none });
-        let (name, outgoing, incoming) = match self.rng.below(10) {
+        let (name, outgoing, incoming) = match self.rng.below(11) {
             0 | 1 => ("split", blocked, blocked),
             2 => self.rng.pick(&[("one-way", blocked, none), ("one-way", none, blocked)]),
             3 => ("loss", lossy, lossy),
@@ -142,7 +147,11 @@ impl Runbook {
                 self.note("stale-address", (side[0], other));
                 return self.redirect(side[0], other);
             }
-            6 => return self.heal_links(),
+            6 => return self.heal(),
+            8 => {
+                self.note("slow-disk", &side);
+                return side.iter().for_each(|machine| self.script.slow_disk(*machine, SLOW_DISK_US));
+            }
             kind => {
                 let (name, down) =
                     if kind == 7 { ("blackout", self.cluster.machines.clone()) } else { ("crash", side) };
@@ -159,7 +168,10 @@ impl Runbook {
         }
     }
 
-    fn heal_links(&mut self) {
-        (0..MACHINES).for_each(|machine| self.script.isolate(machine, false));
+    fn heal(&mut self) {
+        for machine in 0..MACHINES {
+            self.script.isolate(machine, false);
+            self.script.heal_disk(machine);
+        }
     }
 }
