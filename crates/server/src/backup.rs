@@ -49,7 +49,7 @@ pub(crate) struct Backup {
 
 impl Backup {
     pub(crate) fn start(
-        Target { settings, store, cipher }: Target,
+        Target { settings, store, cipher, .. }: Target,
         config: &Config,
         running: &Running,
         machine: &Machine,

@@ -142,7 +142,9 @@ impl Member {
             backup: None,
             monitor_vfs: Some(Arc::clone(&machine.vfs)),
         };
-        member.start_monitor()?;
+        let verdicts =
+            auto::monitor::start(&member.running.handle, &member.overview, bootstrap::own_urls(&member.config))?;
+        member.place = member.config.is_auto().then(|| Place::new(verdicts));
         // Write generated certificates only now, because a new data directory must be empty.
         for tls in client_tls.iter().chain([&tls]) {
             tls.keep_generated()?;
@@ -168,15 +170,6 @@ impl Member {
         listeners::log_open(&member.config, &member.running.handle.published());
         member.start_background(events, root_password)?;
         Ok(member)
-    }
-
-    fn start_monitor(&mut self) -> Result<(), String> {
-        let verdicts = auto::monitor::start(&self.running.handle, &self.overview, bootstrap::own_urls(&self.config))?;
-        if self.config.is_auto() {
-            auto::directory::clear_force_request(&self.config.data_dir)?;
-            self.place = Some(Place::new(verdicts));
-        }
-        Ok(())
     }
 
     /// Starts the threads for version monitoring, auto-compaction and publishing, which may wait indefinitely.
@@ -247,7 +240,8 @@ impl Member {
             }
             let published = self.running.handle.published();
             // Such a member may never become ready, but it must serve health checks and status requests.
-            if published.history.isolated || published.migrating && published.fenced {
+            let awaits_auth = !published.auth.is_enabled() && !self.config.flags.text("root-password-file").is_empty();
+            if !awaits_auth && (published.history.isolated || published.migrating && published.fenced) {
                 self.listen();
             }
             // A joiner learns of the migration only from its first message.

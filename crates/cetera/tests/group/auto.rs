@@ -86,7 +86,7 @@ impl Site {
     #[track_caller]
     fn await_status(&self, at: usize, text: &str) -> Option<i32> {
         eventually(text, || {
-            let arguments = ["status", "--wait=100ms", "--endpoints", &self.places[at].client];
+            let arguments = ["status", "--wait=400ms", "--endpoints", &self.places[at].client];
             let output = Command::new(CETERA).args(arguments).output().expect("the binary runs");
             if String::from_utf8_lossy(&output.stdout).contains(text) { Ok(output.status.code()) } else { Err(output) }
         })

@@ -38,6 +38,18 @@ impl Status {
             None => without_quorum(&reports, survey),
         }
     }
+
+    /// Returns whether the member `own` finds neither a leader nor a majority of its voters.
+    pub fn is_majority_lost(own: &Report, survey: &Survey) -> bool {
+        let peers = survey.reports().map(|(_, report)| report).filter(|report| report.shares_history(own));
+        let reports: Vec<&Report> = peers.chain([own]).collect();
+        let voters = own.members.iter().filter(|member| !member.is_learner);
+        let (present, absent): (Vec<_>, Vec<_>) = voters.partition(|voter| {
+            reports.iter().any(|it| it.member_id == voter.id)
+                || survey.of(&voter.peer_urls) == Err(Silence::Unsupported)
+        });
+        own.member(own.member_id).is_some() && present.len() <= absent.len() && reports.iter().all(|it| it.leader == 0)
+    }
 }
 
 fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
@@ -59,8 +71,10 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
         }
     }
     let is_joining = reports.iter().any(|report| report.joins != 0);
-    let is_healthy = details.is_empty() && !is_joining && members.iter().all(|member| member.is_current);
-    details.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report)));
+    let has_conflict = reports.iter().any(|report| report.phase() != Phase::Empty && !report.shares_history(view));
+    let is_healthy =
+        details.is_empty() && !is_joining && !has_conflict && members.iter().all(|member| member.is_current);
+    details.extend(reports.iter().filter(is_outsider).map(|report| describe_outsider(report, view)));
     for learner in members.iter().filter(|it| it.is_learner && it.is_current && !is_automatic(it.id)) {
         let (name, id) = (learner.label(), learner.id);
         details.push(format!("{name} is a learner. To let it vote, run `etcdctl member promote {id:x}`."));
@@ -70,10 +84,17 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     }
     let voters = members.iter().filter(|member| !member.is_learner);
     let (up, total) = (voters.clone().filter(|voter| voter.is_current).count(), voters.count());
+    if !view.has_quorum && up <= total / 2 {
+        return without_quorum(reports, survey);
+    }
     let failures_tolerated = up.saturating_sub(total / 2 + 1);
     let summary = format!(
         "The cluster {}. {}, and {} is the leader. It {}.",
-        if is_healthy { "is healthy" } else { "is available but degraded" },
+        match (is_healthy, view.alarms.is_empty()) {
+            (true, _) => "is healthy",
+            (false, true) => "is available but degraded",
+            (false, false) => "has an alarm",
+        },
         match total {
             1 => "It has one voting member".to_owned(),
             _ => format!("{up} of {total} voting members {} up to date", if up == 1 { "is" } else { "are" }),
@@ -108,15 +129,17 @@ fn describe_member(member: &Listed, report: Option<&Report>) -> Option<String> {
     })
 }
 
-fn describe_outsider(report: &Report) -> String {
+fn describe_outsider(report: &Report, view: &Report) -> String {
     let name = report.label();
     match report.phase() {
-        Phase::Empty => format!("{name} has no data. {}", report.problem),
-        _ => format!(
-            "{name} is not a member of this cluster: it was removed, or its data is from a different cluster. To make \
-             it join, move its data directory aside and restart it."
-        ),
+        Phase::Empty => describe_empty(report),
+        _ if report.shares_history(view) => format!("{name} is running, but is not a member of this cluster."),
+        _ => format!("{name} has data from a different cluster or history. {COMPARE}"),
     }
+}
+
+fn describe_empty(report: &Report) -> String {
+    format!("{} has no data. {}", report.label(), report.problem)
 }
 
 fn describe_alarm(alarm: i32) -> &'static str {
@@ -131,12 +154,16 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
     let holders = reports.iter().copied().filter(|report| report.phase() == Phase::Member);
     let Some(newest) = newest(holders.clone()) else {
         let describe = |report: &&Report| match report.phase() {
-            Phase::Empty => describe_outsider(report),
+            Phase::Empty => describe_empty(report),
             _ => format!("{} is waiting for the other initial members.", report.label()),
         };
         let summary = "The cluster is not available: no reachable member has started.".to_owned();
         return Status { summary, details: reports.iter().map(describe).collect(), ..Status::default() };
     };
+    if !holders.clone().all(|report| report.shares_history(newest)) {
+        let summary = "The cluster is not available: it has no leader.".to_owned();
+        return Status { summary, details: vec![recovery_advice(holders)], ..Status::default() };
+    }
     let voters: Vec<&Listed> = newest.members.iter().filter(|member| !member.is_learner).collect();
     let absence = |voter: &&Listed| {
         let problem = match survey.of(&voter.peer_urls) {
@@ -170,17 +197,64 @@ fn newest<'a>(holders: impl Iterator<Item = &'a Report>) -> Option<&'a Report> {
 
 /// Says how to recover from the loss of a quorum, given the members that have data.
 pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> String {
-    let is_voter = |report: &&Report| report.member(report.member_id).is_some_and(|own| !own.is_learner);
-    let recovery = match newest(holders.filter(is_voter)) {
+    let holders: Vec<&Report> = holders.collect();
+    // Terms of different histories are not comparable.
+    if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
+        let (one, other) = (holders[0].label(), other.label());
+        return format!("{one} and {other} have data from different clusters or histories. {COMPARE}");
+    }
+    let is_usable = |report: &&Report| report.member(report.member_id).is_some();
+    let recovery = match newest(holders.into_iter().filter(is_usable)) {
         Some(survivor) => format!(
-            "restart {}, which has the newest reachable log, once with --force-new-cluster. Writes that only the lost \
-             members had are then gone",
+            "continue from {}, which has the newest reachable log, unless a backup is newer: create the file \
+             `force-new-cluster` in its data directory or, without `auto`, start it once with --force-new-cluster. \
+             Writes that only the lost members had are then gone",
             survivor.label()
         ),
-        None => "restore a backup or a learner's data directory".to_owned(),
+        None => "restore a backup".to_owned(),
     };
     format!("Start the members that still have their data. If a majority is lost for good, {recovery}.")
 }
 
+const COMPARE: &str = "Either side may have the data that you want, so keep both, and follow the recovery guide for a \
+                       history conflict.";
 const MIGRATING: &str =
     "A migration from etcd is in progress, so members are not replaced automatically. See `cetera migrate status`.";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the report of member `id` of three, whose leader is in contact with all of them.
+    fn member(id: u64, leader: u64) -> Report {
+        let listed = |id| {
+            let (name, peer_urls) = (format!("m{id}"), vec![format!("http://m{id}:1")]);
+            Listed { id, name, peer_urls, is_active: true, is_current: true, ..Listed::default() }
+        };
+        let (Listed { name, peer_urls, .. }, members) = (listed(id), (1..=3).map(listed).collect());
+        let has_quorum = id == leader;
+        Report { member_id: id, name, peer_urls, members, leader, has_quorum, history_id: 7, ..Report::default() }
+    }
+
+    #[test]
+    fn the_status_names_the_situation() {
+        let foreign = Report { history_id: 8, last_term: 9, ..member(2, 0) };
+        let sole = Report { members: member(1, 1).members[..1].to_vec(), ..member(1, 1) };
+        let alarmed = Report { alarms: vec![AlarmType::Nospace as i32], ..member(1, 1) };
+        for (reports, has_quorum, text) in [
+            (vec![member(1, 2), member(2, 2), member(3, 2)], true, "is healthy"),
+            (vec![alarmed], true, "The NOSPACE alarm"),
+            (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
+            (vec![member(1, 2)], false, "needs 2 of its 3"),
+            (vec![member(1, 0)], false, "continue from m1"),
+            (vec![member(1, 0), foreign.clone()], false, "keep both"),
+            (vec![foreign, sole], true, "keep both"),
+        ] {
+            let mut survey = Survey::default();
+            reports[1..].iter().for_each(|it| survey.insert(it.peer_urls[0].clone(), Ok(it.clone())));
+            let status = Status::of(&reports[0], &survey);
+            assert_eq!((status.is_healthy, status.has_quorum), (text == "is healthy", has_quorum), "{status:?}");
+            assert!(format!("{status:?}").contains(text), "{status:?}");
+        }
+    }
+}

@@ -122,6 +122,12 @@ impl Application<'_> {
 
     /// Returns the origin of the state to bootstrap from.
     fn prepare(&self, dir: &Path, start: &Start) -> Result<u64, String> {
+        if let Some(path) = directory::nested_member(dir) {
+            log::error!("found another data directory inside --data-dir", "path" = log::Shown(path.display()));
+            return Err("It will not start a new cluster, because its data directory contains another one. Correct \
+                        --data-dir, or move that directory away."
+                .to_owned());
+        }
         let Some(backup) = self.backup else { return Ok(EMPTY_ORIGIN) };
         let failed = |action: &str, error: String| {
             log::error!(&format!("cannot {action} the backup"), "error" = error);

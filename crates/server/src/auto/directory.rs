@@ -70,6 +70,12 @@ pub(super) fn has_removed_member(dir: &Path) -> Result<bool, String> {
     Ok(names(dir)?.iter().any(|name| name.starts_with(REMOVED) && dir.join(name).join("member").exists()))
 }
 
+/// Returns another data directory directly inside `dir`, which suggests that `--data-dir` is wrong.
+pub(super) fn nested_member(dir: &Path) -> Option<PathBuf> {
+    let names = names(dir).ok()?.into_iter().filter(|name| !name.starts_with(REMOVED) && name != STAGING);
+    names.map(|name| dir.join(name)).find(|path| path.join("member").is_dir())
+}
+
 /// Returns an empty directory for a restore.
 pub(super) fn create_staging(dir: &Path) -> Result<PathBuf, String> {
     clear_staging(dir)?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Published;
-use cetera_node::auto::{Status, Verdict, review};
+use cetera_node::auto::{Status, Survey, Verdict, review};
 
 use crate::node_thread::NodeHandle;
 use crate::overview::{self, Overview};
@@ -21,13 +21,26 @@ const OUTSIDER_INTERVAL: Duration = Duration::from_secs(10);
 const EXPLAIN_DELAY: Duration = Duration::from_secs(10);
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(60);
 
+/// For this many surveys, a sole member repeats them without delay if a listed URL does not respond, as when DNS is late.
+const EARLY_ROUNDS: u64 = 60;
+/// For this many, it also withholds its verdict, and so does not serve.
+const WITHHELD_ROUNDS: u64 = 3;
+/// How many surveys in a row must find no majority before a member may be forced.
+const MINORITY_ROUNDS: u32 = 3;
+
+pub(crate) struct Review {
+    pub(crate) verdict: Verdict,
+    /// Whether most voters have been unreachable or empty for a while, and no member has a leader.
+    pub(crate) is_majority_lost: bool,
+}
+
 /// Starts the threads, which end with the node. Returns the verdicts of the member at `urls`. The first one arrives
 /// promptly, and only with `auto`.
 pub(crate) fn start(
     node: &NodeHandle,
     overview: &Arc<Overview>,
     urls: Vec<String>,
-) -> Result<mpsc::Receiver<Verdict>, String> {
+) -> Result<mpsc::Receiver<Review>, String> {
     let (sender, verdicts) = mpsc::sync_channel(1);
     // The threads are detached, so that a survey cannot delay a shutdown.
     let spawn = |name: &str, run: Box<dyn FnOnce(&NodeHandle, &Overview) + Send>| {
@@ -68,12 +81,13 @@ fn await_readiness(node: &NodeHandle, overview: &Overview) {
     }
 }
 
-fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdicts: &mpsc::SyncSender<Verdict>) {
+fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdicts: &mpsc::SyncSender<Review>) {
     let (mut round, mut outsiders_at, mut explain_at) = (0, Instant::now(), Instant::now() + EXPLAIN_DELAY);
+    let mut minority_rounds = 0;
     while !node.has_ended() {
         let is_in_doubt = !has_leader(&node.published()) || node.is_removed();
         if !is_in_doubt {
-            explain_at = Instant::now() + EXPLAIN_DELAY;
+            (explain_at, minority_rounds) = (Instant::now() + EXPLAIN_DELAY, 0);
         }
         if (is_in_doubt || Instant::now() >= outsiders_at)
             && let Some(own) = overview.report()
@@ -84,14 +98,11 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
             if !is_in_doubt || round == 1 {
                 targets.retain(|url| !own.members.is_empty() && !own.lists(std::slice::from_ref(url)));
             }
-            let (mut survey, _) = overview::survey(targets.clone(), round);
-            // The leader may have joined while this member was away.
-            let leaders = survey.reports().filter_map(|(_, report)| report.member(report.leader));
-            let unasked: Vec<_> =
-                leaders.flat_map(|it| it.peer_urls.clone()).filter(|url| !targets.contains(url)).collect();
-            if !unasked.is_empty() {
-                targets.extend(unasked);
-                (survey, _) = overview::survey(targets, round);
+            let asked = targets.len();
+            let survey = survey_with_leader(targets, round);
+            let is_inconclusive = own.members.len() == 1 && survey.reports().count() < asked;
+            if is_inconclusive && round < EARLY_ROUNDS {
+                outsiders_at = Instant::now();
             }
             let Some(own) = overview.report() else { continue };
             if Instant::now() >= explain_at && own.leader == 0 {
@@ -99,10 +110,23 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
                 let Status { summary, details, .. } = Status::of(&own, &survey);
                 log::warning!("this member has no leader", "status" = summary, "details" = details);
             }
-            if verdicts.send(review(&own, urls, &survey)).is_err() {
+            minority_rounds =
+                if round > 1 && Status::is_majority_lost(&own, &survey) { minority_rounds + 1 } else { 0 };
+            let verdict = review(&own, urls, &survey);
+            let is_withheld = verdict == Verdict::Stay && is_inconclusive && round <= WITHHELD_ROUNDS;
+            let is_majority_lost = minority_rounds >= MINORITY_ROUNDS;
+            if !is_withheld && verdicts.send(Review { verdict, is_majority_lost }).is_err() {
                 return;
             }
         }
         node.wait_for_end(INTERVAL);
     }
+}
+
+/// Also asks a leader that joined while this member was away.
+fn survey_with_leader(urls: BTreeSet<String>, round: u64) -> Survey {
+    let (survey, _) = overview::survey(urls.clone(), round);
+    let leaders = survey.reports().filter_map(|(_, report)| report.member(report.leader));
+    let all: BTreeSet<String> = leaders.flat_map(|leader| &leader.peer_urls).chain(&urls).cloned().collect();
+    if all == urls { survey } else { overview::survey(all, round).0 }
 }

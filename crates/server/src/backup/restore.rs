@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use cetera_archive::Error;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
@@ -11,10 +12,20 @@ use cetera_storage::vfs::Vfs;
 
 use super::Target;
 
+/// A restore is used only if the archive stays unchanged for two upload intervals, or at most this long.
+const QUIET_MAX: Duration = Duration::from_secs(10);
+
 impl Target {
     /// Returns `None` if no cluster has written to the store.
     pub(crate) fn find_archive(&self) -> Result<Option<Archive>, String> {
-        Archive::find(self.store.as_ref()).map_err(|error| error.to_string())
+        let archive = Archive::find(self.store.as_ref()).map_err(|error| error.to_string())?;
+        // A mount point that lacks its file system is empty too.
+        if let (None, Some(dir)) = (&archive, &self.directory) {
+            let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
+            writable
+                .map_err(|error| format!("{} is empty and not writable; is it mounted? ({error})", dir.display()))?;
+        }
+        Ok(archive)
     }
 
     /// Creates an initial member with the latest archived state in the empty directory `dir`, and returns its origin.
@@ -26,6 +37,7 @@ impl Target {
         start: &Start,
     ) -> Result<u64, String> {
         log::info!("restoring the backup");
+        let quiet_until = Instant::now() + (2 * self.settings.interval).min(QUIET_MAX);
         let reader = Reader {
             store: self.store.as_ref(),
             cipher: self.cipher.as_deref(),
@@ -39,6 +51,10 @@ impl Target {
             Error::Store(_) => error.to_string(),
             _ => format!("{error}; to choose another point, restore manually with `cetera backup restore`"),
         })?;
+        std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
+        if self.find_archive()?.is_none_or(|now| ends(&now) != ends(archive)) {
+            return Err("a running cluster still writes to it; give each cluster its own --backup-url".to_owned());
+        }
         log::info!(
             "restored the backup; waiting for the other members to restore the same point",
             "timeline" = u64::from(created.timeline),
@@ -47,6 +63,10 @@ impl Target {
         );
         Ok(created.origin)
     }
+}
+
+fn ends(archive: &Archive) -> Vec<Option<(u64, u64)>> {
+    archive.catalogs.iter().map(|catalog| catalog.reach().map(|mark| (mark.index, mark.time_ms))).collect()
 }
 
 struct Warnings;

@@ -17,6 +17,8 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Target {
     pub(super) settings: BackupConfig,
     pub(super) store: Arc<dyn Store>,
+    /// Set if the store is a directory.
+    pub(super) directory: Option<PathBuf>,
     pub(super) cipher: Option<Arc<dyn Cipher>>,
 }
 
@@ -32,7 +34,7 @@ impl Target {
         let cipher = settings.key_file.as_deref().map(cetera_backup::load_keys).transpose();
         let cipher = cipher.map_err(|error| format!("--backup-key-file: {error}"))?;
         let store = cetera_backup::open(&location, Access::Write).map_err(bad_url)?;
-        Ok(Some(Target { settings, store, cipher }))
+        Ok(Some(Target { settings, store, directory: location.directory(), cipher }))
     }
 }
 

@@ -51,11 +51,12 @@ const LEASE_TIMEOUT: &str = "waiting for node to catch up its applied index has 
 pub(crate) struct PeerEndpoints {
     node: NodeHandle,
     settings: Arc<Settings>,
+    is_auto: bool,
 }
 
 impl PeerEndpoints {
-    pub(crate) fn new(node: NodeHandle, settings: Arc<Settings>) -> Self {
-        PeerEndpoints { node, settings }
+    pub(crate) fn new(node: NodeHandle, settings: Arc<Settings>, is_auto: bool) -> Self {
+        PeerEndpoints { node, settings, is_auto }
     }
 }
 
@@ -76,7 +77,7 @@ const ROUTES: &[(&str, &str, Handler)] = &[
     ("/downgrade/enabled", "GET", |peer, _| peer.downgrade_enabled()),
     (PROMOTE, "POST", |peer, request| peer.promote(&request.uri().path()[PROMOTE.len()..])),
     (JOIN_PATH, "POST", |peer, request| {
-        typed(StatusCode::OK, PROTOBUF, join::respond(&peer.node, request.body()).encode_to_vec())
+        typed(StatusCode::OK, PROTOBUF, join::respond(&peer.node, peer.is_auto, request.body()).encode_to_vec())
     }),
     (STATUS_PATH, "GET", |peer, _| peer.migration_status()),
     (FINALIZE_PATH, "POST", |peer, request| peer.finalize(&request.uri().path()[FINALIZE_PATH.len()..])),

@@ -63,7 +63,7 @@ pub(super) fn start_peers(
         backlog_bytes: crate::memory::backlog_bytes(config.memory_limit),
         tls: Some(tls),
     };
-    let http = Arc::new(PeerEndpoints::new(running.handle.clone(), settings));
+    let http = Arc::new(PeerEndpoints::new(running.handle.clone(), settings, config.is_auto()));
     let node = Arc::new(running.handle.clone());
     Peers::start(handle, options, listeners, node, http).map_err(|error| error.to_string())
 }

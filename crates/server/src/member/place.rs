@@ -7,7 +7,8 @@ use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::auto::{Removal, Verdict};
 
-use crate::auto::{directory, monitor};
+use crate::auto::directory;
+use crate::auto::monitor::{self, Review};
 use crate::node_thread::NodeHandle;
 
 /// The reason that the process starts its member again.
@@ -25,19 +26,19 @@ pub(super) fn prepare_directory(config: &mut Config, restart: Option<Restart>) -
         Some(Restart::Removed { member_id, .. }) => directory::set_aside(&config.data_dir, member_id)?,
         _ => directory::finish_setting_aside(&config.data_dir)?,
     }
-    config.force_new_cluster |= directory::has_force_request(&config.data_dir);
+    config.force_new_cluster |= restart == Some(Restart::Force);
     Ok(())
 }
 
 pub(super) struct Place {
-    verdicts: mpsc::Receiver<Verdict>,
+    verdicts: mpsc::Receiver<Review>,
     /// The latest verdict.
     verdict: Option<Verdict>,
     removal: Removal,
 }
 
 impl Place {
-    pub(super) fn new(verdicts: mpsc::Receiver<Verdict>) -> Place {
+    pub(super) fn new(verdicts: mpsc::Receiver<Review>) -> Place {
         Place { verdicts, verdict: None, removal: Removal::default() }
     }
 
@@ -53,7 +54,9 @@ impl Place {
     pub(super) fn poll(&mut self, node: &NodeHandle, config: &Config) -> Result<Option<Restart>, String> {
         let published = node.published();
         let has_leader = monitor::has_leader(&published);
-        let fresh = self.verdicts.try_recv().ok();
+        let review = self.verdicts.try_recv().ok();
+        let is_majority_lost = review.as_ref().is_some_and(|review| review.is_majority_lost);
+        let fresh = review.map(|review| review.verdict);
         let is_removed = published.removed || node.is_removed() || fresh == Some(Verdict::SetAside);
         self.removal.observe(has_leader, is_removed, config.election_ms, clock::now_ms());
         match &fresh {
@@ -70,13 +73,13 @@ impl Place {
             _ => {}
         }
         self.verdict = fresh.or(self.verdict.take());
-        if directory::has_force_request(&config.data_dir) {
+        if (has_leader || is_majority_lost) && directory::has_force_request(&config.data_dir) {
+            // The request must not take effect during a later outage.
+            directory::clear_force_request(&config.data_dir)?;
             if !has_leader {
                 return Ok(Some(Restart::Force));
             }
-            // Otherwise the request would split the cluster at some later restart.
             log::warning!("ignoring the file force-new-cluster, because the cluster has a quorum");
-            directory::clear_force_request(&config.data_dir)?;
         }
         Ok(None)
     }

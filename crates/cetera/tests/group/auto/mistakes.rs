@@ -14,6 +14,11 @@ fn a_bootstrap_waits_for_every_member_and_for_equal_lists() {
     assert_eq!(site.await_status(0, "m2 has a different --initial-cluster"), Some(1));
     site.start(2, &["--initial-cluster-bootstrap=false"]);
     site.await_status(0, "--initial-cluster-bootstrap is false");
+    let nested = site.places[2].data.join("data/member");
+    std::fs::create_dir_all(&nested).expect("the directory is writable");
+    site.start(2, &[]);
+    site.await_status(0, "its data directory contains another one");
+    site.wipe(2);
     assert!(site.members.iter().flatten().all(|member| !member.log().contains("starting local member")));
     site.start(2, &[]);
     site.await_status(0, "is healthy");
@@ -59,13 +64,15 @@ fn a_volume_from_another_cluster_is_kept_and_never_served() {
 fn a_lost_majority_waits_for_the_operator() {
     let mut site = Site::new(3).bootstrap();
     let request = site.places[2].data.join("force-new-cluster");
+    site.members[2] = None;
     std::fs::write(&request, "").expect("the directory is writable");
+    site.start(2, &[]);
     site.member(2).await_log("ignoring the file force-new-cluster");
     (0..2).for_each(|at| site.wipe(at));
     site.start_all();
     site.member(0).await_log("--force-new-cluster");
     for at in 0..3 {
-        assert_eq!(site.await_status(at, "restart m2, which has the newest"), Some(1));
+        assert_eq!(site.await_status(at, "continue from m2, which has the newest"), Some(1));
     }
     ctl(&site.places[0].client, &["get", "key", "--consistency=s", "--command-timeout=200ms"]).expect_err("no store");
 

@@ -50,3 +50,17 @@ fn an_unreadable_backup_prevents_a_bootstrap() {
     await_page(&site.places[0], "/readyz", "cannot restore the backup");
     site.member(0).await_log("00000001.json");
 }
+
+#[test]
+fn the_backup_of_a_cluster_that_is_still_writing_is_not_restored() {
+    let mut site = Site::new(1);
+    site.flags =
+        vec![format!("--backup-url=file://{}/backup", site.dir.path().display()), "--backup-interval=50ms".to_owned()];
+    let mut site = site.bootstrap();
+    await_page(&site.places[0], "/metrics", "cetera_backup_restorable 1");
+    site.start(1, &[&crate::cluster(&[&site.places[1]]), "--backup-auto-restore", "--backup-interval=2s"]);
+    until("the restore to be refused", || {
+        site.ctl(0, &["put", "key", "kept"]);
+        site.member(1).log().contains("a running cluster still writes to it")
+    });
+}

@@ -111,7 +111,10 @@ async fn step(session: &Session, client: &mut Client, keep: &[String]) -> Result
         }
     }
     rpc::call(client, &MemberRemoveRequest { id: next.id }).await?;
-    print(format!("Removed {}.\n", name(next)).as_bytes())?;
+    print(
+        format!("Removed {}. Stop it for good; with `auto`, it joins again if it is restarted.\n", name(next))
+            .as_bytes(),
+    )?;
     Ok(false)
 }
 

@@ -5,7 +5,7 @@
 
 use cetera_config::Url;
 use cetera_log as log;
-use cetera_node::auto::{JoinReply, Report};
+use cetera_node::auto::{JoinReply, Listed, Report};
 use cetera_node::event::{Event, Reply};
 
 use crate::node_thread::NodeHandle;
@@ -14,7 +14,7 @@ use crate::overview::REPORT_TIMEOUT;
 const URLS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 1 << 10;
 
-pub(super) fn respond(node: &NodeHandle, body: &[u8]) -> JoinReply {
+pub(super) fn respond(node: &NodeHandle, is_auto: bool, body: &[u8]) -> JoinReply {
     let not_leader = || JoinReply::refused("It is waiting for the leader.");
     let urls: Vec<String> = String::from_utf8_lossy(body).split(',').map(str::to_owned).collect();
     if urls.len() > URLS_MAX || !urls.iter().all(|url| Url::parse(url).is_ok_and(|parsed| parsed.to_string() == *url)) {
@@ -22,6 +22,10 @@ pub(super) fn respond(node: &NodeHandle, body: &[u8]) -> JoinReply {
     }
     if node.published().leader != node.published().member_id {
         return not_leader();
+    }
+    let is_known = |url| node.published().members.iter().any(|member| Listed::of(member).peer_urls.contains(url));
+    if !is_auto && !urls.iter().all(is_known) {
+        return JoinReply::refused("The leader admits new members only if it runs with --initial-cluster-state=auto.");
     }
     match fetch(&urls) {
         Ok(report) if !(1..=NAME_BYTES_MAX).contains(&report.name.len()) => {

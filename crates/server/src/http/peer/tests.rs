@@ -87,7 +87,7 @@ impl TestMember {
             max_learners: 1,
             ids: Arc::new(RequestIds::new(MEMBER << 48 | 1 << 47 | 1_000)),
         };
-        let endpoints = PeerEndpoints::new(node, Arc::new(settings));
+        let endpoints = PeerEndpoints::new(node, Arc::new(settings), false);
         TestMember { endpoints, threads, _data_dir: opened.data_dir }
     }
 

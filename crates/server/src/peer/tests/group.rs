@@ -177,7 +177,7 @@ impl Group {
             max_learners: 1,
             ids: Arc::new(RequestIds::new(id << 48 | 1 << 47)),
         };
-        let http = Arc::new(PeerEndpoints::new(handle.clone(), Arc::new(settings)));
+        let http = Arc::new(PeerEndpoints::new(handle.clone(), Arc::new(settings), false));
         let peers = Peers::start(
             peers,
             options,
