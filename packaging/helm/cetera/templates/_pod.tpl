@@ -1,0 +1,80 @@
+{{/* Returns the pod fields that members and hooks share. */}}
+{{- define "cetera.pod" -}}
+automountServiceAccountToken: false
+{{- /* A Service named etcd would otherwise add ETCD_* variables. */}}
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- include "cetera.textMap" . | nindent 2 }}
+{{- end }}
+{{- range $field, $value := pick .Values "imagePullSecrets" "priorityClassName" "serviceAccountName" "tolerations" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Returns the container fields that members and hooks share. */}}
+{{- define "cetera.container" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion | include "cetera.text" -}}
+image: {{ print .Values.image.repository ":" $tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* Returns the variables that give the command-line tools their credentials. */}}
+{{- define "cetera.credentials" -}}
+{{- if include "cetera.clientSecret" . }}
+- {name: ETCDCTL_CACERT, value: /etc/cetera/client/ca.crt}
+{{- end }}
+{{- if .Values.tls.client.requireCertificate }}
+- {name: ETCDCTL_CERT, value: /etc/cetera/client/tls.crt}
+- {name: ETCDCTL_KEY, value: /etc/cetera/client/tls.key}
+{{- end }}
+{{- with .Values.auth.existingSecret }}
+- {name: ETCDCTL_USER, value: root}
+- name: ETCDCTL_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }}}
+{{- end }}
+{{- end }}
+
+{{/* Returns the spec of a pod that runs a command against the cluster. Takes the context and cetera's arguments. */}}
+{{- define "cetera.commandPod" -}}
+{{- $ := first . }}
+{{- $endpoints := list }}
+{{- range include "cetera.members" $ | fromJsonArray }}
+  {{- $url := printf "%s://%s.%s:2379" (include "cetera.clientScheme" $) . (include "cetera.domain" $) }}
+  {{- $endpoints = append $endpoints $url }}
+{{- end }}
+{{- include "cetera.pod" $ }}
+restartPolicy: Never
+containers:
+  - name: cetera
+    {{- include "cetera.container" $ | nindent 4 }}
+    command: {{ prepend (rest .) "cetera" | toJson }}
+    env:
+      - {name: ETCDCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
+      {{- include "cetera.credentials" $ | indent 6 }}
+    resources:
+      requests: {cpu: 100m, memory: 32Mi}
+      limits: {cpu: 500m, memory: 128Mi}
+{{- with include "cetera.clientSecret" $ }}
+    volumeMounts:
+      - {name: client, mountPath: /etc/cetera/client, readOnly: true}
+volumes:
+  - name: client
+    secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- end }}
+
+{{/* Returns the spec of a Job for cetera.commandPod. The commands retry by themselves. */}}
+{{- define "cetera.commandJob" -}}
+backoffLimit: 0
+ttlSecondsAfterFinished: 86400
+template:
+  metadata:
+    labels: {{- include "cetera.labels" (first .) | nindent 6 }}
+  spec: {{- include "cetera.commandPod" . | nindent 4 }}
+{{- end }}

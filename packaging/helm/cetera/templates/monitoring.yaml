@@ -1,0 +1,38 @@
+{{- $job := print .Release.Namespace "/" (include "cetera.fullname" .) }}
+{{- if .Values.metrics.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "cetera.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.metrics.serviceMonitor.labels }}
+    {{- include "cetera.textMap" . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels: {{- include "cetera.selector" . | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ quote .Values.metrics.serviceMonitor.interval }}
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ quote $job }}}
+        # A member keeps its name when its address changes.
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- if .Values.metrics.prometheusRule.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  {{- include "cetera.metadata" (list . "") | nindent 2 }}
+    {{- with .Values.metrics.prometheusRule.labels }}
+    {{- include "cetera.textMap" . | nindent 4 }}
+    {{- end }}
+spec:
+  {{- /* Without the job, the rules would also match other releases and Kubernetes' own etcd. */}}
+  {{- $rules := .Files.Get "files/alerts.yaml" | replace `{job="cetera"}` "" | fromYaml }}
+  {{- range (first $rules.groups).rules }}
+    {{- $_ := set . "expr" (regexReplaceAll `\b(up|(cetera|etcd|process)_\w+)\b` .expr (printf "${1}{job=%q}" $job)) }}
+  {{- end }}
+  {{- toYaml $rules | nindent 2 }}
+{{- end }}
