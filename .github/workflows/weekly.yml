@@ -30,4 +30,5 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
-      - run: ./scripts/test --weekly
+      # The kubelet step needs cgroup v1, which hosted runners lack.
+      - run: ./scripts/test --weekly etcd-3.6 s3 compat install kubernetes console-schema package image dashboard

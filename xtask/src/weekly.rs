@@ -11,13 +11,25 @@ const OLD_ETCD: &str = "3.6.14";
 /// The conda-forge packages with the API server, the controllers and kubectl.
 const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
 
+/// The Debian packages that build the image, and run it in a network with DNS.
+const IMAGE_PACKAGES: [&str; 8] = [
+    "curl",
+    "debootstrap",
+    "ip:iproute2",
+    "iptables",
+    "podman",
+    "runc",
+    "/usr/lib/podman/aardvark-dns:aardvark-dns",
+    "/usr/lib/podman/netavark:netavark",
+];
+
 /// The ignored tests that need SeaweedFS. `--all` filters them out.
 pub(crate) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypted_restores_from_s3_match_the_history"];
 
 /// A step's name, the Debian packages that it needs, and its tests.
 type Step = (&'static str, &'static [&'static str], fn() -> Result);
 
-const STEPS: [Step; 8] = [
+const STEPS: [Step; 10] = [
     ("etcd-3.6", &["curl", "openssl"], old_etcd),
     ("s3", &[], s3),
     ("compat", &[], || compat::run(&["--server".to_owned(), shell::server()?])),
@@ -25,7 +37,9 @@ const STEPS: [Step; 8] = [
     ("kubernetes", &["curl", "openssl"], kubernetes),
     ("console-schema", &["curl"], || shell::run(&mut script("tests/console-schema"))),
     ("package", &["debootstrap"], || as_root("tests/bare-root")),
-    ("image", &["buildah", "debootstrap"], || as_root("tests/local-image")),
+    ("image", &IMAGE_PACKAGES, || as_root("tests/local-image")),
+    ("dashboard", &["curl", "jq"], dashboard),
+    ("kubelet", &[], || shell::run(conformance("kubelet/chart").arg(shell::server()?))),
 ];
 
 /// Returns the names of the steps.
@@ -92,10 +106,19 @@ fn s3() -> Result {
 fn kubernetes() -> Result {
     let path = format!("{}:{}", shell::locate("conda", &KUBERNETES)?, std::env::var("PATH").unwrap_or_default());
     let (server, etcd) = (shell::server()?, shell::locate("etcd", &[OLD_ETCD])? + "/etcd");
-    let test = |name: &str, args: &[&str]| {
-        shell::run(Command::new(shell::root().join("conformance/programs").join(name)).args(args).env("PATH", &path))
-    };
-    test("kubernetes", &[&server]).and(test("kubernetes-swap", &[&server, &etcd]))
+    let test = |name: &str, args: &[&str]| shell::run(conformance(name).args(args).env("PATH", &path));
+    test("programs/kubernetes", &[&server]).and(test("programs/kubernetes-swap", &[&server, &etcd]))
+}
+
+/// Runs the Grafana dashboard's queries and the chart's alert rules in Prometheus.
+fn dashboard() -> Result {
+    let (prometheus, helm) = (shell::locate("conda", &["prometheus=2.34.0"])?, shell::locate("helm", &[])?);
+    let path = format!("{prometheus}:{helm}:{}", std::env::var("PATH").unwrap_or_default());
+    shell::run(conformance("programs/dashboard").arg(shell::server()?).env("PATH", path))
+}
+
+fn conformance(script: &str) -> Command {
+    Command::new(shell::root().join("conformance").join(script))
 }
 
 /// Runs a script that needs root on the release build.
