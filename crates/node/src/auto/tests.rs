@@ -1,13 +1,20 @@
 //! Tests the decisions that the simulator's `--auto` mode does not reach.
 
+use std::sync::Arc;
+
+use cetera_proto::etcdserverpb::InternalRaftRequest;
+use cetera_proto::membershippb::{Attributes, ClusterMemberAttrSetRequest};
+use cetera_raft::{Entry, EntryKind};
 use cetera_state::member::{Member, Membership};
 use cetera_state::{EMPTY_ORIGIN, State, StateLimits};
 use cetera_storage::revlog::{RevLog, RevLogOptions};
 use cetera_storage::vfs::{MemoryVfs, Vfs as _};
+use prost::Message as _;
 
 use super::admission::{Action, Admission};
 use super::learners::{Attendance, automatic_id, pending_urls};
 use super::*;
+use crate::history::{History, HistoryFile, Peers};
 use crate::published::MemberProgress;
 
 const CLUSTER: u64 = 0xc1;
@@ -36,15 +43,19 @@ fn request(name: &str, url: &str) -> Report {
     Report { phase: Phase::Empty.into(), member_id: automatic_id(0), joins: CLUSTER, token: POLICY.token, ..own }
 }
 
+fn empty_state() -> State {
+    let vfs = Arc::new(MemoryVfs::new());
+    vfs.create_dir_all("/log".as_ref()).unwrap();
+    let log = RevLog::create(vfs, "/log".as_ref(), RevLogOptions::default()).unwrap();
+    State::create(cetera_mvcc::Store::create(log), StateLimits::default())
+}
+
 /// The view of a leader that has long been without contact to `learner`.
 struct Leader(Membership, [MemberProgress; 1], Attendance);
 
 impl Leader {
     fn new(learner: Member) -> Leader {
-        let (vfs, member) = (std::sync::Arc::new(MemoryVfs::new()), learner.id);
-        vfs.create_dir_all("/log".as_ref()).unwrap();
-        let log = RevLog::create(vfs, "/log".as_ref(), RevLogOptions::default()).unwrap();
-        let mut state = State::create(cetera_mvcc::Store::create(log), StateLimits::default());
+        let (mut state, member) = (empty_state(), learner.id);
         let addition = Action::Add(Member { is_learner: true, ..learner }).entry(1).unwrap();
         state.apply_conf_change(1, 1, &addition, &[]).unwrap().result.unwrap();
         let progress = [MemberProgress { member, matched: 0, is_active: false, is_learner: true, in_snapshot: false }];
@@ -106,6 +117,18 @@ fn only_one_process_gets_the_id_of_an_operators_learner() {
         let mut leader = Leader::new(Member { name: name.into(), ..member(2) });
         leader.2.claims.extend(claimant.map(|claimant| (2, claimant)));
         leader.assert_decides(POLICY, false, &applicant, expected);
+    }
+}
+
+#[test]
+fn an_unapplied_claim_does_not_show_that_the_learner_had_data() {
+    for (client_urls, had_data) in [(Vec::new(), false), (vec!["http://m2".to_owned()], true)] {
+        let member_attributes = Some(Attributes { name: "m2".into(), client_urls });
+        let naming = ClusterMemberAttrSetRequest { member_id: 2, member_attributes };
+        let request = InternalRaftRequest { cluster_member_attr_set: Some(naming.into()), ..Default::default() };
+        let entry = Entry::new(1, 2, EntryKind::Normal, request.encode_to_vec().into());
+        let (file, state) = (HistoryFile::new(Arc::new(MemoryVfs::new()), "/".as_ref()), empty_state());
+        assert_eq!(Peers::new(History::default(), file, &state, &[entry]).stamp(2, &state).receiver_started, had_data);
     }
 }
 

@@ -49,7 +49,9 @@ impl Peers {
     pub(crate) fn new(history: History, file: HistoryFile, state: &State, unapplied: &[Entry]) -> Self {
         let requests = unapplied.iter().filter_map(request);
         let attributes = requests.filter_map(|data| InternalRaftRequest::decode(data).ok()?.cluster_member_attr_set);
-        let started = attributes.map(|request| request.member_id).collect();
+        // An entry without client URLs is the leader's, and names a learner that has not started yet.
+        let published = attributes.filter(|it| it.member_attributes.iter().any(|it| !it.client_urls.is_empty()));
+        let started = published.map(|request| request.member_id).collect();
         let entries = unapplied.iter().map(|entry| (entry.index, entry.term, request(entry)));
         let logged = state.epochs().extended(state.applied_term(), entries);
         let status = Arc::new(HistoryStatus { history, ..HistoryStatus::default() });
