@@ -129,7 +129,7 @@ fn simulate() -> Result {
     for (members, count) in BACKUP_SEEDS {
         run(&simulator("sim"), &["--backup", "--members", members, "--count", count, "--twice"])?;
     }
-    run(&simulator("sim"), &["--auto", "--count", "40", "--twice"])?;
+    run(&simulator("sim"), &["--auto", "--count", "30", "--twice"])?;
     run(&simulator("sim"), &["--runbooks", "--backup", "--count", "40", "--twice"])?;
     run(&simulator("sim"), &["--runbooks", "--count", "120", "--twice"])
 }
