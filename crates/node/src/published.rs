@@ -110,6 +110,11 @@ impl Published {
         self.freshness.staleness(self.no_leader_since_ms, now_ms)
     }
 
+    /// Returns whether the applied state lists this member as a voter.
+    pub fn is_voter(&self) -> bool {
+        self.members.iter().any(|member| member.id == self.member_id && !member.is_learner)
+    }
+
     /// Returns whether this member must not serve keys, because it is fenced or another history may have superseded it.
     pub fn withholds_state(&self) -> bool {
         self.fenced || self.history.isolated

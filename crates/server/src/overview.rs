@@ -83,12 +83,12 @@ impl Overview {
     pub(crate) fn settle(&self, leader: Result<&Report, Silence>, waited_ms: u64) -> bool {
         let Source::Node(node) = self.source() else { return true };
         let published = node.published();
-        let (own, others): (Vec<_>, Vec<_>) =
-            published.members.iter().map(Listed::of).partition(|member| member.id == published.member_id);
+        let others: Vec<_> =
+            published.members.iter().filter(|it| it.id != published.member_id).map(Listed::of).collect();
         let is_connected = |member| node.connected_since_ms(member).is_some();
         let is_safe = is_safe_to_be_ready(&others, is_connected, leader, self.is_auto, waited_ms);
         let has_leader = published.leader != 0 && published.staleness(clock::now_ms()).is_none();
-        if is_safe && has_leader && own.iter().any(|own| !own.is_learner) {
+        if is_safe && has_leader && published.is_voter() {
             self.is_settled.store(true, Ordering::Relaxed);
             return true;
         }

@@ -7,6 +7,7 @@ use cetera_bolt::file::Database;
 use cetera_bolt::import;
 use cetera_bolt::schema::Tables;
 use cetera_node::recovery::{self, Start, StartError};
+use cetera_state::member::Member;
 use cetera_storage::vfs::File;
 
 use super::reader::{BASE_FILE, scratch_error};
@@ -14,7 +15,7 @@ use super::{Archive, Reader, Target, restore};
 use crate::{Error, snapshot};
 
 /// The point that [`create_member`] restored.
-#[derive(Copy, Clone, Debug)]
+#[derive(Clone, Debug)]
 pub struct Created {
     /// The origin of the new history. Members with the same origin have the same data and revision.
     pub origin: u64,
@@ -22,6 +23,8 @@ pub struct Created {
     /// The revision before the bump.
     pub revision: i64,
     pub time_ms: u64,
+    /// The members that the cluster had at that point.
+    pub members: Vec<Member>,
 }
 
 /// Creates a member in the new directory `dir`, with a bumped and compacted revision. The state passes through a
@@ -31,6 +34,7 @@ pub fn create_member(reader: &Reader, archive: &Archive, dir: &Path, start: &Sta
     let file = reader.vfs.create(&reader.scratch.join(BASE_FILE)).map_err(scratch_error)?;
     snapshot::write(&restored.state, &mut Appender(file.as_ref(), 0), &mut |_| Ok(())).map_err(scratch_error)?;
     let (revision, mut origin) = (restored.state.view.revision(), 0);
+    let members = restored.state.members.to_vec();
     drop(restored.state);
     let database = Database::open(file).map_err(Error::other)?;
     let tables = Tables::read(&database).map_err(Error::other)?;
@@ -40,7 +44,7 @@ pub fn create_member(reader: &Reader, archive: &Archive, dir: &Path, start: &Sta
     });
     reader.clear_scratch();
     created.map_err(Error::other)?;
-    Ok(Created { origin, timeline: restored.timeline, revision, time_ms: restored.time_ms })
+    Ok(Created { origin, timeline: restored.timeline, revision, time_ms: restored.time_ms, members })
 }
 
 /// A file and the offset of its next write.

@@ -62,6 +62,8 @@ pub struct Report {
     pub alarms: Vec<i32>,
     #[prost(bool, tag = "17")]
     pub is_migrating: bool,
+    #[prost(bool, tag = "21")]
+    pub is_fenced: bool,
 
     /// The cluster that an empty process asks to join, or 0.
     #[prost(fixed64, tag = "18")]

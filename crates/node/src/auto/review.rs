@@ -4,7 +4,7 @@ use cetera_state::EMPTY_ORIGIN;
 
 use super::report::{Listed, Phase, Report, Silence, Survey, overlap};
 
-/// A member counts as removed on purpose if it had a leader within this many election timeouts.
+/// A learner counts as removed on purpose if it had a leader within this many election timeouts.
 const CONTACT_ELECTIONS: u64 = 5;
 /// How long a starting member stays unready because of a member that is down. After that, serving clients matters more
 /// than holding back a rolling restart.
@@ -82,22 +82,22 @@ fn supersedes(own: &Report, other: &Report) -> bool {
         || own.leader != 0 && own.lists(&other.peer_urls)
 }
 
-/// Distinguishes the two kinds of removal. Only an operator removes a member that is in contact with the leader, and
-/// rejoining would undo that command. A member that was removed while it was away rejoins.
+/// Distinguishes the two kinds of removal. Rejoining would undo an operator's removal of a running member. A member that
+/// was removed while it was stopped rejoins, and so does a learner that the leader removed for its silence.
 #[derive(Copy, Clone, Debug, Default)]
 pub struct Removal {
-    contact_ms: Option<u64>,
+    /// A removal before this time is deliberate.
+    until_ms: u64,
     is_deliberate: Option<bool>,
 }
 
 impl Removal {
     /// Call this several times per election timeout.
-    pub fn observe(&mut self, has_leader: bool, is_removed: bool, election_ms: u64, now_ms: u64) {
+    pub fn observe(&mut self, has_leader: bool, is_voter: bool, is_removed: bool, election_ms: u64, now_ms: u64) {
         if is_removed {
-            let is_recent = self.contact_ms.is_some_and(|at_ms| now_ms < at_ms + CONTACT_ELECTIONS * election_ms);
-            self.is_deliberate.get_or_insert(is_recent);
+            self.is_deliberate.get_or_insert(now_ms < self.until_ms);
         } else if has_leader {
-            self.contact_ms = Some(now_ms);
+            self.until_ms = if is_voter { u64::MAX } else { now_ms + CONTACT_ELECTIONS * election_ms };
         }
     }
 

@@ -203,7 +203,7 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
         let (one, other) = (holders[0].label(), other.label());
         return format!("{one} and {other} have data from different clusters or histories. {COMPARE}");
     }
-    let is_usable = |report: &&Report| report.member(report.member_id).is_some();
+    let is_usable = |report: &&Report| !report.is_fenced && report.member(report.member_id).is_some();
     let recovery = match newest(holders.into_iter().filter(is_usable)) {
         Some(survivor) => format!(
             "continue from {}, which has the newest reachable log, unless a backup is newer: create the file \
@@ -247,6 +247,7 @@ mod tests {
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 2)], false, "needs 2 of its 3"),
             (vec![member(1, 0)], false, "continue from m1"),
+            (vec![Report { is_fenced: true, ..member(1, 0) }], false, "restore a backup"),
             (vec![member(1, 0), foreign.clone()], false, "keep both"),
             (vec![foreign, sole], true, "keep both"),
         ] {

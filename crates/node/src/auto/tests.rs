@@ -193,3 +193,15 @@ fn a_member_is_ready_once_the_cluster_can_lose_another() {
         assert_eq!(found, expected, "{connected} of {others}, {are_active:?}, auto {is_auto}, {waited_ms} ms");
     }
 }
+
+#[test]
+fn a_running_member_stays_out_unless_it_was_a_silent_learner() {
+    for (has_leader, is_voter, removed_ms, stays_out) in
+        [(true, true, 60_000, true), (true, false, 1_000, true), (true, false, 60_000, false), (false, true, 0, false)]
+    {
+        let mut removal = super::Removal::default();
+        removal.observe(has_leader, is_voter, false, 1_000, 0);
+        removal.observe(false, is_voter, true, 1_000, removed_ms);
+        assert_eq!(removal.is_deliberate(), stays_out, "{removal:?}");
+    }
+}

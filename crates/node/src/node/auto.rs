@@ -44,6 +44,7 @@ impl Node {
             last_index: self.group.last_index(),
             alarms: alarms.into_iter().collect(),
             is_migrating: self.state.is_migrating(),
+            is_fenced: self.health.is_fenced(),
             ..Report::default()
         }
     }

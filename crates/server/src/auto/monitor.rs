@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cetera_log as log;
 use cetera_net::clock;
 use cetera_node::Published;
-use cetera_node::auto::{Status, Survey, Verdict, review};
+use cetera_node::auto::{Report, Status, Survey, Verdict, review};
 
 use crate::node_thread::NodeHandle;
 use crate::overview::{self, Overview};
@@ -83,7 +83,7 @@ fn await_readiness(node: &NodeHandle, overview: &Overview) {
 
 fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdicts: &mpsc::SyncSender<Review>) {
     let (mut round, mut outsiders_at, mut explain_at) = (0, Instant::now(), Instant::now() + EXPLAIN_DELAY);
-    let mut minority_rounds = 0;
+    let (mut minority_rounds, mut omitted) = (0, Vec::new());
     while !node.has_ended() {
         let is_in_doubt = !has_leader(&node.published()) || node.is_removed();
         if !is_in_doubt {
@@ -93,6 +93,7 @@ fn review_place(node: &NodeHandle, overview: &Overview, urls: &[String], verdict
             && let Some(own) = overview.report()
         {
             (round, outsiders_at) = (round + 1, Instant::now() + OUTSIDER_INTERVAL);
+            warn_about_omitted(&own, overview, &mut omitted);
             let mut targets: BTreeSet<String> = overview.other_urls(&own);
             // Clients wait for the first verdict, so it must not depend on a member that is down.
             if !is_in_doubt || round == 1 {
@@ -129,4 +130,15 @@ fn survey_with_leader(urls: BTreeSet<String>, round: u64) -> Survey {
     let leaders = survey.reports().filter_map(|(_, report)| report.member(report.leader));
     let all: BTreeSet<String> = leaders.flat_map(|leader| &leader.peer_urls).chain(&urls).cloned().collect();
     if all == urls { survey } else { overview::survey(all, round).0 }
+}
+
+/// Warns whenever the voters that the list omits change. After the loss of its volume, this member would not ask them.
+fn warn_about_omitted(own: &Report, overview: &Overview, last: &mut Vec<String>) {
+    let voters = own.members.iter().filter(|member| !member.is_learner);
+    let omitted = voters.filter(|member| !member.peer_urls.iter().any(|url| overview.listed.contains(url)));
+    let names: Vec<String> = omitted.map(|member| member.name.clone()).collect();
+    if !names.is_empty() && names != *last {
+        log::warning!("--initial-cluster must also list these members at this member's next start", "members" = names);
+    }
+    *last = names;
 }

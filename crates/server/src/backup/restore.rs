@@ -8,6 +8,7 @@ use cetera_archive::Error;
 use cetera_archive::restore::{self, Archive, Observer, Reader, time_text};
 use cetera_log as log;
 use cetera_node::recovery::Start;
+use cetera_state::member::Member;
 use cetera_storage::vfs::Vfs;
 
 use super::Target;
@@ -51,6 +52,7 @@ impl Target {
             Error::Store(_) => error.to_string(),
             _ => format!("{error}; to choose another point, restore manually with `cetera backup restore`"),
         })?;
+        check_list(&created.members, &start.initial_members)?;
         std::thread::sleep(quiet_until.saturating_duration_since(Instant::now()));
         if self.find_archive()?.is_none_or(|now| ends(&now) != ends(archive)) {
             return Err("a running cluster still writes to it; give each cluster its own --backup-url".to_owned());
@@ -63,6 +65,19 @@ impl Target {
         );
         Ok(created.origin)
     }
+}
+
+/// Rejects a list that predates the cluster's growth, because the omitted members could still have a quorum. A list
+/// without any archived member describes a move to other hosts.
+fn check_list(archived: &[Member], listed: &[Member]) -> Result<(), String> {
+    let is_listed =
+        |member: &&Member| listed.iter().flat_map(|it| &it.peer_urls).any(|url| member.peer_urls.contains(url));
+    let (named, omitted): (Vec<_>, Vec<_>) = archived.iter().filter(|member| !member.is_learner).partition(is_listed);
+    if named.is_empty() || omitted.len() <= named.len() {
+        return Ok(());
+    }
+    let names: Vec<&str> = omitted.iter().map(|member| &*member.name).collect();
+    Err(format!("--initial-cluster omits {}, which may still have a quorum; list every member", names.join(", ")))
 }
 
 fn ends(archive: &Archive) -> Vec<Option<(u64, u64)>> {

@@ -58,7 +58,7 @@ impl Place {
         let is_majority_lost = review.as_ref().is_some_and(|review| review.is_majority_lost);
         let fresh = review.map(|review| review.verdict);
         let is_removed = published.removed || node.is_removed() || fresh == Some(Verdict::SetAside);
-        self.removal.observe(has_leader, is_removed, config.election_ms, clock::now_ms());
+        self.removal.observe(has_leader, published.is_voter(), is_removed, config.election_ms, clock::now_ms());
         match &fresh {
             Some(Verdict::SetAside) => {
                 let (member_id, is_deliberate) = (published.member_id, self.removal.is_deliberate());

@@ -99,7 +99,13 @@ impl World {
         self.core.auto_after(DIAL_US, (host, start), AutoEvent::Dial);
         let (has_leader, now_ms) = (state.leader != 0 && !own.is_stale(&self.core), own.now_ms(&self.core));
         let shell = own.shell()?;
-        shell.removal.observe(has_leader, state.removed || shell.is_rejected, self.core.options.election_ms, now_ms);
+        shell.removal.observe(
+            has_leader,
+            state.is_voter(),
+            state.removed || shell.is_rejected,
+            self.core.options.election_ms,
+            now_ms,
+        );
         if own.is_serving() && state.view.revision() < self.revision_min {
             self.core.checks.violated(format!("auto: member {host} serves a store that lacks acknowledged writes"));
         }
@@ -238,7 +244,7 @@ impl World {
             Verdict::Foreign(why) => self.core.checks.violated(format!("auto: member {host} is foreign: {why}")),
             Verdict::SetAside => {
                 let mut removal = self.hosts[host].shell()?.removal;
-                removal.observe(false, true, self.core.options.election_ms, self.hosts[host].now_ms(&self.core));
+                removal.observe(false, false, true, self.core.options.election_ms, self.hosts[host].now_ms(&self.core));
                 let retires = removal.is_deliberate();
                 self.note("AUTO", if retires { "member-retired" } else { "member-set-aside" }, host);
                 self.auto(host).plan.was_removed = true;

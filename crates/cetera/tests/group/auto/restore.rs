@@ -24,6 +24,8 @@ fn the_backup_is_restored_only_when_every_member_opts_in() {
         let list = || run(Command::new(CETERA).args(["backup", "list", &url])).unwrap_or_default();
         until("the write to be archived", || list().contains(&format!(" to {before},")));
         (0..3).for_each(|at| site.wipe(at));
+        site.start(1, &["--backup-auto-restore", &crate::cluster(&[&site.places[1]])]);
+        site.member(1).await_log("may still have a quorum");
         let wal_dir = format!("--wal-dir={}/wal-{round}", site.dir.path().display());
         site.start(0, &["--backup-auto-restore", &wal_dir]);
         site.start(1, &["--backup-auto-restore"]);
