@@ -79,9 +79,11 @@ spec:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
             failureThreshold: 6
+          # Until this fails, the Service sends clients to a member that was removed.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 2
+            periodSeconds: 1
+            failureThreshold: 2
             timeoutSeconds: 5
           {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
           # The Service must drop this pod before its clients reconnect.
