@@ -131,7 +131,7 @@ class Chart(unittest.TestCase):
             "ETCD_AUDIT_LOG": "$$(POD_NAME)",
             "ETCD_PRE_VOTE": "false",
             "ETCD_BACKUP_URL": "s3://b/" + AWKWARD,
-            "ETCDCTL_PASSWORD": {"secretKeyRef": {"name": "123", "key": "no"}},
+            "ROOT_PASSWORD": {"secretKeyRef": {"name": "123", "key": "no"}},
         }
         self.assertEqual({name: variables(pod)[name] for name in expected}, expected)
         self.assertEqual(find(self.everything, "ServiceMonitor")["metadata"]["labels"]["team"], "1")

@@ -39,8 +39,8 @@ func TestSecure(t *testing.T) {
 	l := install(r, "auth.existingSecret=root,tls.client.existingSecret=tls,tls.client.requireCertificate=true")
 	r.scenario("replace", l.replaceEachMember)
 	r.scenario("scale", func(r release) { l.scale(r, 4, 3) })
-	_, err = r.try("kubectl", "exec", "cetera-0", "--",
-		"env", "-u", "ETCDCTL_USER", "-u", "ETCDCTL_PASSWORD", "etcdctl", "get", "key")
+	r.kubectl("exec", "cetera-0", "--", "etcdctl", "--user", "root:"+r.credentials.Password, "get", "key")
+	_, err = r.try("kubectl", "exec", "cetera-0", "--", "env", "-u", "ETCDCTL_USER", "etcdctl", "get", "key")
 	r.mustFail(err, "permission denied")
 }
 

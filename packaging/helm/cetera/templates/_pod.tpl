@@ -33,10 +33,11 @@ terminationMessagePolicy: FallbackToLogsOnError
 - {name: ETCDCTL_KEY, value: /etc/cetera/client/tls.key}
 {{- end }}
 {{- with .Values.auth.existingSecret }}
-- {name: ETCDCTL_USER, value: root}
-- name: ETCDCTL_PASSWORD
+- name: ROOT_PASSWORD
   valueFrom:
     secretKeyRef: {name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }}}
+{{- /* With ETCDCTL_PASSWORD, etcdctl would take all of `--user NAME:PASSWORD` as the name. */}}
+- {name: ETCDCTL_USER, value: "root:$(ROOT_PASSWORD)"}
 {{- end }}
 {{- end }}
 
