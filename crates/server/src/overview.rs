@@ -64,7 +64,7 @@ impl Overview {
         match self.source() {
             Source::Opening => None,
             Source::Applicant(report) => Some(*report),
-            Source::Node(node) => report_in(node.request(Event::Report, REPORT_TIMEOUT)),
+            Source::Node(node) => report_in(&node, node.request(Event::Report, REPORT_TIMEOUT)),
         }
     }
 
@@ -123,9 +123,12 @@ pub(crate) fn survey(urls: BTreeSet<String>, round: u64) -> (Survey, Vec<String>
     cetera_peer::auto::survey(urls, REPORT_TIMEOUT, REPORT_TIMEOUT + lookups)
 }
 
-/// Takes the node's report, and adds the problems that only the shell knows.
-pub(crate) fn report_in(reply: Option<Reply>) -> Option<Report> {
+/// Takes the node's report, and adds the facts that only the shell knows.
+pub(crate) fn report_in(node: &NodeHandle, reply: Option<Reply>) -> Option<Report> {
     let Some(Reply::Report(mut report)) = reply else { return None };
+    for member in &mut report.members {
+        member.is_disconnected = member.id != report.member_id && node.connected_since_ms(member.id).is_none();
+    }
     if report.problem.is_empty() && crate::metrics::is_backup_failing() {
         BACKUP_FAILING.clone_into(&mut report.problem);
     }

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use cetera_etcd::Tls;
 use cetera_proto::etcdserverpb::MemberListRequest;
 use serde_json::Value;
 
@@ -45,7 +46,7 @@ async fn find(session: &Session) -> Result<Value, String> {
     let mut errors = Vec::new();
     let mut status = ask(session, &session.endpoints, &mut errors).await;
     let lacks_page = errors.iter().any(|error| error.contains("HTTP status 404"));
-    // A gRPC proxy or an etcd member can still name the other members.
+    // During a migration, an etcd member can still name the Cetera members.
     if status.is_none()
         && lacks_page
         && let Ok(list) = rpc::quietly(rpc::call(&session.client, &MemberListRequest { linearizable: false })).await
@@ -55,8 +56,8 @@ async fn find(session: &Session) -> Result<Value, String> {
             ask(session, &urls.filter(|url| !session.endpoints.contains(url)).collect::<Vec<_>>(), &mut errors).await;
     }
     let hint = match lacks_page {
-        true => "etcd and older releases have no such report; use `endpoint health` for them",
-        false => "check that a member is running, and that --endpoints names its HTTP or metrics port",
+        true => "gRPC proxies, etcd and older releases have no such report, so name a member or use `endpoint health`",
+        false => "check that a member is running, and that --endpoints has its scheme and its HTTP or metrics port",
     };
     status.ok_or_else(|| format!("no endpoint reported the cluster's status; {hint}\n  {}", errors.join("\n  ")))
 }
@@ -65,7 +66,9 @@ async fn find(session: &Session) -> Result<Value, String> {
 async fn ask(session: &Session, endpoints: &[String], errors: &mut Vec<String>) -> Option<Value> {
     let mut found = None;
     for endpoint in endpoints {
-        let page = http::get(endpoint, session.config.tls.as_ref(), "/cetera/status");
+        let tls = session.config.tls.clone().or_else(|| endpoint.starts_with("https:").then(Tls::default));
+        let tls = tls.map(|tls| tls.flag_prefix("--"));
+        let page = http::get(endpoint, tls.as_ref(), "/cetera/status");
         let page = tokio::time::timeout(session.config.command_timeout, page).await.unwrap_or(Err("timed out".into()));
         match page.map(|body| serde_json::from_slice::<Value>(&body).unwrap_or_default()) {
             Ok(status) if status["quorum"] == true => return Some(status),

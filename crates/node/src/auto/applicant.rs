@@ -259,6 +259,13 @@ impl Applicant {
                 Ok(report) if *member == self.plan.own && report.member_id == self.report.member_id => continue,
                 Ok(_) if *member == self.plan.own => return Err(OTHER_PROCESS.to_owned()),
                 Ok(report) if report.name != member.name => "has another --name",
+                Ok(report)
+                    if report.cluster_id != self.plan.cluster_id
+                        && report.phase() == Phase::Unstarted
+                        && report.history().is_restored() =>
+                {
+                    "was restored, so restore the same snapshot here, or restore it again with only itself listed"
+                }
                 Ok(report) if report.cluster_id != self.plan.cluster_id => {
                     "has a different --initial-cluster or --initial-cluster-token"
                 }
@@ -289,5 +296,5 @@ impl Applicant {
 
 const LOOKING: &str = "It is looking for its cluster.";
 const PREPARING: &str = "It is preparing to start the cluster, from the backup if there is one.";
-const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Add it manually, and start it \
-                         with --initial-cluster-state=existing.";
+const MIGRATING: &str = "Members do not join automatically during a migration from etcd. Remove any member that it \
+                         replaces, add it manually, and start it with --initial-cluster-state=existing.";

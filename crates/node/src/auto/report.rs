@@ -64,6 +64,8 @@ pub struct Report {
     pub is_migrating: bool,
     #[prost(bool, tag = "21")]
     pub is_fenced: bool,
+    #[prost(int64, tag = "22")]
+    pub revision: i64,
 
     /// The cluster that an empty process asks to join, or 0.
     #[prost(fixed64, tag = "18")]
@@ -93,6 +95,9 @@ pub struct Listed {
     /// Whether it keeps up with the log and is not fenced.
     #[prost(bool, tag = "6")]
     pub is_current: bool,
+    /// Whether the reporting member lacks a connection to or from it. The shell sets this.
+    #[prost(bool, tag = "7")]
+    pub is_disconnected: bool,
 }
 
 /// The reason that a peer URL returned no report.

@@ -67,7 +67,21 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     for member in &members {
         // The process that now has a lost member's address is described below.
         if member.is_active || !reports.iter().filter(is_outsider).any(|it| it.peer_urls == member.peer_urls) {
-            details.extend(describe_member(member, report_of(member).copied()));
+            details.extend(describe_member(member, report_of(member).copied(), view.is_migrating));
+        }
+    }
+    // Two followers that cannot reach each other count as one, because they cannot elect the next leader together.
+    let mut connected: Vec<&Listed> = Vec::new();
+    let lacks = |one: &Listed, other: &Listed| {
+        report_of(one).and_then(|it| it.member(other.id)).is_some_and(|it| it.is_disconnected)
+    };
+    for voter in members.iter().filter(|member| member.is_current && !member.is_learner) {
+        match connected.iter().find(|other| lacks(voter, other) || lacks(other, voter)) {
+            Some(other) => {
+                let (one, other) = (other.label(), voter.label());
+                details.push(format!("{one} and {other} are not connected. If that lasts, check the network and DNS."));
+            }
+            None => connected.push(voter),
         }
     }
     let is_joining = reports.iter().any(|report| report.joins != 0);
@@ -87,7 +101,7 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     if !view.has_quorum && up <= total / 2 {
         return without_quorum(reports, survey);
     }
-    let failures_tolerated = up.saturating_sub(total / 2 + 1);
+    let failures_tolerated = connected.len().saturating_sub(total / 2 + 1);
     let summary = format!(
         "The cluster {}. {}, and {} is the leader. It {}.",
         match (is_healthy, view.alarms.is_empty()) {
@@ -110,13 +124,14 @@ fn with_quorum(view: &Report, reports: &[&Report], survey: &Survey) -> Status {
     Status { is_healthy, has_quorum: true, failures_tolerated, summary, details }
 }
 
-fn describe_member(member: &Listed, report: Option<&Report>) -> Option<String> {
+fn describe_member(member: &Listed, report: Option<&Report>, is_migrating: bool) -> Option<String> {
     let (name, id) = (member.label(), member.id);
     Some(match report {
         Some(report) if !report.problem.is_empty() => format!("{name} needs attention. {}", report.problem),
         Some(_) if !member.is_active => {
             format!("{name} is running, but is not connected to the leader. If that lasts, check the network and DNS.")
         }
+        None if !member.is_active && is_migrating => format!("{name} is down. Start it again, or replace it manually."),
         None if !member.is_active => format!(
             "{name} is down. Start it again; if its data is lost, --initial-cluster-state=auto replaces it. If it is \
              gone for good, run `etcdctl member remove {id:x}`."
@@ -134,12 +149,12 @@ fn describe_outsider(report: &Report, view: &Report) -> String {
     match report.phase() {
         Phase::Empty => describe_empty(report),
         _ if report.shares_history(view) => format!("{name} is running, but is not a member of this cluster."),
-        _ => format!("{name} has data from a different cluster or history. {COMPARE}"),
+        _ => describe_conflict(report, view),
     }
 }
 
 fn describe_empty(report: &Report) -> String {
-    format!("{} has no data. {}", report.label(), report.problem)
+    format!("{} is waiting with an empty store. {}", report.label(), report.problem)
 }
 
 fn describe_alarm(alarm: i32) -> &'static str {
@@ -157,7 +172,7 @@ fn without_quorum(reports: &[&Report], survey: &Survey) -> Status {
             Phase::Empty => describe_empty(report),
             _ => format!("{} is waiting for the other initial members.", report.label()),
         };
-        let summary = "The cluster is not available: no reachable member has started.".to_owned();
+        let summary = "The cluster is not available: no reachable member has data to serve.".to_owned();
         return Status { summary, details: reports.iter().map(describe).collect(), ..Status::default() };
     };
     if !holders.clone().all(|report| report.shares_history(newest)) {
@@ -200,8 +215,7 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
     let holders: Vec<&Report> = holders.collect();
     // Terms of different histories are not comparable.
     if let Some(other) = holders.iter().find(|report| !report.shares_history(holders[0])) {
-        let (one, other) = (holders[0].label(), other.label());
-        return format!("{one} and {other} have data from different clusters or histories. {COMPARE}");
+        return describe_conflict(holders[0], other);
     }
     let is_usable = |report: &&Report| !report.is_fenced && report.member(report.member_id).is_some();
     let recovery = match newest(holders.into_iter().filter(is_usable)) {
@@ -216,8 +230,14 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
     format!("Start the members that still have their data. If a majority is lost for good, {recovery}.")
 }
 
-const COMPARE: &str = "Either side may have the data that you want, so keep both, and follow the recovery guide for a \
-                       history conflict.";
+fn describe_conflict(one: &Report, other: &Report) -> String {
+    let [one, other] = [one, other].map(|report| format!("{} (revision {})", report.label(), report.revision));
+    format!(
+        "{one} and {other} have data from different clusters or histories. Either side may have the data that you want, \
+         so keep both, and follow the recovery guide for a history conflict."
+    )
+}
+
 const MIGRATING: &str =
     "A migration from etcd is in progress, so members are not replaced automatically. See `cetera migrate status`.";
 
@@ -241,8 +261,11 @@ mod tests {
         let foreign = Report { history_id: 8, last_term: 9, ..member(2, 0) };
         let sole = Report { members: member(1, 1).members[..1].to_vec(), ..member(1, 1) };
         let alarmed = Report { alarms: vec![AlarmType::Nospace as i32], ..member(1, 1) };
+        let mut cut_off = member(2, 1);
+        cut_off.members[2].is_disconnected = true;
         for (reports, has_quorum, text) in [
             (vec![member(1, 2), member(2, 2), member(3, 2)], true, "is healthy"),
+            (vec![member(1, 1), cut_off], true, "cannot survive the failure of a member"),
             (vec![alarmed], true, "The NOSPACE alarm"),
             (vec![member(1, 0), member(2, 0)], false, "electing a leader"),
             (vec![member(1, 2)], false, "needs 2 of its 3"),

@@ -45,6 +45,7 @@ impl Node {
             alarms: alarms.into_iter().collect(),
             is_migrating: self.state.is_migrating(),
             is_fenced: self.health.is_fenced(),
+            revision: self.state.revision(),
             ..Report::default()
         }
     }
@@ -76,7 +77,8 @@ impl Node {
     /// Proposes the next change for an applicant, if there is one.
     pub(super) fn admit_applicant(&mut self, applicant: &Report) -> JoinReply {
         self.as_leader.attendance.enter(self.group.term());
-        let action = self.check_automatic_changes().and_then(|()| {
+        let is_new = !self.state.members().iter().any(|member| member.name == applicant.name);
+        let action = self.check_automatic_changes(is_new).and_then(|()| {
             let admission = Admission {
                 cluster_id: self.config.cluster_id,
                 policy: self.config.joins,
@@ -103,15 +105,16 @@ impl Node {
         let Policy { is_auto, verifies_peers, .. } = self.config.joins;
         let keeps_urls = !is_auto || self.state.auth_view().is_enabled() && !verifies_peers;
         if let Some(action) = attendance.next_action(&self.state.members(), keeps_urls)
-            && self.check_automatic_changes().is_ok()
+            && self.check_automatic_changes(false).is_ok()
         {
             self.propose_action(&action);
         }
     }
 
-    fn check_automatic_changes(&mut self) -> Result<(), JoinReply> {
-        // Older releases do not report their disks.
-        let has_older = self.progress().iter().any(|it| it.is_active && self.disks.of(it.member).is_none());
+    /// An older member that is down blocks only growth. It may be the one that needs a replacement.
+    fn check_automatic_changes(&mut self, grows: bool) -> Result<(), JoinReply> {
+        let has_older =
+            self.progress().iter().any(|it| (grows || it.is_active) && self.contacts.older.contains(&it.member));
         if self.state.is_migrating() || has_older {
             return Err(JoinReply::refused(
                 "Members do not join automatically while a member runs etcd or an older release. Finish the upgrade.",

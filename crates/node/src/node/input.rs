@@ -136,7 +136,8 @@ impl Node {
         }
         let is_member = self.state.membership().get(from).is_some();
         if is_member {
-            self.contacts.heard(from, self.now_ms);
+            // Older releases do not report their disks.
+            self.contacts.heard(from, disk.is_none(), self.now_ms);
             self.disks.reported(from, disk);
             if self.peers.shows_missing_data(history.as_ref()) && !self.health.is_fenced() {
                 self.fence(Trust::Faulty, effects);

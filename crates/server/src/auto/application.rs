@@ -29,7 +29,8 @@ const JOIN_REQUESTS_MAX: usize = 20;
 /// Members start one at a time, so a reason is logged only once it has lasted this long.
 const LOG_DELAY: Duration = Duration::from_secs(2);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-const RETIRED: &str = "It was removed from the cluster. Stop it for good, or restart it to make it join again.";
+const RETIRED: &str = "It was removed from the cluster, and has set its data aside. Stop it for good, or restart it to \
+                       make it join again.";
 
 pub(crate) struct Application<'a> {
     pub(crate) config: &'a Config,

@@ -171,7 +171,9 @@ impl Port {
             (_, STATUS_PATH, _) => json(Arc::clone(&self.overview).status().await),
             (.., Source::Opening) => unavailable("It is opening its data directory."),
             (.., Source::Applicant(report)) => unavailable(&report.problem),
-            (.., Source::Node(_)) => unavailable("It is waiting for a quorum or catching up. Run `cetera status`."),
+            (.., Source::Node(_)) => {
+                unavailable("It has not caught up with a leader. Run `cetera status` for the cause.")
+            }
         }
     }
 }

@@ -48,8 +48,10 @@ impl Target {
             observer: &Warnings,
         };
         let created = restore::create_member(&reader, archive, dir, start).map_err(|error| match error {
-            Error::Key { .. } => format!("{error}; an automatic restore needs the private key in --backup-key-file"),
             Error::Store(_) => error.to_string(),
+            _ if error.to_string().contains("--key-file") => {
+                error.to_string().replace("--key-file", "--backup-key-file")
+            }
             _ => format!("{error}; to choose another point, restore manually with `cetera backup restore`"),
         })?;
         check_list(&created.members, &start.initial_members)?;

@@ -81,7 +81,7 @@ impl Check {
             Check::Probe { page, checks, verbose, single, awaits_peers } => {
                 let result = checker.probe(page, &checks, verbose, single).await;
                 if result.status.is_success() && awaits_peers && !published().is_learner && !overview.is_settled() {
-                    let reason = "this member has just started, and the cluster cannot lose another member yet";
+                    let reason = "this member has not yet connected to enough voters; run `cetera status`";
                     return Page::probe(
                         StatusCode::SERVICE_UNAVAILABLE,
                         format!("[-]{FAULT_TOLERANCE} failed: {reason}\n"),

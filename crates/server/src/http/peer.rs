@@ -115,7 +115,7 @@ impl PeerEndpoints {
         if *request.method() != Method::GET {
             return not_allowed(Some("GET"));
         }
-        match report_in(self.node.request_async(Event::Report, REPORT_TIMEOUT).await) {
+        match report_in(&self.node, self.node.request_async(Event::Report, REPORT_TIMEOUT).await) {
             Some(report) => typed(StatusCode::OK, PROTOBUF, report.encode_to_vec()),
             None => error(StatusCode::SERVICE_UNAVAILABLE, Error::Timeout.row().1),
         }

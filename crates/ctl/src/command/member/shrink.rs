@@ -76,6 +76,11 @@ fn run(invocation: &Invocation) -> Result<(), Exit> {
 /// Makes one change, and points `client` at a member that remains. Returns whether the work is complete.
 async fn step(session: &Session, client: &mut Client, keep: &[String]) -> Result<bool, Failure> {
     let members = rpc::call(client, &MemberListRequest { linearizable: true }).await?.members;
+    if members.iter().all(|member| member.peer_urls.is_empty()) {
+        return Err(
+            Exit::error("the endpoint is a gRPC proxy, which hides the members; set --endpoints to a member").into()
+        );
+    }
     let (kept, departing): (Vec<_>, Vec<_>) = members.iter().partition(|member| keep.contains(&member.name));
     if departing.is_empty() {
         let mut names: Vec<String> = kept.iter().map(|member| name(member)).collect();
