@@ -30,7 +30,7 @@ AS_ETCD = {"cetera": "etcd"}
 
 # Sections whose blocks cannot run on one machine without root.
 NOT_RUN = {
-    "manual-membership.md#discover-the-initial-members-through-dns": "SRV records need a DNS server behind the system resolver",
+    "manual-membership.md#discover-the-initial-members-through-dns": "the system resolver must serve SRV records",
 }
 
 RUNBOOKS: dict[str, Callable[[Cluster], None]] = {}

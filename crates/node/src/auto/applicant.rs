@@ -264,7 +264,7 @@ impl Applicant {
                         && report.phase() == Phase::Unstarted
                         && report.history().is_restored() =>
                 {
-                    "was restored, so restore the same snapshot here, or restore it again with only itself listed"
+                    "was restored, so restore the same snapshot here, or restore it again as a one-member cluster"
                 }
                 Ok(report) if report.cluster_id != self.plan.cluster_id => {
                     "has a different --initial-cluster or --initial-cluster-token"

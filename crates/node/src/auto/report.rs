@@ -153,6 +153,11 @@ impl Report {
             && self.history().conflict_with(other.history()).is_none()
     }
 
+    /// Describes the revision. A member without a leader may have acknowledged writes that it has not applied.
+    pub(super) fn position(&self) -> String {
+        format!("revision {}{}", self.revision, if self.leader == 0 { " or later" } else { "" })
+    }
+
     pub(super) fn label(&self) -> String {
         label(&self.name, self.member_id)
     }

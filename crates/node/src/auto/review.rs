@@ -57,12 +57,12 @@ pub fn review(own: &Report, urls: &[String], survey: &Survey) -> Verdict {
     match survey.reports().find(|(_, other)| is_rival(other) && (other.has_quorum || majority_responds(other, survey)))
     {
         Some((_, other)) if !holds_nothing => Verdict::Foreign(format!(
-            "Its data (revision {}) is from a different cluster or history than that of {} (revision {}), whose cluster \
+            "Its data ({}) is from a different cluster or history than that of {} ({}), whose cluster \
              has a quorum and a member at this address. Keep both. If this is the right data, stop the other cluster; \
              otherwise, mount the right volume or an empty one.",
-            own.revision,
+            own.position(),
             other.label(),
-            other.revision
+            other.position()
         )),
         _ => Verdict::Stay,
     }

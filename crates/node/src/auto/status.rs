@@ -154,7 +154,7 @@ fn describe_outsider(report: &Report, view: &Report) -> String {
 }
 
 fn describe_empty(report: &Report) -> String {
-    format!("{} is waiting with an empty store. {}", report.label(), report.problem)
+    format!("{} is empty. {}", report.label(), report.problem)
 }
 
 fn describe_alarm(alarm: i32) -> &'static str {
@@ -227,11 +227,11 @@ pub(super) fn recovery_advice<'a>(holders: impl Iterator<Item = &'a Report>) -> 
         ),
         None => "restore a backup".to_owned(),
     };
-    format!("Start the members that still have their data. If a majority is lost for good, {recovery}.")
+    format!("Start or reconnect the members that have data. If a majority is lost for good, {recovery}.")
 }
 
 fn describe_conflict(one: &Report, other: &Report) -> String {
-    let [one, other] = [one, other].map(|report| format!("{} (revision {})", report.label(), report.revision));
+    let [one, other] = [one, other].map(|report| format!("{} ({})", report.label(), report.position()));
     format!(
         "{one} and {other} have data from different clusters or histories. Either side may have the data that you want, \
          so keep both, and follow the recovery guide for a history conflict."

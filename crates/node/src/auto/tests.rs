@@ -199,7 +199,7 @@ fn a_running_member_stays_out_unless_it_was_a_silent_learner() {
     for (has_leader, is_voter, removed_ms, stays_out) in
         [(true, true, 60_000, true), (true, false, 1_000, true), (true, false, 60_000, false), (false, true, 0, false)]
     {
-        let mut removal = super::Removal::default();
+        let mut removal = Removal::default();
         removal.observe(has_leader, is_voter, false, 1_000, 0);
         removal.observe(false, is_voter, true, 1_000, removed_ms);
         assert_eq!(removal.is_deliberate(), stays_out, "{removal:?}");

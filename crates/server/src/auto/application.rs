@@ -136,7 +136,7 @@ impl Application<'_> {
                 "Every member is empty, and it cannot {action} the backup. It keeps trying; its log names the cause."
             )
         };
-        let Some(archive) = backup.find_archive().map_err(|error| failed("read", error))? else {
+        let Some(archive) = backup.find_archive().map_err(|error| failed("access", error))? else {
             return Ok(EMPTY_ORIGIN);
         };
         if !self.config.flags.bool("backup-auto-restore") {

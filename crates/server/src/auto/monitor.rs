@@ -42,17 +42,23 @@ pub(crate) fn start(
     urls: Vec<String>,
 ) -> Result<mpsc::Receiver<Review>, String> {
     let (sender, verdicts) = mpsc::sync_channel(1);
-    // The threads are detached, so that a survey cannot delay a shutdown.
-    let spawn = |name: &str, run: Box<dyn FnOnce(&NodeHandle, &Overview) + Send>| {
-        let (node, overview) = (node.clone(), Arc::clone(overview));
-        let thread = std::thread::Builder::new().name(name.into()).spawn(move || run(&node, &overview));
-        thread.map(drop).map_err(|error| error.to_string())
-    };
-    spawn("readiness", Box::new(await_readiness))?;
+    spawn("readiness", node, overview, await_readiness)?;
     if overview.is_auto {
-        spawn("review", Box::new(move |node, overview| review_place(node, overview, &urls, &sender)))?;
+        spawn("review", node, overview, move |node, overview| review_place(node, overview, &urls, &sender))?;
     }
     Ok(verdicts)
+}
+
+/// Starts a detached thread, so that a survey cannot delay a shutdown.
+fn spawn(
+    name: &str,
+    node: &NodeHandle,
+    overview: &Arc<Overview>,
+    run: impl FnOnce(&NodeHandle, &Overview) + Send + 'static,
+) -> Result<(), String> {
+    let (node, overview) = (node.clone(), Arc::clone(overview));
+    let thread = std::thread::Builder::new().name(name.into()).spawn(move || run(&node, &overview));
+    thread.map(drop).map_err(|error| error.to_string())
 }
 
 pub(crate) fn has_leader(published: &Published) -> bool {

@@ -88,6 +88,7 @@ fn parse(bytes: &[u8]) -> Result<String, String> {
         (Some(line), _) if line.len() > PASSWORD_BYTES_MAX => {
             Err(format!("the password exceeds {PASSWORD_BYTES_MAX} bytes"))
         }
+        (Some(line), _) if line != line.trim() => Err("the password starts or ends with whitespace".to_owned()),
         (Some(line), _) => Ok(line.to_owned()),
     }
 }
@@ -101,9 +102,13 @@ mod tests {
         for text in ["a b", "a b\n", "\u{feff}a b\r\n", "\n \na b\r\r"] {
             assert_eq!(parse(text.as_bytes()).as_deref(), Ok("a b"), "{text:?}");
         }
-        for (bytes, cause) in
-            [(&b"\n"[..], "empty"), (b"a\nb", "one line"), (b"a\0", "UTF-8"), (&[b'a'; 73], "72 bytes")]
-        {
+        for (bytes, cause) in [
+            (&b"\n"[..], "empty"),
+            (b"a\nb", "one line"),
+            (b"a ", "whitespace"),
+            (b"a\0", "UTF-8"),
+            (&[b'a'; 73], "72 bytes"),
+        ] {
             assert!(parse(bytes).unwrap_err().contains(cause), "{cause}");
         }
     }
