@@ -5,7 +5,7 @@
 mod common_name;
 mod console;
 mod gateway;
-mod health;
+pub(crate) mod health;
 pub(crate) mod peer;
 mod state;
 

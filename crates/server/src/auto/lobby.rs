@@ -1,5 +1,5 @@
-//! Serves HTTP/1.1 on a member's ports until their usual servers take over, so that a waiting member passes its liveness
-//! probe and can say why it waits. gRPC connections fail, which sends clients to another member.
+//! Serves HTTP/1.1 on a member's ports until their usual servers take over, so that a waiting member passes its
+//! liveness probe and can say why it waits. gRPC connections fail, which sends clients to another member.
 
 use std::convert::Infallible;
 use std::io;
@@ -24,6 +24,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use crate::front::http1::Serving;
 use crate::front::thread::{Bound, TLS_HANDSHAKE};
+use crate::http::health::health_response;
 use crate::overview::{Overview, STATUS_PATH, Source};
 use crate::peer::PeerListener;
 
@@ -151,8 +152,14 @@ impl Port {
     async fn respond(&self, request: Request<Incoming>, is_secure: bool) -> Response<Bytes> {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let checks_host = !is_secure && self.serving != Serving::Metrics;
-        let unavailable =
-            |reason: &str| text(StatusCode::SERVICE_UNAVAILABLE, format!("This member is not ready. {reason}\n"));
+        let unavailable = |reason: &str| {
+            let reason = format!("This member is not ready. {reason}");
+            let (status, body) = match request.uri().path() {
+                "/health" => health_response(Some(&reason)),
+                _ => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
+            };
+            text(status, body)
+        };
         match (&self.audience, request.uri().path(), self.overview.source()) {
             (Audience::Peers(_), REPORT_PATH, Source::Applicant(report)) => {
                 typed(StatusCode::OK, "application/protobuf", report.encode_to_vec())

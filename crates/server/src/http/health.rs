@@ -25,7 +25,7 @@ const LOG_FAILED: &str = "WRITE-AHEAD LOG FAILED";
 const HISTORY_CONFLICT: &str = "CLUSTER HISTORY CONFLICT";
 const LIVE: &[&str] = &["serializable_read"];
 const READY: &[&str] = &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
-/// An additional readiness check for a starting member. It is listed only if it fails, so that other output matches etcd's.
+/// A readiness check for a starting member. It is listed only if it fails, so that other output matches etcd's.
 const FAULT_TOLERANCE: &str = "fault_tolerance";
 
 /// A parsed health request.
@@ -76,7 +76,8 @@ impl Check {
             Check::Health { serializable, exclude } => {
                 let reason = checker.unhealthy(serializable, &exclude).await.err();
                 METRICS.health(reason.is_none());
-                health_page(reason)
+                let (status, body) = health_response(reason.as_deref());
+                Page::text(status, body)
             }
             Check::Probe { page, checks, verbose, single, awaits_peers } => {
                 let result = checker.probe(page, &checks, verbose, single).await;
@@ -99,13 +100,14 @@ struct Checker<'a> {
     timeout_ms: u64,
 }
 
-fn health_page(reason: Option<String>) -> Page {
+/// Formats the response to `/health`, given the reason if the member is unhealthy.
+pub(crate) fn health_response(reason: Option<&str>) -> (StatusCode, String) {
     let mut body = format!("{{\"health\":\"{}\",\"reason\":", reason.is_none());
-    cetera_log::quote(reason.as_deref().unwrap_or(""), &mut body);
+    cetera_log::quote(reason.unwrap_or(""), &mut body);
     body.push('}');
     match reason {
-        None => Page::text(StatusCode::OK, body),
-        Some(_) => Page::text(StatusCode::SERVICE_UNAVAILABLE, body + "\n"),
+        None => (StatusCode::OK, body),
+        Some(_) => (StatusCode::SERVICE_UNAVAILABLE, body + "\n"),
     }
 }
 

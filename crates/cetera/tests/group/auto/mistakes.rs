@@ -31,6 +31,7 @@ fn a_duplicate_name_or_a_wrong_token_changes_nothing() {
     let twin = Place::new("m2", &site.dir.path().join("twin"));
     let _twin = twin.start(&[&FLAGS[..], &[&cluster(&[&site.places[0], &site.places[1], &twin])]].concat());
     await_page(&twin, "/readyz", "Duplicate name");
+    await_page(&twin, "/health", r#"{"health":"false","reason":"This member is not ready. "#);
     site.start(3, &[&cluster(&site.places.each_ref()[..4]), "--initial-cluster-token=other"]);
     await_page(&site.places[3], "/readyz", "--initial-cluster-token differs");
     site.start(2, &[]);
