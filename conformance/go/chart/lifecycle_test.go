@@ -105,7 +105,7 @@ func (l *load) scale(r release, counts ...int) {
 func (l *load) restartAllPods(r release) {
 	before := r.pods("status.podIP")
 	l.during(r, "restart all pods", func() {
-		r.kubectl("delete", "pods", members)
+		r.deletePods(threePods...)
 		r.awaitHealthy(3)
 	})
 	for _, address := range r.pods("status.podIP") {

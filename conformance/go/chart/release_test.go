@@ -160,7 +160,24 @@ func (r release) wipe(pods ...string) {
 	for _, pod := range pods {
 		r.kubectl("delete", "pvc", "data-"+pod, "--wait=false")
 	}
-	r.kubectl(append([]string{"delete", "pod"}, pods...)...)
+	r.deletePods(pods...)
+}
+
+// deletePods waits until the pods are gone. kubectl's own wait can hang if a pod is recreated under the same name.
+func (r release) deletePods(pods ...string) {
+	var uids []string
+	for _, pod := range pods {
+		uids = append(uids, r.kubectl("get", "pod", pod, "--output=jsonpath={.metadata.uid}"))
+	}
+	r.kubectl(append([]string{"delete", "pod", "--wait=false"}, pods...)...)
+	r.await(func() error {
+		for _, uid := range r.pods("metadata.uid") {
+			if at := slices.Index(uids, uid); at >= 0 {
+				return fmt.Errorf("%s is still terminating", pods[at])
+			}
+		}
+		return nil
+	})
 }
 
 func (r release) host(name string) string {
