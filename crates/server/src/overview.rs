@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use cetera_config::{Config, urls};
 use cetera_net::clock;
+use cetera_node::Published;
 use cetera_node::auto::{Listed, Report, Silence, Status, Survey, is_safe_to_be_ready};
 use cetera_node::event::{Event, Reply};
 use serde_json::json;
@@ -87,8 +88,7 @@ impl Overview {
             published.members.iter().filter(|it| it.id != published.member_id).map(Listed::of).collect();
         let is_connected = |member| node.connected_since_ms(member).is_some();
         let is_safe = is_safe_to_be_ready(&others, is_connected, leader, self.is_auto, waited_ms);
-        let has_leader = published.leader != 0 && published.staleness(clock::now_ms()).is_none();
-        if is_safe && has_leader && published.is_voter() {
+        if is_safe && has_leader(&published) && published.is_voter() {
             self.is_settled.store(true, Ordering::Relaxed);
             return true;
         }
@@ -121,6 +121,10 @@ impl Overview {
 pub(crate) fn survey(urls: BTreeSet<String>, round: u64) -> (Survey, Vec<String>) {
     let lookups = if round.is_multiple_of(4) { SLOW_LOOKUP_TIMEOUT } else { LOOKUP_TIMEOUT };
     cetera_peer::auto::survey(urls, REPORT_TIMEOUT, REPORT_TIMEOUT + lookups)
+}
+
+pub(crate) fn has_leader(published: &Published) -> bool {
+    published.leader != 0 && published.staleness(clock::now_ms()).is_none()
 }
 
 /// Takes the node's report, and adds the facts that only the shell knows.

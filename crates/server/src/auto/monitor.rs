@@ -6,12 +6,10 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cetera_log as log;
-use cetera_net::clock;
-use cetera_node::Published;
 use cetera_node::auto::{Report, Status, Survey, Verdict, review};
 
 use crate::node_thread::NodeHandle;
-use crate::overview::{self, Overview};
+use crate::overview::{self, Overview, has_leader};
 
 const STARTING_INTERVAL: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -59,10 +57,6 @@ fn spawn(
     let (node, overview) = (node.clone(), Arc::clone(overview));
     let thread = std::thread::Builder::new().name(name.into()).spawn(move || run(&node, &overview));
     thread.map(drop).map_err(|error| error.to_string())
-}
-
-pub(crate) fn has_leader(published: &Published) -> bool {
-    published.leader != 0 && published.staleness(clock::now_ms()).is_none()
 }
 
 /// Asks the leader about the members that this one cannot reach.

@@ -8,8 +8,9 @@ use cetera_net::clock;
 use cetera_node::auto::{Removal, Verdict};
 
 use crate::auto::directory;
-use crate::auto::monitor::{self, Review};
+use crate::auto::monitor::Review;
 use crate::node_thread::NodeHandle;
+use crate::overview;
 
 /// The reason that the process starts its member again.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -53,7 +54,7 @@ impl Place {
     /// Fails if the member would serve another cluster's data.
     pub(super) fn poll(&mut self, node: &NodeHandle, config: &Config) -> Result<Option<Restart>, String> {
         let published = node.published();
-        let has_leader = monitor::has_leader(&published);
+        let has_leader = overview::has_leader(&published);
         let review = self.verdicts.try_recv().ok();
         let is_majority_lost = review.as_ref().is_some_and(|review| review.is_majority_lost);
         let fresh = review.map(|review| review.verdict);
