@@ -31,4 +31,4 @@ jobs:
           init-shell: none
           generate-run-shell: false
       # The kubelet step needs cgroup v1, which hosted runners lack.
-      - run: ./scripts/test --weekly etcd-3.6 s3 compat install kubernetes console-schema package image dashboard
+      - run: ./scripts/test --weekly etcd-3.6 s3 compat install kubernetes apiserver console-schema package image dashboard

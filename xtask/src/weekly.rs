@@ -29,12 +29,13 @@ pub(crate) const S3_TESTS: [&str; 2] = ["seaweedfs_keeps_the_contract", "encrypt
 /// A step's name, the Debian packages that it needs, and its tests.
 type Step = (&'static str, &'static [&'static str], fn() -> Result);
 
-const STEPS: [Step; 10] = [
+const STEPS: [Step; 11] = [
     ("etcd-3.6", &["curl", "openssl"], old_etcd),
     ("s3", &[], s3),
     ("compat", &[], || compat::run(&["--server".to_owned(), shell::server()?])),
     ("install", &["git"], || shell::run(&mut script("tests/install"))),
     ("kubernetes", &["curl", "openssl"], kubernetes),
+    ("apiserver", &[], || shell::run(conformance("apiserver/run").arg(shell::server()?))),
     ("console-schema", &["curl"], || shell::run(&mut script("tests/console-schema"))),
     ("package", &["debootstrap"], || as_root("tests/bare-root")),
     ("image", &IMAGE_PACKAGES, || as_root("tests/local-image")),
