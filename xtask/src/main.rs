@@ -48,7 +48,7 @@ cargo xtask COMMAND
   sim --seed N          Simulate a cluster and its clients (--members, --trace, --twice, --shrink, ...)
   sim --runbooks        Simulate restores, replacements and operator mistakes (--seed, --count, --trace)
   soak --minutes M      Simulate clusters of 1, 3 and 5 members; results go to target/sim-evidence.jsonl
-  bench --single|--cluster|--slow-disk|--kubernetes|--scale|--overload|--backup|--store
+  bench --single|--cluster|--slow-disk|--kubernetes|--apiserver|--scale|--overload|--backup|--store
         [--smoke] [--peer PATH] [--previous PATH]
                         Run a benchmark; --help lists its options
   upstream [common|e2e|robustness] [--server PATH] [--ci] [--jobs N] [TEST]...
@@ -162,12 +162,20 @@ fn sim(rest: &[String]) -> Result {
 /// The cargo arguments that run the simulator without injected bugs.
 const SIM: [&str; 10] = ["run", "--profile", "sim", "--quiet", "--locked", "-p", "cetera-sim", "--bin", "sim", "--"];
 
+/// The conda-forge packages with the API server, the controllers and kubectl.
+const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
+
 /// Runs a benchmark. Unless `rest` names a server, it uses the optimized build, or the release build for a smoke run.
 fn bench(rest: &[String]) -> Result {
+    let has = |flag| rest.iter().any(|arg| arg.split('=').next() == Some(flag));
     let mut rest = rest.to_vec();
-    if !rest.is_empty() && !rest.iter().any(|arg| arg == "--server" || arg == "--help") {
-        let server = if rest.iter().any(|arg| arg == "--smoke") { shell::server()? } else { dist::server()? };
+    if !rest.is_empty() && !has("--server") && !has("--help") {
+        let server = if has("--smoke") { shell::server()? } else { dist::server()? };
         rest.extend(["--server".to_owned(), server]);
+    }
+    if has("--apiserver") && !has("--kube-apiserver") && !has("--help") {
+        let program = shell::locate("conda", &KUBERNETES)? + "/kube-apiserver";
+        rest.extend(["--kube-apiserver".to_owned(), program]);
     }
     shell::cargo(&["run", "--release", "--quiet", "-p", "cetera-bench", "--bin", "suite", "--"], &rest)
 }

@@ -3,6 +3,7 @@
 //! The benchmarks start server processes, generate load over loopback, and measure responses, CPU time, memory and disk
 //! usage. [`suite`] runs them and prints the results, and [`load`] is the load generator.
 
+pub mod apiserver;
 pub mod backup;
 pub mod cluster;
 pub mod files;
@@ -17,5 +18,6 @@ pub mod single;
 pub mod slow_disk;
 pub mod store;
 pub mod suite;
+mod usage;
 
 pub use cetera_rng as rng;

@@ -207,7 +207,7 @@ fn version(program: &Path) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{backup, cluster, kubernetes, overload, scale, single, slow_disk, store};
+    use crate::{apiserver, backup, cluster, kubernetes, overload, scale, single, slow_disk, store};
 
     fn parse<B: Benchmark>(args: &[&str]) -> ArgMatches {
         let flag = format!("--{}", B::NAME);
@@ -226,6 +226,7 @@ mod tests {
         check::<cluster::Cluster>();
         check::<slow_disk::SlowDisk>();
         check::<kubernetes::Kubernetes>();
+        check::<apiserver::ApiServer>();
         check::<scale::Scale>();
         check::<overload::Overload>();
         check::<backup::Backup>();

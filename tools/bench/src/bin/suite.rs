@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use cetera_bench::apiserver::ApiServer;
 use cetera_bench::backup::Backup;
 use cetera_bench::cluster::Cluster;
 use cetera_bench::kubernetes::Kubernetes;
@@ -19,6 +20,7 @@ fn main() -> ExitCode {
         entry::<Cluster>(),
         entry::<SlowDisk>(),
         entry::<Kubernetes>(),
+        entry::<ApiServer>(),
         entry::<Scale>(),
         entry::<Overload>(),
         entry::<Backup>(),

@@ -29,6 +29,11 @@ impl Histogram {
         self.values.len()
     }
 
+    /// Returns the mean latency.
+    pub fn mean_us(&self) -> f64 {
+        self.values.mean() / 1e3
+    }
+
     /// Returns the highest latency.
     pub fn max_us(&self) -> f64 {
         self.max as f64 / 1e3

@@ -1,7 +1,7 @@
 //! Opens the socket of a connection, with TLS if its address starts with `https://`.
 //!
 //! Neither the certificate nor the handshake signature is verified, because the benchmark measures only the cost of
-//! TLS on the server, which uses a self-signed certificate.
+//! TLS on the server. The client presents a certificate if the server requests one.
 
 use std::io;
 use std::sync::Arc;
@@ -13,21 +13,23 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+
+use super::identity::IDENTITY;
 
 /// The prefix of an address that requires TLS.
 const SECURE: &str = "https://";
 
 #[derive(Debug)]
-pub(super) enum Socket {
+pub(crate) enum Socket {
     Plain(TcpStream),
     Secure(Box<TlsStream<TcpStream>>),
 }
 
 impl Socket {
     /// Connects, and also returns the address's `host:port`.
-    pub(super) async fn open(address: &str) -> io::Result<(Socket, &str)> {
+    pub(crate) async fn open(address: &str) -> io::Result<(Socket, &str)> {
         let authority = address.strip_prefix(SECURE).unwrap_or(address);
         let socket = TcpStream::connect(authority).await?;
         socket.set_nodelay(true)?;
@@ -60,12 +62,14 @@ impl Socket {
 }
 
 fn config() -> io::Result<Arc<ClientConfig>> {
+    let key = PrivatePkcs8KeyDer::from(IDENTITY.key.serialize_der());
     let mut config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AcceptAny))
-        .with_no_client_auth();
+        .with_client_auth_cert(vec![IDENTITY.certificate.der().clone()], key.into())
+        .map_err(io::Error::other)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }

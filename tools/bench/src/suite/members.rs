@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::io;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cetera_client::{Client, Config};
@@ -9,8 +10,10 @@ use cetera_testbed::process::{Launch, Place, Server};
 use tokio::time::{sleep, timeout};
 
 use super::Job;
+use crate::load::identity::{CA_FILE, CERTIFICATE_FILE, IDENTITY, KEY_FILE};
 use crate::load::wire;
 use crate::rpc;
+use crate::usage::Usage;
 
 /// The interval between memory samples, and between status requests.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
@@ -91,6 +94,11 @@ impl Member {
         response.ok().and_then(Result::ok).unwrap_or_default()
     }
 
+    /// Returns the process's current resource usage.
+    pub(crate) fn usage(&self) -> Result<Usage, String> {
+        Usage::of(self.server.borrow().as_ref().ok_or_else(|| format!("{} is not running", self.launch.place.name))?)
+    }
+
     fn cpu(&self) -> Duration {
         self.server.borrow().as_ref().map_or(Duration::ZERO, Server::cpu)
     }
@@ -115,6 +123,24 @@ impl Member {
 pub(crate) enum Transport {
     Plain,
     Tls,
+    MutualTls,
+}
+
+impl Transport {
+    /// Writes any certificates to `dir`, and returns the flags that configure them.
+    fn certificate_flags(self, dir: &Path) -> io::Result<Vec<String>> {
+        let flags = match self {
+            Transport::Plain => Vec::new(),
+            Transport::Tls => vec!["auto-tls".to_owned()],
+            Transport::MutualTls => {
+                IDENTITY.write(dir)?;
+                let files = [("cert", CERTIFICATE_FILE), ("key", KEY_FILE), ("trusted-ca", CA_FILE)];
+                let files = files.map(|(flag, file)| format!("{flag}-file={}", dir.join(file).display()));
+                files.into_iter().chain(["client-cert-auth".to_owned()]).collect()
+            }
+        };
+        Ok(flags.iter().flat_map(|flag| [format!("--{flag}"), format!("--peer-{flag}")]).collect())
+    }
 }
 
 /// A single member or a cluster. Dropping it kills the servers.
@@ -152,11 +178,11 @@ impl Members {
             let mut launch = Launch::at(job.program, &job.dir.join(&place.name), place).map_err(describe)?;
             // The last occurrence of a flag wins.
             launch.flags.push(format!("--quota-backend-bytes={QUOTA_BYTES}"));
-            if transport == Transport::Tls {
+            if transport != Transport::Plain {
                 let peer = format!("https://{}", launch.place.peer);
                 launch.is_secure = true;
                 launch.place.cluster = launch.place.cluster.replace("http://", "https://");
-                launch.flags.extend(["--auto-tls", "--peer-auto-tls"].map(str::to_owned));
+                launch.flags.extend(transport.certificate_flags(job.dir).map_err(describe)?);
                 launch.flags.extend(["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls={peer}")));
             }
             launch.flags.extend_from_slice(flags);

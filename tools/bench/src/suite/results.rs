@@ -39,10 +39,15 @@ impl Figures {
         self.set(format!("{name}_ops_s"), meter.rate());
         self.set(format!("{name}_errors"), meter.errors as f64);
         if meter.count() > 0 {
-            self.set(format!("{name}_p50_ms"), meter.latency.quantile_us(0.5) / 1e3);
-            self.set(format!("{name}_p99_ms"), meter.latency.quantile_us(0.99) / 1e3);
+            self.set_latency(name, meter);
             self.set(format!("{name}_max_ms"), meter.latency.max_us() / 1e3);
         }
+    }
+
+    /// Adds the median and p99 latency, with `name` as their prefix.
+    pub(crate) fn set_latency(&mut self, name: &str, meter: &Meter) {
+        self.set(format!("{name}_p50_ms"), meter.latency.quantile_us(0.5) / 1e3);
+        self.set(format!("{name}_p99_ms"), meter.latency.quantile_us(0.99) / 1e3);
     }
 
     /// Like [`Figures::set_meter`], but also adds the throughput and p99 latency of each full second.
