@@ -7,6 +7,7 @@ pub mod apiserver;
 pub mod backup;
 pub mod cluster;
 pub mod files;
+pub mod footprint;
 pub mod kubernetes;
 pub mod load;
 mod logins;

@@ -207,7 +207,7 @@ fn version(program: &Path) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{apiserver, backup, cluster, kubernetes, overload, scale, single, slow_disk, store};
+    use crate::{apiserver, backup, cluster, footprint, kubernetes, overload, scale, single, slow_disk, store};
 
     fn parse<B: Benchmark>(args: &[&str]) -> ArgMatches {
         let flag = format!("--{}", B::NAME);
@@ -227,6 +227,7 @@ mod tests {
         check::<slow_disk::SlowDisk>();
         check::<kubernetes::Kubernetes>();
         check::<apiserver::ApiServer>();
+        check::<footprint::Footprint>();
         check::<scale::Scale>();
         check::<overload::Overload>();
         check::<backup::Backup>();

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use cetera_bench::apiserver::ApiServer;
 use cetera_bench::backup::Backup;
 use cetera_bench::cluster::Cluster;
+use cetera_bench::footprint::Footprint;
 use cetera_bench::kubernetes::Kubernetes;
 use cetera_bench::overload::Overload;
 use cetera_bench::scale::Scale;
@@ -21,6 +22,7 @@ fn main() -> ExitCode {
         entry::<SlowDisk>(),
         entry::<Kubernetes>(),
         entry::<ApiServer>(),
+        entry::<Footprint>(),
         entry::<Scale>(),
         entry::<Overload>(),
         entry::<Backup>(),

@@ -59,6 +59,16 @@ impl Meter {
         self.first_error.get_or_insert_with(|| String::from_utf8_lossy(block).into_owned());
     }
 
+    /// Checks that every operation since the load began has succeeded.
+    ///
+    /// # Errors
+    /// If an operation failed.
+    pub fn check(&self) -> Result<(), String> {
+        self.first_error
+            .as_ref()
+            .map_or(Ok(()), |block| Err(format!("an operation failed; its header block: {block:?}")))
+    }
+
     /// Returns the measured time.
     pub fn measured(&self) -> Duration {
         self.since.map_or(self.measured, |since| since.elapsed())

@@ -6,7 +6,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Instant;
 
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use super::connection::{Connection, MESSAGE_HEAD};
 use super::meter::Meter;
@@ -21,6 +21,9 @@ const PACED_IN_FLIGHT: usize = 1_000;
 struct Shared {
     meter: RefCell<Meter>,
     stop: Cell<bool>,
+    /// Keeps the connections open after the load stops.
+    stays_connected: Cell<bool>,
+    served_connections: Cell<usize>,
 }
 
 /// A load that runs until it is stopped or has no more requests.
@@ -108,6 +111,26 @@ impl Load {
         self.shared.meter.borrow()
     }
 
+    /// Returns the number of connections that have received a response.
+    pub fn served_connections(&self) -> usize {
+        self.shared.served_connections.get()
+    }
+
+    /// Sends no more requests, but keeps the connections open and answers pings until the load is dropped.
+    pub fn go_idle(&self) {
+        self.shared.stays_connected.set(true);
+        self.shared.stop.set(true);
+    }
+
+    /// Checks the load without waiting for it.
+    ///
+    /// # Errors
+    /// If a connection broke or an operation failed.
+    pub fn check(&mut self) -> Result<(), String> {
+        std::iter::from_fn(|| self.tasks.try_join_next()).try_for_each(check_connection)?;
+        self.meter().check()
+    }
+
     /// Sends no more requests, and then behaves like [`Load::complete`].
     ///
     /// # Errors
@@ -123,20 +146,21 @@ impl Load {
     /// If a connection broke or an operation failed.
     pub async fn complete(mut self) -> Result<Meter, String> {
         while let Some(ended) = self.tasks.join_next().await {
-            ended.map_err(|e| e.to_string())?.map_err(|e| format!("a connection of the load broke: {e}"))?;
+            check_connection(ended)?;
         }
         let mut meter = self.shared.meter.borrow_mut();
         meter.stop();
-        match &meter.first_error {
-            Some(block) => Err(format!("an operation failed; its header block: {block:?}")),
-            None => Ok(meter.clone()),
-        }
+        meter.check().map(|()| meter.clone())
     }
 
     /// Drops the requests in flight, for use when the server is killed.
     pub async fn abandon(mut self) {
         self.tasks.shutdown().await;
     }
+}
+
+fn check_connection(ended: Result<io::Result<()>, JoinError>) -> Result<(), String> {
+    ended.map_err(|e| e.to_string())?.map_err(|e| format!("a connection of the load broke: {e}"))
 }
 
 async fn run(
@@ -152,7 +176,7 @@ async fn run(
     let mut slots: Vec<Slot> = slots.into_iter().map(new).collect();
     let mut idle: Vec<usize> = (0..slots.len()).rev().collect();
     let mut in_flight: HashMap<u32, usize> = HashMap::with_capacity(slots.len() * 2);
-    let mut body = Vec::new();
+    let (mut body, mut is_served) = (Vec::new(), false);
     let (needs_responses, largest) = {
         let requests = requests.borrow();
         (requests.needs_responses(), requests.largest())
@@ -173,7 +197,7 @@ async fn run(
             requests.borrow_mut().on_start(slot.number, slot.sent);
             in_flight.insert(connection.start(path, &body, true), n);
         }
-        if in_flight.is_empty() && (is_exhausted || shared.stop.get()) {
+        if in_flight.is_empty() && (is_exhausted || shared.stop.get()) && !shared.stays_connected.get() {
             return Ok(());
         }
         let frames = match &pace {
@@ -201,6 +225,9 @@ async fn run(
             }
             in_flight.remove(&frame.stream);
             idle.push(n);
+            if !std::mem::replace(&mut is_served, true) {
+                shared.served_connections.update(|count| count + 1);
+            }
             if slot.bytes < MESSAGE_HEAD {
                 if !requests.borrow_mut().retries(slot.number) {
                     shared.meter.borrow_mut().failed(connection.payload(frame));
