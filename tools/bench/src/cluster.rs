@@ -92,20 +92,27 @@ impl Cluster {
     }
 }
 
-/// Adds and starts a learner. Returns the time until it has applied all that the leader had applied just before.
-async fn catch_up(leader: &Member, learner: &Member) -> Result<Duration, String> {
+/// Adds and starts a learner. Returns its ID, and the time at which the successful request was sent.
+pub(crate) async fn start_learner(leader: &Member, learner: &Member) -> Result<(u64, Instant), String> {
     let (client, url) = (leader.client()?, format!("http://{}", learner.launch.place.peer));
     let deadline = Instant::now() + Duration::from_secs(10);
-    let mut started = Instant::now();
-    // A cluster rejects new members until its peers have been connected for a few seconds.
-    while let Err(error) = client.member_add(vec![url.clone()], true).await {
-        if Instant::now() > deadline {
-            return Err(format!("cannot add the learner: {error}"));
+    loop {
+        let sent = Instant::now();
+        match client.member_add(vec![url.clone()], true).await {
+            Ok(response) => {
+                learner.spawn()?;
+                return Ok((response.member.ok_or("the response does not name the new member")?.id, sent));
+            }
+            // A cluster rejects new members until its peers have been connected for a few seconds.
+            Err(_) if Instant::now() < deadline => sleep(SAMPLE_INTERVAL * 10).await,
+            Err(error) => return Err(format!("cannot add the learner: {error}")),
         }
-        sleep(SAMPLE_INTERVAL * 10).await;
-        started = Instant::now();
     }
-    learner.spawn()?;
+}
+
+/// Adds and starts a learner. Returns the time until it has applied all that the leader had applied just before.
+async fn catch_up(leader: &Member, learner: &Member) -> Result<Duration, String> {
+    let (_, started) = start_learner(leader, learner).await?;
     loop {
         sleep(SAMPLE_INTERVAL).await;
         // Field 7 is `raftAppliedIndex`, and field 10 is `isLearner`.

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod files;
 pub mod footprint;
 pub mod kubernetes;
+pub mod large_values;
 pub mod load;
 mod logins;
 mod operations;

@@ -20,6 +20,10 @@ pub(crate) const VALUE_BYTES: usize = 256;
 /// The usual number of connections, and of requests in flight over all of them.
 pub(crate) const CONNECTIONS: usize = 4;
 pub(crate) const IN_FLIGHT: usize = 256;
+/// The size of a large value, and the connections and requests in flight for such values.
+pub(crate) const LARGE_VALUE_BYTES: usize = 30_000;
+pub(crate) const LARGE_CONNECTIONS: usize = 16;
+pub(crate) const LARGE_IN_FLIGHT: usize = 32;
 /// The puts in flight while another operation is measured.
 pub(crate) const BACKGROUND_PUTS: usize = 16;
 /// The time allowed for a part, or for one of its steps.

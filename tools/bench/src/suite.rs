@@ -129,7 +129,7 @@ fn run<B: Benchmark>(args: &ArgMatches) -> Result<String, String> {
                 let mut figures = measure(&benchmark, &Job { part, side: *side, program, dir: &dir });
                 figures.set(INVOCATION, invocation);
                 if *side == Side::Current && figures.failure.is_some() {
-                    failed.push(format!("{part} failed; its data and logs are in {}", dir.display()));
+                    failed.push(format!("{part} failed; its files are in {}", dir.display()));
                 } else {
                     // A leftover directory does not affect other runs.
                     let _ = fs::remove_dir_all(&dir);
@@ -207,7 +207,9 @@ fn version(program: &Path) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{apiserver, backup, cluster, footprint, kubernetes, overload, scale, single, slow_disk, store};
+    use crate::{
+        apiserver, backup, cluster, footprint, kubernetes, large_values, overload, scale, single, slow_disk, store,
+    };
 
     fn parse<B: Benchmark>(args: &[&str]) -> ArgMatches {
         let flag = format!("--{}", B::NAME);
@@ -228,6 +230,7 @@ mod tests {
         check::<kubernetes::Kubernetes>();
         check::<apiserver::ApiServer>();
         check::<footprint::Footprint>();
+        check::<large_values::LargeValues>();
         check::<scale::Scale>();
         check::<overload::Overload>();
         check::<backup::Backup>();

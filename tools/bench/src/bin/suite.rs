@@ -7,6 +7,7 @@ use cetera_bench::backup::Backup;
 use cetera_bench::cluster::Cluster;
 use cetera_bench::footprint::Footprint;
 use cetera_bench::kubernetes::Kubernetes;
+use cetera_bench::large_values::LargeValues;
 use cetera_bench::overload::Overload;
 use cetera_bench::scale::Scale;
 use cetera_bench::single::Single;
@@ -23,6 +24,7 @@ fn main() -> ExitCode {
         entry::<Kubernetes>(),
         entry::<ApiServer>(),
         entry::<Footprint>(),
+        entry::<LargeValues>(),
         entry::<Scale>(),
         entry::<Overload>(),
         entry::<Backup>(),

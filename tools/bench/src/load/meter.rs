@@ -9,6 +9,9 @@ use super::histogram::Histogram;
 pub struct Meter {
     since: Option<Instant>,
     measured: Duration,
+    last_success: Option<Instant>,
+    /// The longest time without a successful operation.
+    pub longest_pause: Duration,
     /// Latencies of successful operations.
     pub latency: Histogram,
     /// The same latencies, with one histogram per second.
@@ -34,6 +37,7 @@ impl Meter {
     pub fn stop(&mut self) {
         if let Some(since) = self.since.take() {
             self.measured = since.elapsed();
+            self.longest_pause = self.longest_pause.max(self.last_success.unwrap_or(since).elapsed());
         }
     }
 
@@ -42,6 +46,7 @@ impl Meter {
         self.done += 1;
         if let Some(since) = self.since {
             let now = Instant::now();
+            self.longest_pause = self.longest_pause.max(now - self.last_success.replace(now).unwrap_or(since));
             let nanoseconds = now.duration_since(sent).as_nanos() as u64;
             self.latency.add(nanoseconds);
             self.bytes += bytes as u64;

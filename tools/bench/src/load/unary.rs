@@ -144,13 +144,27 @@ impl Load {
     ///
     /// # Errors
     /// If a connection broke or an operation failed.
-    pub async fn complete(mut self) -> Result<Meter, String> {
+    pub async fn complete(self) -> Result<Meter, String> {
+        let meter = self.join().await?;
+        meter.check().map(|()| meter)
+    }
+
+    /// Like [`Load::stop`], but also returns the measurement if operations failed.
+    ///
+    /// # Errors
+    /// If a connection broke.
+    pub async fn drain(self) -> Result<Meter, String> {
+        self.shared.stop.set(true);
+        self.join().await
+    }
+
+    async fn join(mut self) -> Result<Meter, String> {
         while let Some(ended) = self.tasks.join_next().await {
             check_connection(ended)?;
         }
         let mut meter = self.shared.meter.borrow_mut();
         meter.stop();
-        meter.check().map(|()| meter.clone())
+        Ok(meter.clone())
     }
 
     /// Drops the requests in flight, for use when the server is killed.
