@@ -2,6 +2,7 @@
 
 mod cpu;
 mod growth;
+mod reclaim;
 mod stalled;
 
 use std::time::Duration;
@@ -25,19 +26,32 @@ pub struct Scale {
     list_megabytes: u64,
     window: Duration,
     runs: usize,
+    reclaim_seconds: u64,
 }
 
 impl Benchmark for Scale {
     const NAME: &str = "scale";
     const ABOUT: &str = "Measure memory and CPU time with large responses and stores";
-    const PARTS: &[&str] =
-        &["list-1", "list-32", "list-json", "txn-read", "txn-write", "medium", "large", "overwrite", "history", "cpu"];
+    const PARTS: &[&str] = &[
+        "list-1",
+        "list-32",
+        "list-json",
+        "txn-read",
+        "txn-write",
+        "medium",
+        "large",
+        "reclaim",
+        "overwrite",
+        "history",
+        "cpu",
+    ];
 
     fn args() -> Vec<Arg> {
         vec![
             setting::<u64>("keys", "Keys in the medium store; the large one has ten times more", "1000000", "10000"),
             setting::<u64>("list-mb", "Size of the range that slow clients list", "200", "5"),
             setting::<f64>("seconds", "Measured time per workload", "3", "0.5"),
+            setting::<u64>("reclaim-seconds", "Time that `reclaim` waits after the compaction request", "60", "2"),
             setting::<usize>("runs", "Runs of the part `cpu`", "3", "1"),
         ]
     }
@@ -47,7 +61,13 @@ impl Benchmark for Scale {
         if keys < MIN_KEYS {
             return Err(format!("--keys must be at least {MIN_KEYS}"));
         }
-        Ok(Scale { keys, list_megabytes: value(args, "list-mb"), window: window(args)?, runs: value(args, "runs") })
+        Ok(Scale {
+            keys,
+            list_megabytes: value(args, "list-mb"),
+            window: window(args)?,
+            runs: value(args, "runs"),
+            reclaim_seconds: value(args, "reclaim-seconds"),
+        })
     }
 
     fn runs(&self, part: &str) -> usize {
@@ -55,15 +75,19 @@ impl Benchmark for Scale {
     }
 
     fn supports_etcd(part: &str) -> bool {
-        matches!(part, "overwrite" | "history" | "cpu")
+        matches!(part, "reclaim" | "overwrite" | "history" | "cpu")
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
         figures.set("seconds", self.window.as_secs_f64());
-        let members = Members::start(job, 1, Transport::Plain, &[]).await?;
+        let mut members = Members::start(job, 1, Transport::Plain, &[]).await?;
         match job.part {
             "medium" => growth::run(&members, self.keys, self.window, figures).await,
             "large" => growth::run(&members, self.keys * GROWTH, self.window, figures).await,
+            "reclaim" => {
+                members.memory_cap = reclaim::MEMORY_CAP;
+                members.guard(TIMEOUT, reclaim::run(&members, self.keys * GROWTH, self.reclaim_seconds, figures)).await
+            }
             "overwrite" => members.guard(TIMEOUT, cpu::overwrite(&members, self.keys, self.window, figures)).await,
             "history" => members.guard(TIMEOUT, cpu::history(&members, self.keys, self.window, figures)).await,
             "cpu" => members.guard(TIMEOUT, cpu::small_store(&members, self.window, figures)).await,
