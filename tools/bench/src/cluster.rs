@@ -32,8 +32,18 @@ pub struct Cluster {
 impl Benchmark for Cluster {
     const NAME: &str = "cluster";
     const ABOUT: &str = "Measure operations, failover and learner catch-up on three members";
-    const PARTS: &[&str] =
-        &["put-1", "put-1-follower", "put", "put-followers", "get-1-follower", "get", "logins", "failover", "snapshot"];
+    const PARTS: &[&str] = &[
+        "put-1",
+        "put-1-follower",
+        "put",
+        "put-followers",
+        "put-mtls",
+        "get-1-follower",
+        "get",
+        "logins",
+        "failover",
+        "snapshot",
+    ];
     const ATTEMPTS: usize = 2;
 
     fn args() -> Vec<Arg> {
@@ -53,7 +63,8 @@ impl Benchmark for Cluster {
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let members = Members::start(job, 3, Transport::Plain, &[]).await?;
+        let transport = if job.part == "put-mtls" { Transport::MutualTls } else { Transport::Plain };
+        let members = Members::start(job, 3, transport, &[]).await?;
         let work = async {
             match job.part {
                 "logins" => logins::run(&members, &self.settings, figures).await,
@@ -129,7 +140,7 @@ async fn closed_loop(members: &Members, part: &str, window: Duration, figures: &
     let leader = members.leader().await?;
     let (addresses, connections, in_flight) = match part {
         "put-1" => (vec![leader.address()], 1, 1),
-        "put" => (vec![leader.address()], CONNECTIONS, IN_FLIGHT),
+        "put" | "put-mtls" => (vec![leader.address()], CONNECTIONS, IN_FLIGHT),
         "put-followers" => (members.followers(leader), CONNECTIONS, IN_FLIGHT),
         "get" => (members.addresses(), 6, IN_FLIGHT),
         _ => (members.followers(leader), 1, 1),

@@ -12,7 +12,10 @@ use crate::load::keepalive::{Renewals, renew};
 use crate::load::requests::{Gets, Grants, Order, Puts, Ranges, Requests, Swaps};
 use crate::load::unary::Load;
 use crate::load::watch::{Fanout, put, watch};
-use crate::operations::{self, CONNECTIONS, IN_FLIGHT, KEYS, Settings, TIMEOUT, VALUE_BYTES, fill, random_puts};
+use crate::operations::{
+    self, CONNECTIONS, IN_FLIGHT, KEYS, LARGE_CONNECTIONS, LARGE_IN_FLIGHT, LARGE_VALUE_BYTES, Settings, TIMEOUT,
+    VALUE_BYTES, fill, random_puts,
+};
 use crate::suite::members::{Members, Transport, megabytes, milliseconds};
 use crate::suite::results::Figures;
 use crate::suite::{Benchmark, Job, setting};
@@ -20,6 +23,8 @@ use crate::{files, logins, rpc};
 
 /// The watchers of one key on one stream.
 const WATCHERS: usize = 100;
+/// The keys that `get-large` reads.
+const LARGE_KEYS: u64 = 1_000;
 const LEASES: u64 = 1_000;
 /// The puts in flight under the watchers, and the renewals in flight on each stream.
 const STREAM_IN_FLIGHT: usize = 16;
@@ -50,6 +55,11 @@ impl Benchmark for Single {
         "range-4",
         "keepalive",
         "watch",
+        "put-large",
+        "get-large",
+        "put-mtls",
+        "get-mtls",
+        "watch-mtls",
         "logins",
         "memory",
         "compaction",
@@ -71,10 +81,14 @@ impl Benchmark for Single {
     }
 
     async fn measure(&self, job: &Job<'_>, figures: &mut Figures) -> Result<(), String> {
-        let transport = if job.part == "put-user-tls" { Transport::Tls } else { Transport::Plain };
+        let (part, transport) = match job.part.strip_suffix("-mtls") {
+            Some(part) => (part, Transport::MutualTls),
+            None if job.part == "put-user-tls" => (job.part, Transport::Tls),
+            None => (job.part, Transport::Plain),
+        };
         let members = Members::start(job, 1, transport, &[]).await?;
         let work = async {
-            match job.part {
+            match part {
                 "keepalive" => renewals(&members, self.settings.window, figures).await,
                 "watch" => watchers(&members, self.settings.window, figures).await,
                 "logins" => logins::run(&members, &self.settings, figures).await,
@@ -160,6 +174,11 @@ async fn closed_loop(members: &Members, part: &str, window: Duration, figures: &
             let token = logins::enable_auth(&address, 0).await?;
             shared(random_puts(KEYS).as_user(token))
         }
+        "put-large" => shared(Puts::new(Order::random(KEYS, 1), LARGE_VALUE_BYTES)),
+        "get-large" => {
+            fill(&address, Puts::new(Order::Ascending(0..LARGE_KEYS), LARGE_VALUE_BYTES)).await?;
+            shared(Gets::new(Order::random(LARGE_KEYS, 2), LARGE_VALUE_BYTES))
+        }
         "txn" => shared(Swaps::new(IN_FLIGHT, KEYS, VALUE_BYTES)),
         "get" => shared(Gets::new(Order::random(KEYS, 2), VALUE_BYTES)),
         "range" | "range-4" => shared(Ranges { limit: 1_000, value_len: VALUE_BYTES }),
@@ -169,6 +188,7 @@ async fn closed_loop(members: &Members, part: &str, window: Duration, figures: &
         "put-1" => (1, 1),
         "put-16" => (1, 16),
         "range-4" => (4, 4),
+        "put-large" | "get-large" => (LARGE_CONNECTIONS, LARGE_IN_FLIGHT),
         _ => (CONNECTIONS, IN_FLIGHT),
     };
     let load = Load::start(&address, connections, in_flight, requests);
