@@ -13,8 +13,8 @@ use crate::shell::{self, Result, output, say, target_dir};
 
 /// The training workloads: a benchmark and the parts to run.
 const LOADS: [(&str, &str); 2] = [
-    ("--single", "put-1,put-16,put,txn,get,range,keepalive,watch"),
-    ("--cluster", "put-1,put-1-follower,put,put-followers,get-1-follower,get"),
+    ("--single", "put-1,put-16,put,txn,get,range,keepalive,watch,put-large,get-large,put-mtls,get-mtls,watch-mtls"),
+    ("--cluster", "put-1,put-1-follower,put,put-followers,get-1-follower,get,put-mtls"),
 ];
 
 /// Instrumentation flags. The counters are mapped to the profile file, so they survive when the server is killed.
@@ -22,6 +22,9 @@ const INSTRUMENT: [&str; 3] = ["-Cprofile-generate", "-Cllvm-args=-runtime-count
 
 /// Value profiling does not work with mapped counters. Both builds disable it, or the second warns about missing data.
 const NO_VALUES: &str = "-Cllvm-args=-disable-vp";
+
+/// Has the linker group the code that the training never ran, so that it stays out of resident memory.
+const GROUP_COLD_CODE: &str = "-Clink-arg=-Wl,-z,keep-text-section-prefix";
 
 /// Implements `cargo xtask dist`.
 pub(crate) fn run(args: &[String]) -> Result {
@@ -44,7 +47,9 @@ pub(crate) fn server() -> Result<String> {
         // Cargo does not track the profile's contents, and would reuse artifacts built with the previous one.
         remove(&build_dir)?;
         let use_profile = format!("-Cprofile-use={}", profile.join("merged").display());
-        let built = build(&build_dir, &[use_profile, NO_VALUES.to_owned()])?;
+        let mut flags = vec![use_profile, NO_VALUES.to_owned()];
+        flags.extend(cfg!(target_os = "linux").then(|| GROUP_COLD_CODE.to_owned()));
+        let built = build(&build_dir, &flags)?;
         fs::copy(&built, &server).map_err(|error| format!("{}: {error}", server.display()))?;
     }
     Ok(server.to_string_lossy().into_owned())

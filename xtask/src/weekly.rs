@@ -8,9 +8,6 @@ use crate::shell::{self, Result, WORKSPACE, binary, say, script};
 /// The oldest etcd that can share a cluster with Cetera.
 const OLD_ETCD: &str = "3.6.14";
 
-/// The conda-forge packages with the API server, the controllers and kubectl.
-const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
-
 /// The Debian packages that build the image, and run it in a network with DNS.
 const IMAGE_PACKAGES: [&str; 8] = [
     "curl",
@@ -105,7 +102,7 @@ fn s3() -> Result {
 
 /// Runs a Kubernetes API server on Cetera, and then during a migration from etcd.
 fn kubernetes() -> Result {
-    let path = format!("{}:{}", shell::locate("conda", &KUBERNETES)?, std::env::var("PATH").unwrap_or_default());
+    let path = format!("{}:{}", shell::locate("conda", &crate::KUBERNETES)?, std::env::var("PATH").unwrap_or_default());
     let (server, etcd) = (shell::server()?, shell::locate("etcd", &[OLD_ETCD])? + "/etcd");
     let test = |name: &str, args: &[&str]| shell::run(conformance(name).args(args).env("PATH", &path));
     test("programs/kubernetes", &[&server]).and(test("programs/kubernetes-swap", &[&server, &etcd]))
