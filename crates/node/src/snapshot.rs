@@ -31,7 +31,7 @@
 //! # Invariants
 //!
 //! - A crash at any point leaves either the old state or the new one.
-//! - Neither side holds more of a snapshot in memory than one chunk and the restored state.
+//! - Neither side holds more of a snapshot in memory than a few chunks and the restored state.
 //! - A rejected, abandoned or superseded snapshot removes its files, and startup removes any that remain.
 
 mod import;

@@ -4,6 +4,8 @@
 //! [`Vfs::sync_dir`] succeeds. Until then, a power failure may lose, keep or tear changes in any order. [`RealVfs`]
 //! uses the real disk, and [`MemoryVfs`] simulates one with crashes and injected faults.
 
+pub mod background;
+mod closer;
 mod direct;
 pub mod memory;
 mod overlay;

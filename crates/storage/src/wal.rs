@@ -21,7 +21,7 @@
 //!    and voting. Even after a process restart, the page cache may hold data that never reached the disk, so opening
 //!    the log rewrites and syncs the bytes above the highest claim.
 //! 4. *Growing a file makes every sync write metadata too.* Segments are either recycled or filled with zeros in the
-//!    background by a [`PrepareJob`]. Overwriting existing blocks halves the sync latency.
+//!    background by a [`PrepareJob`]. Overwriting existing blocks halves the sync latency. A busy log skips the zeros.
 //! 5. *The disk can fill up in the middle of a batch.* A batch never spans segments, and a segment is synced and
 //!    durably named before it receives its first batch. If it cannot be created, the append fails with
 //!    [`WalError::NoSpace`] and the log remains usable.
@@ -137,7 +137,7 @@ pub struct WalOptions {
 
 impl Default for WalOptions {
     fn default() -> Self {
-        Self { segment_bytes: 16 << 20, max_bytes: 4 << 30, salt: 0 }
+        Self { segment_bytes: 16 << 20, max_bytes: 16 << 30, salt: 0 }
     }
 }
 
@@ -482,11 +482,13 @@ impl Wal {
 
     /// Recycles or removes the segments that contain only entries at or below `through`, which a durable checkpoint
     /// must cover. An error leaves the log usable, and the next call retries the remaining segments.
+    ///
+    /// Appends wait for this call, so it does not sync the directory; creating the next segment does. Until then, a
+    /// crash may bring released segments back.
     pub fn release(&mut self, through: u64) -> Result<(), WalError> {
         if self.failed {
             return Err(WalError::Failed);
         }
-        let mut released = false;
         // The first batch of the next segment carries the last hard state, so it must be durable first.
         while let Some(oldest) = self.segments.front()
             && oldest.highest_index <= through
@@ -497,11 +499,6 @@ impl Wal {
             self.retire(oldest, reusable)?;
             self.segments.pop_front();
             self.reader.map().release(self.segments.front().map_or(u64::MAX, |next| next.sequence));
-            released = true;
-        }
-        if released {
-            self.vfs.sync_dir(&self.dir).map_err(WalError::io("sync", &self.dir))?;
-            self.spares.iter_mut().for_each(|spare| spare.name_synced = true);
         }
         Ok(())
     }
@@ -561,6 +558,7 @@ impl Wal {
             header,
             segment_bytes: self.options.segment_bytes,
             spare,
+            writes_zeros: true,
         })
     }
 

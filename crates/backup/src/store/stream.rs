@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use cetera_archive::store::{StoreError, Upload};
+use cetera_storage::vfs::background::{Activity, DISK};
 
 use super::{Backend, DISCARD_TIMEOUT, Download, Mode, Parts, failure::Failure};
 
@@ -72,6 +73,9 @@ impl Write for Writer {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         let part_bytes = self.backend.part_bytes();
         if self.failure.is_none() && self.buffer.len() == part_bytes {
+            // This also holds back the reads that produce the data.
+            DISK.yield_to_log();
+            let _backup = DISK.begin(Activity::Backup);
             self.failure = self.send_part().err();
         }
         if let Some(failure) = &self.failure {

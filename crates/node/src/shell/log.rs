@@ -20,6 +20,8 @@ use crate::event::{Event, WalWrite};
 pub const DISK_FULL_RETRY: Duration = Duration::from_millis(250);
 const PREPARE_BELOW_BYTES: u64 = 8 << 20;
 const PREPARE_RETRY_MS: u64 = 5_000;
+/// A log that needs segments more often than this has large batches, and is limited by the disk's bandwidth.
+const BUSY_SEGMENT_MS: u64 = 4_000;
 
 /// The write-ahead log, used by one thread at a time. Other threads wait for it or use [`LogSpace`].
 pub struct LogWriter {
@@ -32,6 +34,8 @@ pub struct LogWriter {
     is_disk_full: bool,
     /// No segment is preallocated before this time on the node's clock.
     prepare_from_ms: u64,
+    /// A segment that is needed before this time is not filled with zeros.
+    busy_until_ms: u64,
 }
 
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -73,7 +77,7 @@ impl LogWriter {
     /// Creates a writer and its space tracker. `sync` enables fsync.
     pub fn new(wal: Wal, sync: bool) -> (Self, LogSpace) {
         let space = LogSpace::new(&wal);
-        (Self { wal, sync, failed: false, is_disk_full: false, prepare_from_ms: 0 }, space)
+        (Self { wal, sync, failed: false, is_disk_full: false, prepare_from_ms: 0, busy_until_ms: 0 }, space)
     }
 
     /// Appends and syncs the writes. Those that do not fit on the disk stay in `writes`.
@@ -129,11 +133,7 @@ impl LogWriter {
         let error = error.or_else(|| if must_sync { self.wal.sync().err() } else { None });
         self.is_disk_full |= error.is_none() && count < writes.len();
         self.note(space);
-        let prepare = if self.wal.remaining_bytes() < PREPARE_BELOW_BYTES && now_ms >= self.prepare_from_ms {
-            self.wal.prepare_job()
-        } else {
-            None
-        };
+        let prepare = self.prepare_job(now_ms);
         if error.is_some() {
             self.failed = true;
             writes.clear();
@@ -141,6 +141,15 @@ impl LogWriter {
         }
         let event = writes.drain(..count).last().map(|write| Event::Persisted(write.number));
         Written { event, prepare, synced: must_sync, error }
+    }
+
+    fn prepare_job(&mut self, now_ms: u64) -> Option<PrepareJob> {
+        if self.wal.remaining_bytes() >= PREPARE_BELOW_BYTES || now_ms < self.prepare_from_ms {
+            return None;
+        }
+        let job = self.wal.prepare_job()?;
+        let is_busy = now_ms < std::mem::replace(&mut self.busy_until_ms, now_ms + BUSY_SEGMENT_MS);
+        Some(if is_busy { job.without_zeros() } else { job })
     }
 
     pub fn has_failed(&self) -> bool {

@@ -15,6 +15,9 @@ use super::send::skip_ended;
 use super::staging::{Leftovers, Place};
 use super::{CHUNK_BYTES_MAX, FILES_MAX, SnapshotError, SnapshotImport, io_error};
 
+/// Bytes written back at a time. Waiting for the disk after each chunk would limit the rate of the transfer.
+const WRITE_OUT_BYTES: u64 = 4 << 20;
+
 /// Receives one snapshot at a time. A new snapshot replaces the one in progress.
 pub struct SnapshotReceiver {
     place: Place,
@@ -194,8 +197,11 @@ impl Sink {
             None => place.vfs.create(&path).map_err(io_error(&path))?,
         };
         file.write_at(&[data], self.at.offset).map_err(io_error(&path))?;
-        file.write_out(self.at.offset, data.len() as u64);
         let behind = SnapshotPosition { file: self.at.file, offset: self.at.offset + data.len() as u64 };
+        let piece = self.at.offset - self.at.offset % WRITE_OUT_BYTES;
+        if behind.offset >= piece + WRITE_OUT_BYTES {
+            file.write_out(piece, WRITE_OUT_BYTES);
+        }
         if behind.offset == of.bytes {
             file.sync_data().map_err(io_error(&path))?;
         } else {

@@ -13,6 +13,9 @@ use cetera_storage::vfs::File;
 
 use super::CHUNK_BYTES_MAX;
 
+/// Bytes that are requested from the disk at a time, ahead of the chunks.
+const READ_AHEAD_BYTES: u64 = 2 << 20;
+
 /// The open files of a snapshot. They stay readable after being unlinked, and occupy disk space until this is dropped.
 pub struct SnapshotFiles {
     /// Identifies the contents of the files.
@@ -76,6 +79,9 @@ impl SnapshotSend {
         let at = skip_ended(at, self.files.files.iter().map(|(file, _)| file.bytes));
         let Some((of, file)) = self.files.files.get(at.file as usize) else { return Ok(None) };
         let mut data = vec![0; (of.bytes - at.offset).min(CHUNK_BYTES_MAX as u64) as usize];
+        if at.offset.is_multiple_of(READ_AHEAD_BYTES) {
+            file.read_ahead(at.offset, 2 * READ_AHEAD_BYTES);
+        }
         file.read_exact(&mut data, at.offset)?;
         Ok(Some(SnapshotChunk { at: Some(at), data: Bytes::from(data) }))
     }

@@ -2,13 +2,13 @@
 //!
 //! 1. The sender writes a header.
 //! 2. The receiver responds with a start position: zero, or where an earlier transfer stopped.
-//! 3. The sender streams chunks. It pauses after each for as long as the chunk took, up to [`PAUSE_MAX`], so that it
-//!    does not monopolize the disk, CPU or network. A slow receiver applies backpressure through the socket.
+//! 3. The sender streams chunks, and yields its disk to the write-ahead log. A slow receiver applies backpressure
+//!    through the socket.
 //! 4. The receiver verifies the files, sending keepalives, and then confirms. On corruption it closes the connection,
 //!    and the sender starts over.
 //!
-//! Invariant: each side holds only one chunk in memory, apart from the state that the receiver restores. File I/O runs
-//! on blocking threads.
+//! Invariant: each side holds only [`BATCH_CHUNKS`] in memory, apart from the state that the receiver restores. File
+//! I/O runs on blocking threads.
 
 mod etcd;
 
@@ -23,6 +23,7 @@ use cetera_node::event::{Event, Implementation};
 use cetera_node::snapshot::{ReceivedSnapshot, SnapshotReceiver, SnapshotSend};
 use cetera_proto::ceterapb::{PeerMessage, SnapshotChunk, SnapshotHeader, SnapshotPosition};
 use cetera_proto::raftpb;
+use cetera_storage::vfs::background::{Activity, DISK};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
@@ -33,6 +34,7 @@ use crate::frame::{Splitter, whole};
 use crate::lock;
 use crate::metrics::PEERS;
 use crate::metrics::Side;
+use crate::race::race;
 
 /// Fits a header with the maximum number of files.
 const FRAME_BYTES_MAX: usize = 4 << 20;
@@ -42,7 +44,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 const VERIFYING_SIGN_EVERY: Duration = Duration::from_secs(5);
 /// How long an interrupted transfer can be resumed.
 const KEPT_FOR: Duration = Duration::from_secs(10 * 60);
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// Chunks per handoff to a blocking thread. On a busy member, a handoff takes longer than a chunk.
+const BATCH_CHUNKS: usize = 8;
 
 /// Shared by all snapshot connections; only one transfer is active at a time.
 pub(crate) type Receiver = Arc<Mutex<SnapshotReceiver>>;
@@ -53,6 +56,7 @@ pub(crate) async fn send(net: Rc<Net>, snapshot: SnapshotSend) {
     log::info!("sending database snapshot", "remote-peer-id" = log::Hex(to), "bytes" = bytes);
     let started = Instant::now();
     let under_way = PEERS.of(to).snapshot_begins(Side::Sent);
+    let _sending = DISK.begin(Activity::Snapshot);
     let sent = match net.implementation(to) {
         Some(Implementation::Etcd) => etcd::transfer(&net, &snapshot).await,
         _ => transfer(&net, &snapshot).await,
@@ -84,18 +88,31 @@ async fn transfer(net: &Rc<Net>, snapshot: &SnapshotSend) -> io::Result<()> {
     line.write(&header).await?;
     let mut at: SnapshotPosition = line.read().await?;
     loop {
-        let started = Instant::now();
         let reading = snapshot.clone();
-        let Some(chunk) = blocking(move || reading.chunk(at)).await? else { break };
+        let chunks = blocking(move || read_batch(&reading, at)).await?;
+        let Some(last) = chunks.last() else { break };
         // Check only while chunks remain: the receiver may install the snapshot before it confirms here.
         if snapshot.is_cancelled() {
             return Err(io::Error::other("the snapshot is no longer needed"));
         }
-        at = behind(&chunk);
-        line.write(&chunk).await?;
-        tokio::time::sleep(started.elapsed().min(PAUSE_MAX)).await;
+        at = behind(last);
+        for chunk in chunks {
+            line.write(&chunk).await?;
+        }
     }
     await_end(&mut line, files, || snapshot.is_cancelled()).await
+}
+
+fn read_batch(snapshot: &SnapshotSend, mut at: SnapshotPosition) -> io::Result<Vec<SnapshotChunk>> {
+    DISK.yield_to_log();
+    let mut chunks = Vec::new();
+    while chunks.len() < BATCH_CHUNKS
+        && let Some(chunk) = snapshot.chunk(at)?
+    {
+        at = behind(&chunk);
+        chunks.push(chunk);
+    }
+    Ok(chunks)
 }
 
 /// Waits until the receiver has verified all `files`.
@@ -119,6 +136,7 @@ fn behind(chunk: &SnapshotChunk) -> SnapshotPosition {
 /// Receives a snapshot and passes it to the node.
 pub(crate) async fn receive(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>) -> End {
     let under_way = PEERS.of(from).snapshot_begins(Side::Received);
+    let _receiving = DISK.begin(Activity::Snapshot);
     match take(io, from, net).await {
         Ok(()) => {
             under_way.arrived();
@@ -163,9 +181,15 @@ async fn take(io: impl AsyncRead + AsyncWrite + Unpin, from: u64, net: &Rc<Net>)
     );
     line.write(&at).await?;
     while (at.file as usize) < files {
-        let chunk: SnapshotChunk = line.read().await?;
+        let mut chunks: Vec<SnapshotChunk> = vec![line.read().await?];
+        let read = line.read_available(&mut chunks).await;
         let receiver = Arc::clone(&receiver);
-        at = blocking(move || lock(&receiver).chunk(id, &chunk).map_err(io::Error::other)).await?;
+        let write = move || chunks.iter().try_fold(at, |_, chunk| lock(&receiver).chunk(id, chunk));
+        at = blocking(move || write().map_err(io::Error::other)).await?;
+        // The connection may close once everything has arrived.
+        if (at.file as usize) < files {
+            read?;
+        }
     }
     if let Some(received) = blocking(move || lock(&receiver).finish(id).map_err(io::Error::other)).await? {
         log::info!("received database snapshot", "remote-peer-id" = log::Hex(from), "bytes" = bytes);
@@ -241,6 +265,16 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Line<T> {
             self.io.flush().await
         };
         within(PATIENCE, write).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    /// Fills a batch with the chunks that have already arrived.
+    async fn read_available(&mut self, chunks: &mut Vec<SnapshotChunk>) -> io::Result<()> {
+        while chunks.len() < BATCH_CHUNKS
+            && let Some(chunk) = race(async { Some(self.read().await) }, async { None }).await
+        {
+            chunks.push(chunk?);
+        }
+        Ok(())
     }
 
     async fn read<M: Message + Default>(&mut self) -> io::Result<M> {

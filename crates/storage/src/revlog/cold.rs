@@ -7,6 +7,15 @@ use std::sync::Arc;
 use super::{Location, table::Table};
 use crate::vfs::File;
 
+/// A range of this size probably belongs to a sequential read.
+const RUN_BYTES_MIN: u64 = 2 << 10;
+/// More ranges than this belong to random reads.
+const RUNS_MAX: usize = 2;
+/// A sequential read is followed by a request for a multiple of its size, in pieces that the kernel does not truncate.
+const AHEAD_FACTOR: u64 = 128;
+const AHEAD_BYTES_MAX: u64 = 8 << 20;
+const AHEAD_PIECE_BYTES: u64 = 128 << 10;
+
 /// Byte ranges that must be loaded from disk before a read can succeed without blocking.
 #[derive(Clone)]
 pub struct Cold(Vec<(Arc<dyn File>, u64, u64)>);
@@ -18,11 +27,30 @@ impl Cold {
 
     /// Returns those of the records that are not in memory, if any.
     pub(super) fn records(table: &Table, locations: impl IntoIterator<Item = Location>) -> Option<Cold> {
-        let cold = locations.into_iter().filter_map(|location| {
-            let segment = table.get(location.segment).filter(|segment| !segment.is_cached(location))?;
-            Some((segment.file.clone(), u64::from(location.offset), location.record_bytes()))
-        });
-        Some(Cold(cold.collect())).filter(|cold| !cold.0.is_empty())
+        let mut ranges: Vec<(Arc<dyn File>, u64, u64)> = Vec::new();
+        for location in locations {
+            let Some(segment) = table.get(location.segment).filter(|segment| !segment.is_cached(location)) else {
+                continue;
+            };
+            let (offset, bytes) = (u64::from(location.offset), location.record_bytes());
+            match ranges.last_mut() {
+                Some((file, start, len)) if Arc::ptr_eq(file, &segment.file) && *start + *len == offset => {
+                    *len += bytes
+                }
+                _ => ranges.push((segment.file.clone(), offset, bytes)),
+            }
+        }
+        (!ranges.is_empty()).then_some(Cold(ranges))
+    }
+
+    /// Starts to load the bytes after the ranges if they look sequential, so that the disk works while they are used.
+    pub fn read_ahead(&self) {
+        for (file, offset, len) in self.0.iter().filter(|(.., len)| self.0.len() <= RUNS_MAX && *len >= RUN_BYTES_MIN) {
+            let ahead = (len * AHEAD_FACTOR).min(AHEAD_BYTES_MAX);
+            for at in (0..ahead).step_by(AHEAD_PIECE_BYTES as usize) {
+                file.read_ahead(offset + len + at, AHEAD_PIECE_BYTES);
+            }
+        }
     }
 
     /// Loads the ranges, concurrently where the file system can. Blocks on disk I/O.

@@ -98,11 +98,14 @@ pub struct RemoveJob {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     names: Vec<String>,
+    /// Segments that are mostly garbage. Compaction has read them, which made them resident.
+    sparse: Vec<Arc<Segment>>,
 }
 
 impl RemoveJob {
     /// Returns the names of the files. The next open removes any that cannot be unlinked now.
     pub fn run(self) -> Result<Vec<String>, LogError> {
+        self.sparse.iter().for_each(|segment| segment.release_pages());
         let remove = |name: &String| self.vfs.remove(&self.dir.join(name)).map_err(LogError::io(name, "remove"));
         let results: Vec<_> = self.names.iter().map(remove).collect();
         results.into_iter().collect::<Result<(), _>>().map(|()| self.names)
@@ -199,18 +202,20 @@ impl RevLog {
     /// readers keep their open files.
     pub fn take_retired(&mut self, durable: &LogManifest) -> Option<RemoveJob> {
         self.unlinked.retain(|segment| segment.strong_count() > 0);
-        let mut names = Vec::new();
+        let (mut names, mut sparse) = (Vec::new(), Vec::new());
         for retired in self.retired.extract_if(.., |it| !it.relocating && it.generation <= durable.generation) {
             let name = &retired.segment.name;
             assert!(!durable.names(retired.segment.id), "{name} was retired but a later manifest lists it");
             names.push(name.clone());
             self.unlinked.push(Arc::downgrade(&retired.segment));
+            sparse.push(retired.segment);
         }
         if names.is_empty() {
             return None;
         }
         self.publish(self.table.segments.clone());
-        Some(RemoveJob { vfs: self.vfs.clone(), dir: self.dir.clone(), names })
+        sparse.extend(self.table.segments.iter().filter(|it| it.live() < it.end() / 4).cloned());
+        Some(RemoveJob { vfs: self.vfs.clone(), dir: self.dir.clone(), names, sparse })
     }
 
     /// Runs the job of [`RevLog::take_retired`] at once.
@@ -307,6 +312,7 @@ impl RewritePlan {
                 })?;
                 output.write()?;
             }
+            old.release_pages();
         }
         output.close()?;
         if !output.new.is_empty() {

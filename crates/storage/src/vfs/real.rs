@@ -17,14 +17,14 @@ use std::{
     sync::{
         Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering},
-        mpsc,
     },
 };
 
 use memmap2::{Advice, Mmap, MmapOptions, UncheckedAdvice};
 use rustix::io::Errno;
 
-use super::{File, Lock, Vfs, direct::Direct, unreadable::GuardedMap};
+use super::background::DISK;
+use super::{File, Lock, Vfs, closer::close_later, direct::Direct, unreadable::GuardedMap};
 
 /// Maximum number of slices per `pwritev` call, which is the kernel's limit.
 const MAX_IO_SLICES: usize = 1024;
@@ -40,8 +40,8 @@ const MAP_CLASSES: usize = 32;
 /// Number of bytes that [`File::load`] reads at a time.
 #[cfg(target_os = "linux")]
 const LOAD_CHUNK_BYTES: usize = 64 << 10;
-/// Maximum number of files that wait to be closed.
-const CLOSING_FILES_MAX: usize = 256;
+/// Size from which a file is closed in the background.
+const LARGE_FILE_BYTES: u64 = 1 << 20;
 
 /// The files contain all client data, so only their owner has access (etcd `PrivateFileMode`, `PrivateDirMode`).
 const FILE_MODE: u32 = 0o600;
@@ -128,24 +128,13 @@ struct RealLock {
 
 impl Lock for RealLock {}
 
-/// Closes a file on another thread. The last close of an unlinked file waits for the file system to free its blocks,
-/// and any reader can be the last one.
-fn close_later(file: fs::File, maps: Vec<GuardedMap>) {
-    static CLOSER: OnceLock<mpsc::SyncSender<(fs::File, Vec<GuardedMap>)>> = OnceLock::new();
-    let closer = CLOSER.get_or_init(|| {
-        let (closer, files) = mpsc::sync_channel(CLOSING_FILES_MAX);
-        let _ = std::thread::Builder::new().name("cetera-close".into()).spawn(move || files.into_iter().for_each(drop));
-        closer
-    });
-    // If the queue is full or the thread did not start, the file is closed here.
-    let _ = closer.try_send((file, maps));
-}
-
 impl Drop for RealFile {
     fn drop(&mut self) {
-        // Only mapped files are shared with the threads that serve clients.
+        // Close the second descriptor first, so that it is not the last.
+        self.direct = Mutex::default();
+        let is_large = *self.len.get_mut() >= LARGE_FILE_BYTES;
         let maps: Vec<_> = self.maps.iter_mut().filter_map(OnceLock::take).collect();
-        if let Some(file) = self.file.take().filter(|_| !maps.is_empty()) {
+        if let Some(file) = self.file.take().filter(|_| is_large || !maps.is_empty()) {
             close_later(file, maps);
         }
     }
@@ -269,6 +258,7 @@ impl File for RealFile {
     fn write_out(&self, offset: u64, len: u64) {
         use std::os::fd::AsRawFd as _;
 
+        DISK.yield_to_log();
         let all = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
         // SAFETY: the call takes only an open file descriptor and integers.
         let done = unsafe { libc::sync_file_range(self.file().as_raw_fd(), offset as i64, len as i64, all) };

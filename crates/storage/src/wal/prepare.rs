@@ -16,6 +16,7 @@ pub struct PrepareJob {
     pub(super) header: SegmentHeader,
     pub(super) segment_bytes: u64,
     pub(super) spare: Option<Spare>,
+    pub(super) writes_zeros: bool,
 }
 
 /// The outcome of a [`PrepareJob`], for `Wal::install`.
@@ -24,10 +25,16 @@ pub struct Prepared {
 }
 
 impl PrepareJob {
-    /// Runs the job. Recycling a file costs two syncs; a new file is first filled with zeros in pieces. Calls `rest`
+    /// Only reserves the space of a new file. Zeros make small syncs faster, but double the bytes that the log writes.
+    pub fn without_zeros(self) -> Self {
+        Self { writes_zeros: false, ..self }
+    }
+
+    /// Runs the job. Recycling a file costs two syncs; a new file may be filled with zeros in pieces. Calls `rest`
     /// after each piece, so that the caller can yield the disk to the log's more urgent writes.
     pub fn run(self, mut rest: impl FnMut()) -> Prepared {
-        let Self { vfs, dir, header, segment_bytes, spare } = self;
-        Prepared { segment: segment::make(&*vfs, &dir, &header, segment_bytes, spare, Fill::Zeros(&mut rest)) }
+        let Self { vfs, dir, header, segment_bytes, spare, writes_zeros } = self;
+        let fill = if writes_zeros { Fill::Zeros(&mut rest) } else { Fill::Reserve };
+        Prepared { segment: segment::make(&*vfs, &dir, &header, segment_bytes, spare, fill) }
     }
 }

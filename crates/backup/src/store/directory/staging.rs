@@ -20,12 +20,15 @@ const STALE_AFTER: Duration = Duration::from_secs(6 * 3600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
 /// A concurrent delete can remove a directory between its creation and that of the file in it.
 const CREATE_ATTEMPTS: usize = 5;
+/// A large object is synced in pieces of this size, because one long sync would stall a log on the same disk.
+const SYNC_BYTES: usize = 4 << 20;
 
 /// An object that is being written. Dropping it removes the staging file.
 pub(super) struct Staged {
     file: File,
     name: Name,
     target: PathBuf,
+    unsynced_bytes: usize,
 }
 
 /// Removes a staging file when dropped. That follows the close, because NFS keeps a file that is deleted while open.
@@ -46,17 +49,22 @@ impl Staged {
         };
         let is_final = |result: &io::Result<_>| !result.as_ref().is_err_and(|it| it.kind() == ErrorKind::NotFound);
         let file = (1..CREATE_ATTEMPTS).map(|_| create()).find(is_final).unwrap_or_else(create);
-        Ok(Self { file: file.map_err(|error| name.fail(error))?, name, target })
+        Ok(Self { file: file.map_err(|error| name.fail(error))?, name, target, unsynced_bytes: 0 })
     }
 
     pub(super) fn append(mut self, data: &[u8]) -> Result<Self, Failure> {
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.file.sync_data().map_err(|error| self.name.fail(error))?;
+            self.unsynced_bytes = 0;
+        }
+        self.unsynced_bytes += data.len();
         self.file.write_all(data).map_err(|error| self.name.fail(error))?;
         Ok(self)
     }
 
     pub(super) fn publish(self, mode: Mode) -> Result<(), Failure> {
         self.file.sync_all().map_err(|error| self.name.fail(error))?;
-        let Self { file, name, target } = self;
+        let Self { file, name, target, .. } = self;
         drop(file);
         let published = match mode {
             Mode::Replace => fs::rename(&name.path, &target),
@@ -141,7 +149,8 @@ mod tests {
             fs::write(file, "data").unwrap();
         }
         let name = Name { root: Arc::new(Root::new(dir.path().to_owned(), true)), path: files[1].clone() };
-        let staged = Staged { file: File::create("/dev/full").unwrap(), name, target: files[2].clone() };
+        let staged =
+            Staged { file: File::create("/dev/full").unwrap(), name, target: files[2].clone(), unsynced_bytes: 0 };
         let failure = staged.append(b"data").err().unwrap();
         assert_eq!(failure.of("write", "a\nb").message, r"cannot write a\nb: the disk is full");
         assert_eq!(files.map(|file| file.exists()), [false, false, true]);

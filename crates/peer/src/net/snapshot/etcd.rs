@@ -3,14 +3,15 @@
 //! Invariant: a canceled or failed transfer ends short of its declared length, so etcd discards it.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cetera_interop::rafthttp::{Connection, Outlet};
 use cetera_interop::snapshot::SnapshotBody;
 use cetera_net::timeout::within;
 use cetera_node::snapshot::SnapshotSend;
+use cetera_storage::vfs::background::DISK;
 
-use super::{PATIENCE, PAUSE_MAX, blocking};
+use super::{PATIENCE, blocking};
 use crate::dial::DialError;
 use crate::kind::Kind;
 use crate::net::Net;
@@ -55,12 +56,14 @@ fn failure(error: &DialError) -> io::Error {
     io::Error::other(error.to_string())
 }
 
-/// Writes the body with the same pacing as a native transfer.
 async fn write(mut body: SnapshotBody, outlet: Outlet, net: &Net, snapshot: &SnapshotSend) -> io::Result<()> {
     loop {
-        let started = Instant::now();
         let piece;
-        (piece, body) = blocking(move || Ok((body.next_piece()?, body))).await?;
+        (piece, body) = blocking(move || {
+            DISK.yield_to_log();
+            Ok((body.next_piece()?, body))
+        })
+        .await?;
         let Some(piece) = piece else { return Ok(()) };
         if snapshot.is_cancelled() || !net.speaks_etcd() {
             return Err(io::Error::other("the snapshot is no longer needed"));
@@ -69,6 +72,5 @@ async fn write(mut body: SnapshotBody, outlet: Outlet, net: &Net, snapshot: &Sna
             // The request has ended, and its result says how.
             return Ok(());
         }
-        tokio::time::sleep(started.elapsed().min(PAUSE_MAX)).await;
     }
 }
