@@ -35,10 +35,6 @@ impl Garbage {
         self.histories.push_back(history);
     }
 
-    pub(crate) fn first(&self) -> Option<Location> {
-        self.iter().next()
-    }
-
     pub(crate) fn pop(&mut self) {
         if self.gone < self.named.len() {
             self.gone += 1;

@@ -1,6 +1,6 @@
 //! Runs compaction in background slices, and tracks the requests that wait for it and its hash jobs (D-4).
 
-use cetera_mvcc::{LogError, Store};
+use cetera_mvcc::{LogError, Store, StoreRewrite};
 
 use crate::event::{Rejection, Reply, Ticket};
 use crate::limits;
@@ -15,6 +15,8 @@ pub(crate) struct Compaction {
     stale_hashes: usize,
     /// Slices completed since compaction last triggered a publish.
     hidden_slices: u32,
+    /// The last finished pass after which nothing was left to rewrite.
+    rewritten: Option<i64>,
 }
 
 impl Compaction {
@@ -28,6 +30,20 @@ impl Compaction {
             self.hidden_slices = 0;
         }
         Ok(shows)
+    }
+
+    /// Plans a rewrite. The garbage of a pass waits until it ends, or a rewrite would copy records that the pass is
+    /// about to drop.
+    pub(crate) fn plan_rewrite(&mut self, store: &mut Store) -> Option<StoreRewrite> {
+        let finished = Some(store.compaction_finished());
+        if store.is_compacting() && self.rewritten == finished && !store.log().is_low_on_space() {
+            return None;
+        }
+        let plan = store.plan_rewrite(limits::REWRITE_BYTES_MAX);
+        if plan.is_none() && !store.is_relocating() && !store.log().waits_for_checkpoint() {
+            self.rewritten = finished;
+        }
+        plan
     }
 
     /// Registers a request that waits for compaction to finish.

@@ -259,6 +259,9 @@ impl Job {
             }
             Self::Load(cold, loader) => {
                 cold.load();
+                if loader == Loader::Slices {
+                    cold.read_ahead();
+                }
                 JobDone::Loaded(loader)
             }
             Self::RemoveSegments(job) => match job.run() {

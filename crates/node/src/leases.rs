@@ -121,6 +121,10 @@ impl Leases {
         self.records = Records::default();
     }
 
+    pub(crate) fn may_expire_by(&self, at_ms: u64) -> bool {
+        self.lessor.may_expire_by(at_ms)
+    }
+
     /// Suspends expiry until `until_ms`.
     pub(crate) fn hold(&mut self, until_ms: u64) {
         self.lessor.hold(until_ms);

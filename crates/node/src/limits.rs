@@ -95,10 +95,14 @@ pub const READ_RETRY_MS: u64 = 500;
 /// For inactive lagging members, checkpointed entries may occupy 1/`SILENT_LOG_SHARE` of the write-ahead log's size
 /// limit.
 pub const SILENT_LOG_SHARE: u64 = 16;
-/// The same divisor for members that are catching up and for snapshot receivers. A snapshot is useful only if the log
+/// The most that they may occupy, whatever that limit.
+pub const SILENT_LOG_BYTES_MAX: u64 = 256 << 20;
+/// The divisor for members that are catching up and for snapshot receivers. A snapshot is useful only if the log
 /// still continues from it, however long the transfer takes. With [`CHECKPOINT_LOG_BYTES_MAX`], this leaves space for
 /// new entries.
 pub const FOLLOWING_LOG_SHARE: u64 = 2;
+/// Within that share, they may have twice the store's size, because a larger snapshot takes longer, but at least this.
+pub const FOLLOWING_LOG_BYTES_MIN: u64 = 2 << 30;
 /// Entries retained for inactive members may also take at most 1/`SILENT_SPACE_SHARE` of the disk space that the log
 /// could use without reaching the reserve.
 pub const SILENT_SPACE_SHARE: u64 = 4;
@@ -137,6 +141,9 @@ pub const IN_FLIGHT_SHARE: usize = 4;
 
 /// Unwritten revision log bytes at which they are written without waiting for the next tick.
 pub const RECORDS_WRITE_BYTES: u64 = 256 << 10;
+
+/// The longest interval between an idle sole member's ticks, whatever its election timeout.
+pub const IDLE_TICK_MS_MAX: u64 = 1_000;
 
 /// Sync latency at which a disk is slow, if it lasts for an election timeout.
 pub const SLOW_SYNC_MS: u64 = 100;

@@ -68,6 +68,7 @@ use crate::history::Peers;
 use crate::job::Job;
 use crate::leader::Leader;
 use crate::leases::Leases;
+use crate::limits;
 use crate::log_writes::LogWrites;
 use crate::migration::Migration;
 use crate::nospace::SpaceMonitor;
@@ -279,6 +280,19 @@ impl Node {
         self.group.is_alone()
     }
 
+    /// Returns how long the next tick may be postponed if no event arrives. A sole member sends no heartbeats, so it
+    /// needs prompt ticks only for its disk and its leases. A longer delay would look like a process pause.
+    pub(crate) fn tick_slack_ms(&self) -> u64 {
+        let interval_ms = self.config.election_ms.saturating_sub(self.config.tick_ms).min(limits::IDLE_TICK_MS_MAX);
+        let is_idle = self.published.is_alone
+            && self.leads()
+            && self.backlog_room() == self.config.backlog_bytes
+            && !self.disks.is_slow()
+            && self.writes.latency_ms(self.now_ms) < limits::SLOW_SYNC_MS
+            && !self.leases.may_expire_by(self.now_ms + interval_ms);
+        if is_idle { interval_ms.saturating_sub(self.config.tick_ms) } else { 0 }
+    }
+
     /// Returns the program that `member` ran when it was last connected, or `None` if it has not been connected since
     /// this member started.
     pub fn implementation(&self, member: u64) -> Option<Implementation> {
@@ -291,7 +305,7 @@ impl Node {
     /// Reports the free space above the reserve on the write-ahead log's disk, and whether the store's disk is nearly
     /// full. If it is, the node reclaims space that it would otherwise leave.
     pub fn set_disk_space(&mut self, wal_spare_bytes: i64, is_low: bool) {
-        self.retention.set_spare_bytes(wal_spare_bytes);
+        self.retention.set_sizes(wal_spare_bytes, self.state.store().log().live_bytes());
         self.state.store_mut().set_low_on_space(is_low);
     }
 

@@ -375,7 +375,8 @@ fn open_or_create(vfs: &Arc<dyn Vfs>, dir: &Path, start: Start, make: bool) -> R
     let next_log = remove_leftovers(vfs.as_ref(), &data_dir, checkpoint)?;
     let snapshots = SnapshotReceiver::new(vfs.clone(), &data_dir, start.log, start.limits, next_log);
     let kept = |share| start.laggard_log_bytes.unwrap_or(start.wal.max_bytes / share);
-    let silent_bytes = start.silent_log_bytes.unwrap_or_else(|| kept(limits::SILENT_LOG_SHARE));
+    let silent_bytes =
+        start.silent_log_bytes.unwrap_or_else(|| kept(limits::SILENT_LOG_SHARE).min(limits::SILENT_LOG_BYTES_MAX));
     let following_bytes = kept(limits::FOLLOWING_LOG_SHARE);
     let disk = Disk {
         wal: reader,

@@ -25,6 +25,8 @@ pub(crate) struct Retention {
     following_bytes: u64,
     /// The size that the log could have without reaching the disk's reserve, as last measured.
     space_bytes: u64,
+    /// The size of the store at that time.
+    store_bytes: u64,
     pub(crate) unarchived: Option<Unarchived>,
     /// Whether any checkpointed entries are currently retained.
     pub(crate) holds: bool,
@@ -32,16 +34,18 @@ pub(crate) struct Retention {
 
 impl Retention {
     pub(crate) fn new(wal: WalReader, silent_bytes: u64, following_bytes: u64, unarchived: Option<Unarchived>) -> Self {
-        Self { wal, silent_bytes, following_bytes, space_bytes: u64::MAX, unarchived, holds: false }
+        Self { wal, silent_bytes, following_bytes, space_bytes: u64::MAX, store_bytes: 0, unarchived, holds: false }
     }
 
-    /// Records the free space above the reserve, which is negative if the reserve is in use.
-    pub(crate) fn set_spare_bytes(&mut self, spare_bytes: i64) {
+    /// Records the free space above the reserve, which is negative if the reserve is in use, and the store's size.
+    pub(crate) fn set_sizes(&mut self, spare_bytes: i64, store_bytes: u64) {
+        self.store_bytes = store_bytes;
         self.space_bytes = self.wal.bytes_from(1).saturating_add_signed(spare_bytes);
     }
 
     pub(crate) fn following_bytes(&self) -> u64 {
-        self.following_bytes.min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE)
+        let needed = limits::FOLLOWING_LOG_BYTES_MIN.max(2 * self.store_bytes);
+        needed.min(self.following_bytes).min(self.space_bytes / limits::FOLLOWING_SPACE_SHARE)
     }
 
     /// Returns whether the log is larger than the free disk space warrants.
@@ -85,5 +89,27 @@ impl Retention {
             if self.wal.bytes_from(middle + 1) <= bytes { high = middle } else { low = middle + 1 }
         }
         high
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cetera_storage::vfs::MemoryVfs;
+    use cetera_storage::wal::{Wal, WalOptions};
+
+    use super::*;
+
+    #[test]
+    fn a_larger_store_retains_more_log_within_the_disk_and_the_limit() {
+        let options = WalOptions { segment_bytes: 8_192, ..WalOptions::default() };
+        let limit = options.max_bytes / limits::FOLLOWING_LOG_SHARE;
+        let wal = Wal::create(Arc::new(MemoryVfs::new()), "/wal".as_ref(), options, Default::default()).unwrap();
+        let mut retention = Retention::new(wal.reader(), 0, limit, None);
+        for (spare_gib, store_gib, retained_gib) in [(100, 0, 2), (100, 3, 6), (100, 20, 8), (6, 20, 3)] {
+            retention.set_sizes(spare_gib << 30, store_gib << 30);
+            assert_eq!(retention.following_bytes(), retained_gib << 30);
+        }
     }
 }

@@ -59,6 +59,22 @@ pub enum SteppedBy {
     OtherThread,
 }
 
+/// A part of a step.
+#[derive(Copy, Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub enum Phase {
+    /// Processing events, and producing messages and log writes.
+    Replication,
+    /// The same, in a step that installs another member's state.
+    Install,
+    Apply,
+    /// Serving reads and leases, and starting jobs.
+    Bookkeeping,
+    /// The same, in a step that runs a background slice.
+    Compaction,
+    /// Publishing the state, delivering replies and freeing the previous state.
+    Publish,
+}
+
 /// The operations that a turn delegates to the server or the simulator. None may block.
 pub trait Environment {
     /// Returns the monotonic time since an arbitrary fixed point.
@@ -83,6 +99,9 @@ pub trait Environment {
 
     /// Records a step's metrics. `took` is the time spent applying committed entries.
     fn tally(&mut self, _tally: &Tally, _took: Duration) {}
+
+    /// Records that a turn took `took`, more of it in `longest` than in any other phase.
+    fn timed(&mut self, _took: Duration, _longest: Phase) {}
 
     /// Called after each half of a step, before its effects are performed, so that tests can inspect the node.
     fn stepped(&mut self, _node: &Node, _effects: &Effects) {}

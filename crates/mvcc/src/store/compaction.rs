@@ -83,12 +83,12 @@ impl Store {
         Ok(sum)
     }
 
-    /// Runs one slice of the pass, visiting or dropping about `max_records` records, or fewer if they are large.
+    /// Runs one slice of the pass, dropping and visiting up to `max_records` records each, or fewer if they are large.
     /// Returns whether work remains. The pass can be resumed after an error.
     ///
     /// If the log defers its writes, this never waits for the disk, and fails with [`LogError::Cold`] instead.
     pub fn compaction_step(&mut self, max_records: usize) -> Result<bool, LogError> {
-        let dropped = self.drop_garbage(max_records)?;
+        self.drop_garbage(max_records)?;
         if !self.garbage.is_empty() {
             return Ok(true);
         }
@@ -100,7 +100,7 @@ impl Store {
         let pass = pass.unwrap_or(Pass { target: watermark, next: Some(start) });
         self.compaction.pass = Some(pass);
         if let Some(next) = pass.next {
-            let next = self.visit(pass.target, next, max_records.saturating_sub(dropped).max(1))?;
+            let next = self.visit(pass.target, next, max_records.max(1))?;
             self.compaction.pass = Some(Pass { next, ..pass });
             if next.is_some() || !self.garbage.is_empty() {
                 return Ok(true);
@@ -158,26 +158,22 @@ impl Store {
     }
 
     /// Releases up to `max_records` queued records from the log, and accumulates their hashes for the end of the pass.
-    pub(crate) fn drop_garbage(&mut self, max_records: usize) -> Result<usize, LogError> {
-        let mut ahead = 0;
-        self.load(self.garbage.iter().take(max_records).take_while(|location| {
-            ahead += location.record_bytes();
-            ahead - location.record_bytes() < SLICE_BYTES
-        }))?;
-        let (mut count, mut bytes) = (0, 0);
-        while count < max_records
-            && bytes < SLICE_BYTES
-            && let Some(location) = self.garbage.first()
-        {
+    pub(crate) fn drop_garbage(&mut self, max_records: usize) -> Result<(), LogError> {
+        let mut bytes = 0;
+        let slice = self.garbage.iter().take(max_records).take_while(|location| {
+            bytes += location.record_bytes();
+            bytes - location.record_bytes() < SLICE_BYTES
+        });
+        let slice: Vec<Location> = slice.collect();
+        self.load(slice.iter().copied())?;
+        for location in slice {
             let hash =
                 self.log.read(location, |record| record_hash(record.revision, record.tombstone, record.payload))?;
             self.compaction.dropped = self.compaction.dropped.wrapping_add(hash);
             self.log.release(location);
             self.garbage.pop();
-            count += 1;
-            bytes += location.record_bytes();
         }
-        Ok(count)
+        Ok(())
     }
 
     /// Ensures that a slice's records are in memory, or fails with [`LogError::Cold`] if the writer must not block.

@@ -214,6 +214,10 @@ impl Lessor {
         self.excluded_until_ms = self.excluded_until_ms.max(to_ms);
     }
 
+    pub(super) fn may_expire_by(&self, at_ms: u64) -> bool {
+        self.wheel.first_key_value().is_some_and(|(slot, _)| slot * SLOT_MS <= self.clock(at_ms))
+    }
+
     fn clock(&self, node_ms: u64) -> u64 {
         node_ms.saturating_sub(self.excluded_ms)
     }

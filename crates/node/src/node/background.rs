@@ -79,7 +79,7 @@ impl Node {
         // Slices have stopped after corruption, so the index would never be updated for a rewrite.
         if !self.health.has_hit_corruption()
             && self.checkpoints.may_rewrite(self.now_ms)
-            && let Some(job) = self.state.store_mut().plan_rewrite(limits::REWRITE_BYTES_MAX)
+            && let Some(job) = self.compaction.plan_rewrite(self.state.store_mut())
         {
             self.checkpoints.rewriting();
             effects.jobs.push(Job::Rewrite(Box::new(job)));

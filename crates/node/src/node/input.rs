@@ -207,7 +207,7 @@ impl Node {
     fn tick(&mut self, now_ms: u64, effects: &mut Effects) {
         let now_ms = now_ms.max(self.now_ms);
         self.end_stall(now_ms);
-        // A running node is stepped on every tick.
+        // A running node with a write in flight is stepped on every tick.
         if now_ms - self.now_ms > 2 * self.config.tick_ms {
             self.writes.exclude(now_ms - self.now_ms);
         }

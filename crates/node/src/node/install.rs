@@ -30,6 +30,11 @@ use crate::job::{CatchUp, Job};
 use crate::snapshot::PreparedSnapshot;
 
 impl Node {
+    /// Returns whether the current step has replaced the state.
+    pub(crate) fn is_installing(&self) -> bool {
+        self.state_replaced
+    }
+
     /// Returns whether `message` announces a snapshot beyond this member's commit index.
     pub(super) fn is_new_snapshot(&self, message: &raftpb::Message) -> bool {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());

@@ -7,7 +7,7 @@ use cetera_storage::revlog::WriteJob;
 
 use super::due::Due;
 use super::log_space::{proposed_bytes, write_bytes};
-use super::{Environment, SteppedBy};
+use super::{Environment, Phase, SteppedBy};
 use crate::event::{Effects, Event, Fatal, Rejection, Reply};
 use crate::job::{Job, JobDone};
 use crate::node::Node;
@@ -32,6 +32,8 @@ pub struct Stepper {
     events: Vec<Event>,
     /// The effects of a slow step that another thread began and the node thread must finish.
     begun: Option<Effects>,
+    /// The duration of the first half of the current step.
+    first_half: (Duration, Phase),
 }
 
 impl Stepper {
@@ -45,6 +47,7 @@ impl Stepper {
             is_measuring: false,
             events: Vec::new(),
             begun: None,
+            first_half: (Duration::ZERO, Phase::Replication),
         }
     }
 
@@ -92,6 +95,7 @@ impl Stepper {
         let mut events = std::mem::take(&mut self.events);
         env.take(&mut events);
         let now = env.now();
+        self.due.has_had_events |= !events.is_empty();
         let slice = by == SteppedBy::NodeThread && self.due.is_slice(now, events.is_empty());
         if by == SteppedBy::NodeThread {
             self.run_timers(now, env);
@@ -110,6 +114,8 @@ impl Stepper {
         self.events = events;
         env.stepped(&self.node, &effects);
         self.send_and_log(&mut effects, env);
+        self.first_half =
+            (env.now() - now, if self.node.is_installing() { Phase::Install } else { Phase::Replication });
         if by == SteppedBy::OtherThread && effects.is_slow {
             self.begun = Some(effects);
             return Ok(self.due());
@@ -139,8 +145,15 @@ impl Stepper {
         let ended = env.now();
         let wake = effects.wake_ms.map(|at| ended + Duration::from_millis(at.saturating_sub(env.now_ms())));
         self.due.stepped((began, ended), effects.more, slice, wake);
+        self.due.tick_slack = Duration::from_millis(if self.disk_low { 0 } else { self.node.tick_slack_ms() });
         env.stepped(&self.node, &effects);
-        self.perform_effects(effects, env)
+        self.perform_effects(effects, env)?;
+        let done = env.now();
+        let rest = if slice { Phase::Compaction } else { Phase::Bookkeeping };
+        let phases = [(applied - began, Phase::Apply), (ended - applied, rest), (done - ended, Phase::Publish)];
+        let (_, longest) = phases.into_iter().fold(self.first_half, Ord::max);
+        env.timed(self.first_half.0 + (done - began), longest);
+        Ok(())
     }
 
     fn run_timers(&mut self, now: Duration, env: &mut impl Environment) {

@@ -177,6 +177,36 @@ fn a_sole_member_serves_reads_while_a_write_waits_for_its_sync() {
 }
 
 #[test]
+fn only_an_idle_sole_member_ticks_slowly() {
+    assert_eq!(member(3).0.due(), TICK);
+    let (mut stepper, mut env) = member(1);
+    assert_eq!(stepper.due(), 9 * TICK);
+    env.inbox.submit(propose(1));
+    assert_eq!(stepper.turn(SteppedBy::OtherThread, &mut env).expect("a turn"), TICK);
+}
+
+#[test]
+fn an_idle_sole_member_expires_a_lease_on_time() {
+    let (mut stepper, mut env) = member(1);
+    env.now = 3 * TICK;
+    let lease_grant = Some(pb::LeaseGrantRequest { id: 1, ttl: 2 }.into());
+    let request = pb::InternalRaftRequest { put: None, lease_grant, ..put(1) }.encode_to_vec().into();
+    env.inbox.send(Event::Propose(vec![Proposal { ticket: Ticket { frontend: 0, slot: 1 }, id: 1, request }]));
+    stepper.turns(&mut env).expect("turns");
+    let persisted = env.sync().expect("it was written");
+    env.inbox.send(persisted);
+    stepper.turns(&mut env).expect("turns");
+    for _ in 0..60 {
+        if env.queue.is_empty() {
+            env.now = stepper.due();
+            stepper.turns(&mut env).expect("turns");
+        }
+    }
+    // The deadline of 2,030 ms is rounded up to a slot of the lessor's wheel.
+    assert_eq!((env.now_ms(), env.queue.len()), (2_100, 1));
+}
+
+#[test]
 fn a_proposal_is_rejected_without_side_effects_if_the_log_is_full() {
     let (mut stepper, mut env) = member(1);
     env.has_log_space = false;
