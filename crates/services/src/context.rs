@@ -56,6 +56,8 @@ pub(crate) struct Context<N> {
     /// This batch's output for the node.
     pub(crate) outbox: Outbox,
     pub(crate) counts: Counts,
+    /// The revision at the last linearizable read of a single key.
+    pub(crate) read_revision: i64,
     /// The time at which this batch started to read its first range.
     pub(crate) range_started_at: Option<Duration>,
     /// Responses are encoded here and split off.
@@ -93,6 +95,7 @@ impl<N: NodeAccess> Context<N> {
             out: Vec::new(),
             outbox: Outbox::default(),
             counts: Counts::default(),
+            read_revision: 0,
             range_started_at: None,
             arena: BytesMut::with_capacity(ARENA_BYTES),
             proposals_arena: BytesMut::with_capacity(ARENA_BYTES),

@@ -36,6 +36,9 @@ use crate::watch::{LOAD_CALL, WatchService};
 const HELD_MESSAGES_MAX: usize = 64;
 const HELD_BYTES_MAX: usize = 64 << 10;
 
+/// The most entries between two turns at which a thread may keep its view for a slow tick.
+const QUIET_ENTRIES_MAX: u64 = 100;
+
 pub struct RpcServices<N> {
     cx: Context<N>,
     admission: Admission,
@@ -44,6 +47,8 @@ pub struct RpcServices<N> {
     kv: Kv,
     lease: Lease,
     pub(crate) watch: WatchService,
+    /// Whether the member was applying many writes at the last tick. They copy what an old view still uses.
+    is_member_busy: bool,
     cluster: Cluster,
     maintenance: Maintenance,
     auth: Auth,
@@ -93,6 +98,7 @@ impl<N: NodeAccess> RpcServices<N> {
             kv: Kv::default(),
             lease: Lease::default(),
             watch,
+            is_member_busy: false,
             cluster: Cluster::default(),
             maintenance: Maintenance::default(),
             auth: Auth,
@@ -392,7 +398,9 @@ impl<N: NodeAccess> Services for RpcServices<N> {
     }
 
     fn tick(&mut self, now_ms: u64, out: &mut Vec<Outbound>) {
+        let applied_before = self.cx.published.applied_index;
         self.begin(out);
+        self.is_member_busy = self.cx.published.applied_index > applied_before + QUIET_ENTRIES_MAX;
         for call in self.admission.leaderless(&self.cx, now_ms) {
             self.cancel(call);
             self.cx.finish(call, Error::NoLeader);
@@ -415,6 +423,23 @@ impl<N: NodeAccess> Services for RpcServices<N> {
 
     fn pending(&self) -> bool {
         self.watch.pending() || self.kv.pending()
+    }
+
+    fn next_turn(&self) -> Option<std::time::Duration> {
+        let at_ms = self.watch.follow_up_ms()?;
+        Some(std::time::Duration::from_millis(at_ms.saturating_sub(self.cx.node.now_ms())))
+    }
+
+    fn is_quiet(&self) -> bool {
+        let published = &self.cx.published;
+        let is_healthy = published.leader != 0 && published.staleness(self.cx.node.now_ms()).is_none();
+        is_healthy
+            && !self.is_member_busy
+            && self.watch.is_quiet()
+            && self.kv.is_quiet()
+            && self.health.is_quiet()
+            && self.lock.is_quiet()
+            && self.election.is_quiet()
     }
 
     fn turn(&mut self, out: &mut Vec<Outbound>) {

@@ -110,6 +110,11 @@ impl Election {
         self.queue.tick(cx);
     }
 
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.queue.is_quiet()
+    }
+
     /// Runs `does` in a transaction, provided that the key's create revision is still `rev`.
     fn start_as_leader<N: NodeAccess>(
         &mut self,

@@ -40,6 +40,11 @@ impl Health {
             }
         }
     }
+
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.watchers.is_empty()
+    }
 }
 
 impl<N: NodeAccess> Service<N> for Health {

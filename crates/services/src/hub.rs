@@ -22,6 +22,7 @@
 
 mod catch_up;
 mod encode;
+mod follow_up;
 mod intervals;
 mod large;
 mod loads;
@@ -47,6 +48,7 @@ use cetera_proto::watch::{DUPLICATE_ID, RESERVED_ID, resumable_revision};
 
 use self::encode::Head;
 pub use self::encode::Origin;
+use self::follow_up::FollowUps;
 use self::loads::{Loads, Reader};
 use self::ring::Ring;
 pub use self::table::StreamKey;
@@ -225,6 +227,7 @@ pub struct Hub {
     key_bytes: usize,
     /// Streams whose progress request is waiting for changes in flight or for a watcher to catch up.
     progress_requests: Vec<u32>,
+    follow_ups: FollowUps,
     /// The time of each stream's next progress notification.
     notify: BTreeSet<(u64, u32)>,
     now_ms: u64,
@@ -262,6 +265,7 @@ impl Hub {
             is_backlogged: false,
             key_bytes: 0,
             progress_requests: Vec::new(),
+            follow_ups: FollowUps::default(),
             notify: BTreeSet::new(),
             now_ms: 0,
             turn: 0,
@@ -346,6 +350,7 @@ impl Hub {
         if let Some(at) = closed.notify_at_ms {
             self.notify.remove(&(at, stream.0));
         }
+        self.follow_ups.streams.remove(&stream.0);
         self.transferring.remove(&stream.0);
         self.loads.remove(Reader::Stream(stream.0));
         if closed.is_scheduled {
@@ -516,7 +521,7 @@ impl Hub {
             }
             let quiet = watcher.flags & QUIET != 0;
             watcher.flags |= QUIET;
-            if quiet && watcher.state == State::Live && watcher.start <= revision + 1 && !is_blocked {
+            if quiet && watcher.may_be_notified(revision) && !is_blocked {
                 let head = Head::new(&self.origin, revision).id(*id);
                 sink.response(StreamKey(stream), head.bytes(), &Bytes::new());
             }

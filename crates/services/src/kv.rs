@@ -130,6 +130,11 @@ impl Kv {
         self.responses.tick(cx);
     }
 
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.responses.is_quiet()
+    }
+
     /// Starts a read. A linearizable one first waits for a read confirmation.
     fn read<N: NodeAccess>(
         &mut self,

@@ -70,4 +70,9 @@ impl Lock {
     pub(crate) fn tick<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
         self.queue.tick(cx);
     }
+
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.queue.is_quiet()
+    }
 }

@@ -225,4 +225,9 @@ impl Responses {
             client.starved.drain(..).for_each(|call| self.ready.push(*id, call));
         }
     }
+
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.open.is_empty()
+    }
 }

@@ -170,6 +170,14 @@ pub trait Services {
     fn pending(&self) -> bool {
         false
     }
+    /// Returns the delay after which the frontend must call [`Services::turn`], if any.
+    fn next_turn(&self) -> Option<std::time::Duration> {
+        None
+    }
+    /// Returns whether a tick per second is enough until the next input.
+    fn is_quiet(&self) -> bool {
+        false
+    }
     /// Performs a bounded amount of pending work.
     fn turn(&mut self, _out: &mut Vec<Outbound>) {}
 }

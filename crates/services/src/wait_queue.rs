@@ -239,6 +239,11 @@ impl WaitQueue {
         }
     }
 
+    /// Returns whether a tick has nothing to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.recently_acquired.is_empty() && self.cleanup_retries.is_empty()
+    }
+
     /// Cleans up after a waiter that failed, and returns the status for its client. A `status` of `None` means that its
     /// key was deleted.
     fn failed<N: NodeAccess>(&mut self, cx: &mut Context<N>, waiter: &Waiter, status: Option<Status>) -> Status {

@@ -109,7 +109,10 @@ impl<N: NodeAccess> Service<N> for WatchService {
             Some(RequestUnion::CancelRequest(request)) => {
                 self.hub.cancel(stream, request.watch_id, &mut self.output);
             }
-            Some(RequestUnion::ProgressRequest(_)) => self.hub.progress(stream, &mut self.output),
+            Some(RequestUnion::ProgressRequest(_)) => {
+                self.hub.progress(stream, &mut self.output);
+                self.hub.begin_follow_ups(stream, cx.node.now_ms());
+            }
             // W-17.
             None => cx.node.log(&LogLine::new(Level::Info, "invalid watch request received in gRPC stream")),
         }
@@ -223,6 +226,11 @@ impl WatchService {
         self.hub.tick(now_ms, &mut self.output);
     }
 
+    /// Returns whether a tick has nothing urgent to do.
+    pub(crate) fn is_quiet(&self) -> bool {
+        !self.is_load_rejected
+    }
+
     /// Ends all streams because the local state cannot be trusted. Clients resume from their last revision on another
     /// member.
     fn end_all<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
@@ -237,6 +245,11 @@ impl WatchService {
         self.hub.pending()
     }
 
+    /// Returns when a turn is needed to report progress.
+    pub(crate) fn follow_up_ms(&self) -> Option<u64> {
+        self.hub.follow_up_ms()
+    }
+
     /// Advances the watchers that are catching up by one slice.
     pub(crate) fn turn(&mut self) {
         if self.hub.pending() {
@@ -246,6 +259,10 @@ impl WatchService {
 
     /// Ends a turn and sends all of its output.
     pub(crate) fn flush<N: NodeAccess>(&mut self, cx: &mut Context<N>) {
+        self.hub.note_read(cx.read_revision);
+        if self.follow_up_ms().is_some() {
+            self.hub.follow_up(cx.node.now_ms(), &mut self.output);
+        }
         self.output.flush(&mut cx.out);
         for (call, ending) in self.output.take_ended() {
             let status = match ending {

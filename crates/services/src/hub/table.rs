@@ -38,6 +38,9 @@ pub(super) struct Stream {
     pub(super) sent_bytes: usize,
     /// The revision that a pending progress request waits for.
     pub(super) progress_revision: Option<i64>,
+    /// When the last progress request arrived, and how many have come in quick succession.
+    pub(super) requested_ms: u64,
+    pub(super) requests: u8,
     /// Number of watchers with progress notifications.
     pub(super) notified: u32,
     pub(super) notify_every_ms: u64,

@@ -1,5 +1,6 @@
 //! Tests the hub against individual contract rows, and against a naive model under random load.
 
+mod follow_up;
 mod large;
 mod loads;
 mod model;

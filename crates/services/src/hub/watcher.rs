@@ -50,6 +50,13 @@ pub(super) struct Watcher {
     pub(super) place: Place,
 }
 
+impl Watcher {
+    /// Returns whether the watcher wants notifications, and could resume after the hub's last `revision`.
+    pub(super) fn may_be_notified(&self, revision: i64) -> bool {
+        self.flags & NOTIFY != 0 && self.state == State::Live && self.start <= revision + 1
+    }
+}
+
 /// The state of a watcher. A watcher is *behind* from the time it is parked until it is live again.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
 pub(super) enum State {

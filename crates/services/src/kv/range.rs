@@ -61,6 +61,9 @@ pub(super) fn serve<N: NodeAccess>(
     check(cx, caller, request)?;
     let (view, query) = (&cx.published.view, range_query(request)?);
     cx.counts.ranges += 1;
+    if request.range_end.is_empty() && !request.serializable {
+        cx.read_revision = view.revision();
+    }
     if cx.range_started_at.is_none() {
         cx.range_started_at = Some(cx.node.elapsed());
     }
